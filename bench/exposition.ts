@@ -6,7 +6,7 @@
 
 import { yieldToEventLoop } from "../lib/base/clock.ts";
 import { metricsResponse } from "../lib/base/observability/exposition.ts";
-import { Labels, metricsOver } from "../lib/base/observability/metric.ts";
+import { Labels, metricBuilders } from "../lib/base/observability/metric.ts";
 
 // A variable keeps it out of the lock file.
 const peer = "npm:prom-client@15.1.3";
@@ -23,7 +23,7 @@ function update(gauge: (typeof gauges)[number]): void {
 
 const writers = {
   async "kaas"() {
-    const { gauge } = metricsOver(rows, (labels) => labels);
+    const { gauge } = metricBuilders(rows, (labels) => labels);
     const metrics = names.values().map((name) => gauge(name, name, () => 123_456));
     await metricsResponse(metrics, null).body!.pipeTo(new WritableStream());
   },

@@ -24,20 +24,20 @@ import { spareDescriptor } from "../lib/volume/disk/machine.ts";
 import { realDisk } from "../lib/volume/disk/real_disk.ts";
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
-import { type CommandContext, type EndWith, unlessStopped } from "./command_context.ts";
+import { type CommandContext, type SetExitCode, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
-import { greeting } from "./greeting.ts";
 import { refuseIfSecured } from "./secure/settings.ts";
-import { ownNames } from "./setting_names.ts";
+import { shortNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
+import { startupBanner } from "./startup_banner.ts";
 
 /** Creates the command. It calls `endWith` if the broker does not stop cleanly. */
-export function brokerCommand(context: CommandContext, endWith: EndWith) {
+export function brokerCommand(context: CommandContext, endWith: SetExitCode) {
   const command = new Command("broker")
     .description("Serve Kafka clients. A single broker is a complete system.")
     .usage("[--secure] [--data DIR] [--listen [NAME=]HOST:PORT]... [--set NAME=VALUE]...");
-  return withSettingOptions(command, ownNames)
+  return withSettingOptions(command, shortNames)
     .option("--secure", "TLS, log-ins and ACLs, with an administrator and a client file (environment: KAAS_SECURE)")
     .addHelpText(
       "after",
@@ -111,7 +111,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
       consoleUrl: webConsole?.url ?? null,
       clientFile: settings.clientFile,
     };
-    terminal.out(`\n${greeting(served, context.invocation)}\n`);
+    terminal.out(`\n${startupBanner(served, context.invocation)}\n`);
   }
   const superseded = broker.superseded.then((reason) => ({ reason }));
   const ending = await Promise.race([stopSignal.then((signal) => ({ signal })), superseded]);

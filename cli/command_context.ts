@@ -6,7 +6,7 @@ import type { Streams } from "./streams.ts";
 import type { Terminal } from "./terminal.ts";
 
 /** Sets the exit code. The default is 0. */
-export type EndWith = (code: ExitCode) => void;
+export type SetExitCode = (code: ExitCode) => void;
 
 export interface CommandContext {
   readonly terminal: Terminal;

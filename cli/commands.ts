@@ -21,7 +21,7 @@ import { snapshotsCommand } from "./admin/snapshots.ts";
 import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
 import { usersCommand } from "./admin/users.ts";
-import type { CommandContext, EndWith } from "./command_context.ts";
+import type { CommandContext, SetExitCode } from "./command_context.ts";
 import { completionCommand } from "./completion/command.ts";
 import { controllerCommand } from "./controller.ts";
 import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
@@ -38,7 +38,7 @@ import { repairCommand } from "./volume/repair.ts";
 export function addCommands(
   program: CommandUnknownOpts,
   context: CommandContext,
-  endWith: EndWith,
+  endWith: SetExitCode,
   args: readonly string[],
 ): void {
   const admin = new Command("admin").summary("An optional prefix of the commands below.")

@@ -11,10 +11,10 @@ import type { GivenSettings } from "./config_file.ts";
 import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
-import { environmentName, type OwnName, ownNames } from "./setting_names.ts";
+import { environmentName, type ShortName, shortNames } from "./setting_names.ts";
 
 /** Adds a flag for each of these short names, plus `--set` and `--config`. */
-export function withSettingOptions<C extends Command>(command: C, names: readonly OwnName[]): C {
+export function withSettingOptions<C extends Command>(command: C, names: readonly ShortName[]): C {
   for (const own of names) command.addOption(optionOf(own));
   command
     .addOption(
@@ -26,7 +26,7 @@ export function withSettingOptions<C extends Command>(command: C, names: readonl
   return command;
 }
 
-function optionOf(own: OwnName): Option {
+function optionOf(own: ShortName): Option {
   const words = [
     own.repeatable ? `${own.doc} (repeatable)` : own.doc,
     `(default: ${own.absent}; environment: ${environmentName(own.name)})`,
@@ -55,7 +55,7 @@ export async function gatherSettings(
     isContainer,
     isSecure: flags.secure === true,
     secrets: [...await imageSecrets(context), ...await bitnamiSettings(context, isContainer)],
-    flags: Object.fromEntries(ownNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
+    flags: Object.fromEntries(shortNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),

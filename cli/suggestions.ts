@@ -16,7 +16,7 @@ export function invocationOf(environment: Readonly<Record<string, string>>): str
 }
 
 /** Rewrites the examples and suggestions in a text. A suggestion that ends the text also gets `flags`. */
-export function pastable(text: string, invocation = "kaas", flags: readonly string[] = []): string {
+export function withRunnableCommands(text: string, invocation = "kaas", flags: readonly string[] = []): string {
   return text.replace(
     /$(?<=(?:\b[Ss]ee|\brun|\|) kaas [\w. -]+)/,
     () => flags.map((flag) => ` ${shellWord(flag)}`).join(""),

@@ -31,7 +31,7 @@ export function printable(text: string, kept = ""): string {
 }
 
 /** Returns a terminal on which no name or message from a broker, a client or a file can act. */
-export function escaping(terminal: Terminal): Terminal {
+export function escapingTerminal(terminal: Terminal): Terminal {
   return {
     ...terminal,
     out: (text) => terminal.out(printable(text, "\n\t")),

@@ -1,13 +1,13 @@
 /** `kaas admin acls`: who may do what. */
 
 import { Command } from "@commander-js/extra-typings";
-import type { CommandContext, EndWith } from "../command_context.ts";
-import { collect, connected } from "./connected.ts";
+import type { CommandContext, SetExitCode } from "../command_context.ts";
+import { collect, withClusterOptions } from "./cluster_options.ts";
 
 const actions = () => import("./actions/acls_actions.ts");
 const USER = "a name, User:NAME, or * for everybody";
 
-export function aclsCommand(context: CommandContext, endWith: EndWith) {
+export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
   const adding = (permission: "Allow" | "Deny") =>
     subcommand(permission.toLowerCase(), `${permission} a user operations on resources.`)
       .argument("<USER>", USER)
@@ -38,7 +38,7 @@ export function aclsCommand(context: CommandContext, endWith: EndWith) {
 }
 
 function subcommand(name: string, description: string) {
-  return connected(new Command(name).description(description))
+  return withClusterOptions(new Command(name).description(description))
     .option("--data <DIR>", "work on this data folder instead of asking a broker")
     .option("--topic <TOPIC>", "a topic, or * (repeatable)", collect)
     .option("--group <GROUP>", "a group, or * (repeatable)", collect)

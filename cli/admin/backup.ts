@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { storeUrl } from "../../lib/config/backup_settings.ts";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected } from "./connected.ts";
+import { collect, withClusterOptions } from "./cluster_options.ts";
 
 const actions = () => import("./actions/backup_actions.ts");
 const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
@@ -17,7 +17,9 @@ export function backupCommand(context: CommandContext) {
   return new Command("backup")
     .description("Make, list and verify the backups at backup.url.")
     .addCommand(
-      connected(new Command("run").description("Back up all that the cluster has acknowledged, and wait for that."))
+      withClusterOptions(
+        new Command("run").description("Back up all that the cluster has acknowledged, and wait for that."),
+      )
         .option("--accept-losses", "give up the records and topics that the volume has lost and cannot be healed")
         .addHelpText(
           "after",
@@ -26,13 +28,15 @@ export function backupCommand(context: CommandContext) {
         .action(async (options) => await (await actions()).run(context, options)),
     )
     .addCommand(
-      connected(new Command("status").description("Show the backups, their age, and what has failed."))
+      withClusterOptions(new Command("status").description("Show the backups, their age, and what has failed."))
         .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
         .addHelpText("after", "\nExits with 1 if there is no backup, or something has failed.")
         .action(async (from, options) => await (await actions()).status(context, from, options)),
     )
     .addCommand(
-      connected(new Command("verify").description("Read a backup, and name the records that cannot be read back."))
+      withClusterOptions(
+        new Command("verify").description("Read a backup, and name the records that cannot be read back."),
+      )
         .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
         .option("--backup <ID>", "the backup (default: the latest)")
         .addHelpText(
@@ -44,7 +48,7 @@ export function backupCommand(context: CommandContext) {
 }
 
 export function restoreCommand(context: CommandContext) {
-  return connected(new Command("restore").description("Bring a cluster, or one topic, back from a backup."))
+  return withClusterOptions(new Command("restore").description("Bring a cluster, or one topic, back from a backup."))
     .argument("[URL]", `${URL_HELP} (default with --topic: the cluster's own backups)`, url)
     .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
     .option("--topic <TOPIC>", "restore this topic into a running cluster")

@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, integerFrom } from "./connected.ts";
+import { collect, integerFrom } from "./cluster_options.ts";
 
 export function certificatesCommand(context: CommandContext) {
   const actions = () => import("./actions/certificates_actions.ts");

@@ -2,18 +2,26 @@
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { addressed, collect, connected, integerFrom, say, secondsFrom, withCluster } from "./connected.ts";
+import {
+  collect,
+  integerFrom,
+  printResult,
+  secondsFrom,
+  withCluster,
+  withClusterOptions,
+  withConnectionOptions,
+} from "./cluster_options.ts";
 
 const DATA_HELP = "work on this data folder instead of asking a broker (environment: KAAS_DATA)";
 
 /** Adds `--data`, the connection options and `--json` to a command. */
 function onVolumeOrBroker<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
-  return connected(command.option("--data <DIR>", DATA_HELP));
+  return withClusterOptions(command.option("--data <DIR>", DATA_HELP));
 }
 
 /** The same, for a command that has its own `--timeout`. */
 function waiting<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
-  return addressed(command)
+  return withConnectionOptions(command)
     .option("--data <DIR>", DATA_HELP)
     .option("--json", "print JSON instead of tables");
 }
@@ -82,12 +90,14 @@ the command prints the reason and exits with 1; the drain continues.`,
 }
 
 export function forgetCommand(context: CommandContext) {
-  return connected(new Command("forget").description("Forget a broker that is gone for good. No data is lost."))
+  return withClusterOptions(
+    new Command("forget").description("Forget a broker that is gone for good. No data is lost."),
+  )
     .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0, 2 ** 31 - 1))
     .action(async (nodeId, options) => {
       const { forgetBroker } = await import("../../lib/admin/operations/served_cluster.ts");
       await withCluster(context, options, (client) => forgetBroker(client, nodeId));
-      say(context, options, { nodeId }, () => `broker ${nodeId} is forgotten\n`);
+      printResult(context, options, { nodeId }, () => `broker ${nodeId} is forgotten\n`);
     });
 }
 

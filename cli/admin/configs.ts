@@ -2,13 +2,13 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected } from "./connected.ts";
+import { collect, withClusterOptions } from "./cluster_options.ts";
 
 export function configsCommand(context: CommandContext) {
   return new Command("configs")
     .description("Show and change settings of topics, groups and brokers.")
     .addCommand(
-      connected(new Command("describe").description("Show non-default settings, or all with --all."))
+      withClusterOptions(new Command("describe").description("Show non-default settings, or all with --all."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
         .option("--group <GROUP>", "settings of a group (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)
@@ -20,7 +20,7 @@ export function configsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("alter").description("Change settings. Changes apply immediately and persist."))
+      withClusterOptions(new Command("alter").description("Change settings. Changes apply immediately and persist."))
         .option("--topic <TOPIC>", "settings of a topic (repeatable)", collect)
         .option("--group <GROUP>", "settings of a group (repeatable)", collect)
         .option("--broker <ID>", "settings of a broker (repeatable)", collect)

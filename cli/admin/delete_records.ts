@@ -2,10 +2,10 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { connected } from "./connected.ts";
+import { withClusterOptions } from "./cluster_options.ts";
 
 export function deleteRecordsCommand(context: CommandContext) {
-  return connected(new Command("delete-records").description("Delete the records before an offset."))
+  return withClusterOptions(new Command("delete-records").description("Delete the records before an offset."))
     .option("--topic <TOPIC[:P,P]>", "topic, or some of its partitions")
     .option("--before-offset <N|end>", "first offset to keep; end deletes all records")
     .option("--from-file <JSON>", `partitions and offsets in kafka-delete-records format: {"partitions": [...]}`)

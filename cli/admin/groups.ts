@@ -2,13 +2,13 @@
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, integerFrom } from "./connected.ts";
+import { collect, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 export function groupsCommand(context: CommandContext) {
   return new Command("groups")
     .description("List and describe groups and queues, reset their offsets, delete them.")
     .addCommand(
-      connected(new Command("list").description("List the groups of all brokers."))
+      withClusterOptions(new Command("list").description("List the groups of all brokers."))
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
         .option("--type <TYPE>", "only classic, consumer, share or streams groups")
         .action(async (options) => {
@@ -17,7 +17,7 @@ export function groupsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("describe").description("Show members, offsets and lag."))
+      withClusterOptions(new Command("describe").description("Show members, offsets and lag."))
         .argument("<GROUP...>", "ids of groups")
         .addHelpText("after", "\n  kaas admin groups describe billing\n  kaas admin groups describe billing --json")
         .action(async (groups, options) => {
@@ -26,7 +26,7 @@ export function groupsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("reset-offsets").description("Reset the offsets of a group without members."))
+      withClusterOptions(new Command("reset-offsets").description("Reset the offsets of a group without members."))
         .argument("<GROUP>", "id of the group")
         .option("--topic <TOPIC[:P,P]>", "topic, or some of its partitions (repeatable)", collect)
         .option("--all-topics", "all topics that the group has offsets for")
@@ -58,7 +58,9 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
         }),
     )
     .addCommand(
-      connected(new Command("redrive").description("Send the dead letters of a share group back to their topics."))
+      withClusterOptions(
+        new Command("redrive").description("Send the dead letters of a share group back to their topics."),
+      )
         .argument("<GROUP>", "id of the group")
         .option("--execute", "write the records (default: dry run)")
         .addHelpText(
@@ -66,12 +68,12 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
           "\nEvery reader of those topics sees the records again. A second run sends only newer letters.\n\n  kaas admin groups redrive workers --execute",
         )
         .action(async (group, options) => {
-          const { sendBack } = await import("./actions/groups_actions.ts");
-          await sendBack(context, group, options);
+          const { redriveDeadLetters } = await import("./actions/groups_actions.ts");
+          await redriveDeadLetters(context, group, options);
         }),
     )
     .addCommand(
-      connected(new Command("delete").description("Delete groups without members, and their offsets."))
+      withClusterOptions(new Command("delete").description("Delete groups without members, and their offsets."))
         .argument("<GROUP...>", "ids of groups")
         .action(async (groups, options) => {
           const { deleteGroups } = await import("./actions/groups_actions.ts");
@@ -79,7 +81,9 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
         }),
     )
     .addCommand(
-      connected(new Command("delete-offsets").description("Delete the offsets that a group has committed for topics."))
+      withClusterOptions(
+        new Command("delete-offsets").description("Delete the offsets that a group has committed for topics."),
+      )
         .argument("<GROUP>", "id of the group")
         .requiredOption("--topic <TOPIC[:P,P]>", "topic, or some of its partitions (repeatable)", collect)
         .action(async (group, options) => {

@@ -1,6 +1,6 @@
 /** Implements `--kube-context`, `--namespace` and `--cluster` for admin commands. Loaded only if one is given. */
 
-import { describeFound, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
+import { describeKubeCluster, findKubeCluster, reachableAddress } from "../../lib/admin/operations/kube_cluster.ts";
 import { finishesWithin, systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import type { HostAndPort } from "../../lib/base/ip_address.ts";
@@ -27,7 +27,7 @@ export async function kubeBootstrap(
     const api = await connectToKubernetes({ context: kubeContext, namespace, timeoutMs });
     const found = await findKubeCluster(api, cluster);
     const address = await reachableAddress(found, canConnect);
-    if (terminal.errIsTerminal) terminal.err(`${describeFound(found, address)}\n`);
+    if (terminal.errIsTerminal) terminal.err(`${describeKubeCluster(found, address)}\n`);
     return address;
   } catch (error) {
     if (!(error instanceof KubeError)) throw error;

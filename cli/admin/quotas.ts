@@ -5,19 +5,19 @@ import type { QuotaHolder } from "../../lib/admin/operations/configs.ts";
 import { UsageError } from "../../lib/base/command_errors.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, say, table, withCluster } from "./connected.ts";
+import { collect, printResult, table, withCluster, withClusterOptions } from "./cluster_options.ts";
 
 const ENTITIES = [["user", "user"], ["clientId", "client-id"], ["ip", "ip"]] as const;
 
 export function quotasCommand(context: CommandContext) {
   const operations = () => import("../../lib/admin/operations/configs.ts");
   const subcommand = (name: string, description: string) =>
-    connected(new Command(name).description(description))
+    withClusterOptions(new Command(name).description(description))
       .option("--user <NAME>", "a user, or * for the default of each user")
       .option("--client-id <ID>", "a client id, or *")
       .option("--ip <ADDRESS>", "a client's address, or *");
   const show = async (client: ClusterClient, options: Parameters<typeof holderOf>[0] & { json?: true }) =>
-    say(context, options, await (await operations()).describeQuotas(client, holderOf(options)), (all) =>
+    printResult(context, options, await (await operations()).describeQuotas(client, holderOf(options)), (all) =>
       table(
         ["USER", "CLIENT ID", "IP", "QUOTA", "#VALUE"],
         all.map(({ holder, quota, value }) => [

@@ -2,7 +2,7 @@
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { commaSeparated, connected, integerFrom } from "./connected.ts";
+import { commaSeparated, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 const TOPICS_HELP = "comma-separated names, or prefixes such as 'pay*'";
 const actions = () => import("./actions/snapshots_actions.ts");
@@ -11,23 +11,23 @@ export function snapshotsCommand(context: CommandContext) {
   return new Command("snapshots")
     .description("Create, list, delete and schedule snapshots.")
     .addCommand(
-      connected(new Command("create").description("Take a consistent snapshot, by hard links."))
+      withClusterOptions(new Command("create").description("Take a consistent snapshot, by hard links."))
         .argument("[NAME]", "a name to use instead of the snapshot's ID")
         .option("--topics <TOPICS>", `${TOPICS_HELP} (default: the whole cluster)`, commaSeparated)
         .action(async (name, options) => await (await actions()).create(context, name ?? null, options)),
     )
     .addCommand(
-      connected(new Command("list").description("List snapshots, oldest first."))
+      withClusterOptions(new Command("list").description("List snapshots, oldest first."))
         .action(async (options) => await (await actions()).list(context, options)),
     )
     .addCommand(
-      connected(new Command("delete").description("Delete snapshots. Topics and clones keep their records."))
+      withClusterOptions(new Command("delete").description("Delete snapshots. Topics and clones keep their records."))
         .argument("<SNAPSHOT...>", "IDs or names")
         .option("--yes", "do not ask for confirmation")
         .action(async (snapshots, options) => await (await actions()).deleteSnapshots(context, snapshots, options)),
     )
     .addCommand(
-      connected(new Command("schedule").description("Show or change the schedule of snapshots."))
+      withClusterOptions(new Command("schedule").description("Show or change the schedule of snapshots."))
         .option("--every <DURATION>", "time between snapshots, such as 15m, 1h or 1d")
         .option("--keep <N>", "how many scheduled snapshots to keep", integerFrom(1))
         .option("--topics <TOPICS>", `${TOPICS_HELP}; '' for the whole cluster`, commaSeparated)

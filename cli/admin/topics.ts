@@ -2,13 +2,13 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, commaSeparated, connected, integerFrom } from "./connected.ts";
+import { collect, commaSeparated, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 export function topicsCommand(context: CommandContext) {
   const command = new Command("topics")
     .description("List, describe, create, alter, delete, undelete, clone and restore topics.")
     .addCommand(
-      connected(new Command("list").description("List topics."))
+      withClusterOptions(new Command("list").description("List topics."))
         .option("--internal", "include internal topics")
         .action(async (options) => {
           const { list } = await import("./actions/topics_actions.ts");
@@ -16,7 +16,7 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(
+      withClusterOptions(
         new Command("describe").description("Show partitions with leaders and offsets, and the topic's own settings."),
       )
         .argument("<TOPIC...>", "names of topics")
@@ -26,7 +26,7 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("create").description("Create topics."))
+      withClusterOptions(new Command("create").description("Create topics."))
         .argument("<TOPIC...>", "names of topics")
         .option("--partitions <N>", "number of partitions (default: the broker's num.partitions)", integerFrom(1))
         .option("--replication-factor <N>", "brokers that may lead each partition; there is one copy", integerFrom(1))
@@ -39,7 +39,7 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("alter").description("Add partitions to a topic, or change its settings."))
+      withClusterOptions(new Command("alter").description("Add partitions to a topic, or change its settings."))
         .argument("<TOPIC>", "name of the topic")
         .option("--partitions <N>", "new number of partitions", integerFrom(1))
         .option("--config <NAME=VALUE>", "set a value (repeatable)", collect)
@@ -50,7 +50,7 @@ export function topicsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("delete").description("Delete topics. They can be undeleted for a while."))
+      withClusterOptions(new Command("delete").description("Delete topics. They can be undeleted for a while."))
         .argument("<TOPIC...>", "names of topics")
         .option("--if-exists", "do nothing if the topic does not exist")
         .option("--purge", "free the space now, also that of topics of this name that were deleted earlier")
@@ -67,14 +67,14 @@ export function topicsCommand(context: CommandContext) {
 function recoveryCommands(context: CommandContext) {
   const actions = () => import("./actions/recovery_actions.ts");
   const fromThePast = (name: string, description: string) =>
-    connected(new Command(name).description(description))
+    withClusterOptions(new Command(name).description(description))
       .option("--to-datetime <TIME>", 'only the records up to 2026-01-31T12:00:00Z, or "10m ago"')
       .option("--snapshot <SNAPSHOT>", "take the records from the snapshot with this ID or name")
       .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect);
   return [
-    connected(new Command("deleted").description("List the deleted topics that can be undeleted."))
+    withClusterOptions(new Command("deleted").description("List the deleted topics that can be undeleted."))
       .action(async (options) => await (await actions()).deleted(context, options)),
-    connected(
+    withClusterOptions(
       new Command("undelete").description("Bring a deleted topic back, with its settings and its groups' offsets."),
     )
       .argument("<NAME>", "name of the deleted topic")

@@ -2,13 +2,13 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected, integerFrom, secondsFrom } from "./connected.ts";
+import { collect, integerFrom, secondsFrom, withClusterOptions } from "./cluster_options.ts";
 
 export function transactionsCommand(context: CommandContext) {
   return new Command("transactions")
     .description("List, describe and abort transactions, and find those that hang.")
     .addCommand(
-      connected(new Command("list").description("List the transactional ids of all coordinators."))
+      withClusterOptions(new Command("list").description("List the transactional ids of all coordinators."))
         .option("--state <STATE>", "only those in this state, such as Ongoing (repeatable)", collect)
         .option("--producer-id <ID>", "only those of this producer (repeatable)", collect)
         .option("--longer-than <DURATION>", "only transactions open for longer than this", secondsFrom(0))
@@ -19,7 +19,9 @@ export function transactionsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("describe").description("Show state, producer and partitions of transactional ids."))
+      withClusterOptions(
+        new Command("describe").description("Show state, producer and partitions of transactional ids."),
+      )
         .argument("<TRANSACTIONAL_ID...>", "transactional ids")
         .action(async (ids, options) => {
           const { describe } = await import("./actions/transactions_actions.ts");
@@ -27,7 +29,7 @@ export function transactionsCommand(context: CommandContext) {
         }),
     )
     .addCommand(
-      connected(new Command("abort").description("Abort a transaction by id, or by partition and offset."))
+      withClusterOptions(new Command("abort").description("Abort a transaction by id, or by partition and offset."))
         .argument("[TRANSACTIONAL_ID]", "transactional id: its producer is fenced and its open transaction is aborted")
         .option("--topic <TOPIC:P>", "partition in which a transaction hangs")
         .option("--start-offset <N>", "first offset of the hanging transaction", integerFrom(0))
@@ -46,7 +48,9 @@ A hanging transaction is open in a partition's log but unknown to the coordinato
         }),
     )
     .addCommand(
-      connected(new Command("find-hanging").description("Find transactions in logs that no coordinator knows of."))
+      withClusterOptions(
+        new Command("find-hanging").description("Find transactions in logs that no coordinator knows of."),
+      )
         .option("--topic <TOPIC[:P,P]>", "only in this topic, or some of its partitions (repeatable)", collect)
         .option("--older-than <DURATION>", "only those idle for at least this long (default: 900s)", secondsFrom(0))
         .addHelpText("after", "\nExits with 1 when it finds any.")

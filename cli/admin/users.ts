@@ -2,12 +2,12 @@
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
-import { collect, connected } from "./connected.ts";
+import { collect, withClusterOptions } from "./cluster_options.ts";
 
 export function usersCommand(context: CommandContext) {
   const actions = () => import("./actions/users_actions.ts");
   const command = (name: string, description: string) =>
-    connected(new Command(name).description(description))
+    withClusterOptions(new Command(name).description(description))
       .option("--data <DIR>", "work on this data folder, without a broker and without logging in");
   const withPassword = (name: "create" | "set-password", description: string) =>
     command(name, description)

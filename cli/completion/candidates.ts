@@ -9,7 +9,7 @@ import { listGroups } from "../../lib/admin/operations/groups.ts";
 import { brokerSettings } from "../../lib/config/settings.ts";
 import { topicSettings } from "../../lib/config/topic_settings.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { Profiles } from "../profiles/store.ts";
 

@@ -2,11 +2,11 @@
 
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { parseBytes } from "../../lib/base/units.ts";
-import { connected, integerFrom, secondsFrom } from "../admin/connected.ts";
-import type { CommandContext, EndWith } from "../command_context.ts";
+import { integerFrom, secondsFrom, withClusterOptions } from "../admin/cluster_options.ts";
+import type { CommandContext, SetExitCode } from "../command_context.ts";
 
-export function healthCommand(context: CommandContext, endWith: EndWith) {
-  return connected(new Command("health").description("Judge the cluster, and give the reasons."))
+export function healthCommand(context: CommandContext, endWith: SetExitCode) {
+  return withClusterOptions(new Command("health").description("Judge the cluster, and give the reasons."))
     .option(
       "--bundle <FILE>",
       "also write a support bundle: JSON with settings, metrics and warnings, but no secrets or records",
@@ -17,11 +17,11 @@ export function healthCommand(context: CommandContext, endWith: EndWith) {
 Exit codes: 0 healthy; 1 degraded: clients are served, but something needs attention;
 3 unavailable: some or all clients are not served.`,
     )
-    .action(async (options) => endWith(await (await import("./health.ts")).judge(context, options)));
+    .action(async (options) => endWith(await (await import("./health.ts")).checkHealth(context, options)));
 }
 
 export function perfCommand(context: CommandContext) {
-  return connected(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
+  return withClusterOptions(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
     .option("--duration <DURATION>", "for each of the two ways of writing", secondsFrom(0.001), 5)
     .option("--record-size <SIZE>", "size of each record", size, 1024)
     .option("--max-size <SIZE>", "write about this much at most", size, 2 ** 30)

@@ -11,10 +11,10 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { version } from "../../lib/base/version.ts";
 import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import { ConnectionFailure } from "../../lib/network/client/connection.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type ExitCode, exitCode } from "../exit.ts";
-import { pastable } from "../suggestions.ts";
+import { withRunnableCommands } from "../suggestions.ts";
 import { timeText } from "../text_table.ts";
 
 type Health = Awaited<ReturnType<typeof clusterHealth>>;
@@ -22,7 +22,7 @@ type Health = Awaited<ReturnType<typeof clusterHealth>>;
 const SHOWN_WARNINGS = 10;
 const EXIT_CODES = { healthy: exitCode.ok, degraded: exitCode.failure, unavailable: exitCode.unavailable };
 
-export async function judge(
+export async function checkHealth(
   context: CommandContext,
   options: ConnectedOptions & { readonly bundle?: string },
 ): Promise<ExitCode> {
@@ -31,7 +31,7 @@ export async function judge(
     context.giveUp(...rights.filter((one) => !bundle || one !== "write"));
   return await withCluster({ ...context, giveUp }, options, async (client) => {
     const health = await clusterHealth(client).catch(unreachable);
-    say(context, options, health, (health) => pastable(healthText(health), context.invocation));
+    printResult(context, options, health, (health) => withRunnableCommands(healthText(health), context.invocation));
     if (bundle !== undefined) {
       await Deno.writeTextFile(bundle, await supportBundle(client, health), { createNew: true, mode: 0o600 }).catch(
         (error) => {

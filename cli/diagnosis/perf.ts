@@ -1,6 +1,6 @@
 /** Implements `kaas perf`: single records for latency, batches for throughput, and then all of them read back. */
 
-import { accepted } from "../../lib/admin/operations/jobs.ts";
+import { requireSuccess } from "../../lib/admin/operations/jobs.ts";
 import { purgeTopic } from "../../lib/admin/operations/snapshots.ts";
 import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
@@ -13,7 +13,7 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { purgeTopicRequest } from "../../lib/protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { sizeText } from "../text_table.ts";
 
@@ -47,16 +47,16 @@ export async function perf(context: CommandContext, options: PerfOptions): Promi
       assignments: [],
       configs: TOPIC_SETTINGS,
     }];
-    accepted(
+    requireSuccess(
       `topic ${name}`,
       (await client.controller(createTopicsRequest, createTopicsResponse, { topics, timeoutMs })).topics[0],
     );
     try {
       if (context.terminal.errIsTerminal) context.terminal.err(`Measuring with the temporary topic ${name}…\n`);
-      say(context, options, await measure(client, name, options, stopping.signal), perfText);
+      printResult(context, options, await measure(client, name, options, stopping.signal), perfText);
     } finally {
       const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [name], timeoutMs };
-      accepted(
+      requireSuccess(
         `topic ${name}`,
         (await client.controller(deleteTopicsRequest, deleteTopicsResponse, request)).responses[0],
       );

@@ -3,12 +3,12 @@
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities, ListenerSecurity } from "../../lib/config/listener_security.ts";
 import type { GivenSetting } from "../config_file.ts";
-import type { Target } from "../setting_names.ts";
+import type { SettingTarget } from "../setting_names.ts";
 import { isForBitnami } from "./bitnami.ts";
 
 /** What the sources have said. */
 export interface GivenValues {
-  readonly given: ReadonlyMap<Target, { readonly texts: readonly string[]; readonly where: string }>;
+  readonly given: ReadonlyMap<SettingTarget, { readonly texts: readonly string[]; readonly where: string }>;
   /** Kafka's settings that kaas does not know, in order of precedence. */
   readonly foreign: readonly GivenSetting[];
   readonly environment: Readonly<Record<string, string>>;
@@ -16,7 +16,7 @@ export interface GivenValues {
 }
 
 /** Settings that Kafka has replaced by others. */
-const renamed: Readonly<Record<string, readonly Target[]>> = {
+const renamed: Readonly<Record<string, readonly SettingTarget[]>> = {
   "log.message.timestamp.difference.max.ms": [
     "log.message.timestamp.before.max.ms",
     "log.message.timestamp.after.max.ms",
@@ -25,7 +25,7 @@ const renamed: Readonly<Record<string, readonly Target[]>> = {
 
 /** Returns the listeners that the sources name so far. */
 export function givenListeners(given: GivenValues["given"]): ListenerSecurity[] {
-  const text = (name: Target) => given.get(name)?.texts.join();
+  const text = (name: SettingTarget) => given.get(name)?.texts.join();
   return listenerSecurities(
     BrokerConfig.of().with({
       "listeners": text("listeners") ?? text("advertised.listeners"),
@@ -41,7 +41,7 @@ export function impliedSettings(
 ): { settings: GivenSetting[]; used: GivenSetting[] } {
   const settings: GivenSetting[] = [];
   const used: GivenSetting[] = [];
-  const imply = (name: Target, value: string, where = used.at(-1)?.where ?? "--container") =>
+  const imply = (name: SettingTarget, value: string, where = used.at(-1)?.where ?? "--container") =>
     settings.push({ name, values: [value], where });
   /** Reads a foreign setting, such as those that preceded `listeners` until Kafka 2.8. */
   const old = (name: string) => {

@@ -10,7 +10,7 @@ import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/config/settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
-import { explainUnknown, meaningOf } from "../setting_names.ts";
+import { explainUnknown, resolveSettingName } from "../setting_names.ts";
 
 /** Parses a properties file. `path` is used only in messages. */
 export function propertiesSettings(path: string, text: string): GivenSettings {
@@ -18,7 +18,7 @@ export function propertiesSettings(path: string, text: string): GivenSettings {
     parseProperties(text),
     ([name, { value, line }]) => ({ name, values: [value], where: `${path}:${line}` }),
   );
-  return split(all, (name) => meaningOf(name) !== undefined);
+  return split(all, (name) => resolveSettingName(name) !== undefined);
 }
 
 /** The variables that Kubernetes makes for a Service whose name begins with `kafka`. */
@@ -39,7 +39,7 @@ export function kafkaVariables(environment: Readonly<Record<string, string>>): G
     all.push({ name, values: [value.trim()], where: variable });
   }
   // KAFKA_DATA or KAFKA_LOG_LEVEL are meant for some other program.
-  return split(all, (name) => isBrokerSettingName(name) || meaningOf(name)?.own === null);
+  return split(all, (name) => isBrokerSettingName(name) || resolveSettingName(name)?.own === null);
 }
 
 function split(all: readonly GivenSetting[], isKnown: (name: string) => boolean): GivenSettings {
@@ -95,7 +95,7 @@ const reasons: Reasons = [
 ];
 
 /** Says why a setting that kaas does not know is not used. */
-export function explainForeign(name: string): string {
+export function explainUnsupportedSetting(name: string): string {
   return reasons.find(([names]) => names.test(name))?.[1] ?? explainUnknown(name);
 }
 
@@ -111,7 +111,10 @@ const MAX_TYPING_ERRORS = 2;
 const listenerSecurity = /^(listener\.name\..+\.)?(ssl|sasl|security|principal|delegation|connections\.max\.reauth)\./;
 
 /** Returns whether a setting that kaas does not know may protect access to a cluster with these listeners, or its data. */
-export function isProtective({ name, values: [value] }: GivenSetting, listeners: readonly ListenerSecurity[]): boolean {
+export function mayRestrictAccess(
+  { name, values: [value] }: GivenSetting,
+  listeners: readonly ListenerSecurity[],
+): boolean {
   if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
   if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
   // Brokers have no such settings of topics, and their own defaults would delete the records.

@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
-import { addressed, connectionOf, say, table } from "../admin/connected.ts";
+import { connectionOf, printResult, table, withConnectionOptions } from "../admin/cluster_options.ts";
 import { clientFileOf } from "../admin/login.ts";
 import type { CommandContext } from "../command_context.ts";
 import { Profiles } from "./store.ts";
@@ -17,7 +17,7 @@ export function profilesCommand(context: CommandContext) {
   return new Command("profiles")
     .description("Save the address and log-in of a cluster under a name.")
     .addCommand(
-      addressed(
+      withConnectionOptions(
         new Command("create").description("Save a profile, with its password, in a file that only you can read."),
       )
         .argument("<NAME>", "name of the profile")
@@ -45,7 +45,7 @@ export function profilesCommand(context: CommandContext) {
             ) => context.terminal.err(`warning: ${error.message}\n`));
             return { name, inUse: name === current, bootstrap: (settings || {})["bootstrap.servers"] ?? null };
           });
-          say(
+          printResult(
             context,
             options,
             rows,

@@ -1,7 +1,7 @@
 /** `kaas produce` and `kaas consume`. */
 
 import { Command, Option } from "@commander-js/extra-typings";
-import { collect, connected, integerFrom } from "../admin/connected.ts";
+import { collect, integerFrom, withClusterOptions } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 
 export function produceCommand(context: CommandContext) {
@@ -19,7 +19,7 @@ export function produceCommand(context: CommandContext) {
       new Option("-z, --compression <CODEC>", "compress the records")
         .choices(["none", "gzip", "snappy", "lz4", "zstd"] as const),
     );
-  return connected(command, "read JSON lines, as 'kaas consume --json' prints them")
+  return withClusterOptions(command, "read JSON lines, as 'kaas consume --json' prints them")
     .addHelpText(
       "after",
       `
@@ -54,7 +54,7 @@ export function consumeCommand(context: CommandContext) {
     )
     .option("--uncommitted", "include the records of open and aborted transactions")
     .option("--fail-if-empty", "exit with 1 if there was no record");
-  return connected(command, "print each record as one line of JSON")
+  return withClusterOptions(command, "print each record as one line of JSON")
     .addHelpText(
       "after",
       `

@@ -6,7 +6,7 @@ import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
 import { type ReadRecord, RecordReader } from "../../lib/network/client/record_reader.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
-import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
 import { topicsAndPartitions } from "../admin/topic_arguments.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";

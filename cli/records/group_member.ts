@@ -3,9 +3,9 @@
 import { committedOffsets } from "../../lib/admin/operations/groups.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import { BrokerRefusal } from "../../lib/network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
-import { Refused } from "../../lib/network/client/refused.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,
@@ -31,7 +31,7 @@ const EXPELLED: readonly number[] = [
   ErrorCode.STALE_MEMBER_EPOCH,
 ];
 
-/** A member of a consumer group. Methods throw {@link Refused}. */
+/** A member of a consumer group. Methods throw {@link BrokerRefusal}. */
 export class GroupMember {
   readonly #memberId = crypto.randomUUID();
   readonly #committed = new WeakMap<Range, number>();
@@ -57,7 +57,7 @@ export class GroupMember {
     if (performance.now() < this.#dueMs) return true;
     const { errorCode, errorMessage, memberEpoch, heartbeatIntervalMs, assignment } = await this.#heartbeat();
     if (EXPELLED.includes(errorCode)) return false;
-    if (errorCode !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, errorCode, errorMessage);
+    if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, errorCode, errorMessage);
     this.#epoch = memberEpoch;
     this.#dueMs = performance.now() + heartbeatIntervalMs;
     if (assignment === null) return true;
@@ -81,7 +81,7 @@ export class GroupMember {
       reply.topics.flatMap((one) => one.partitions).find((one) => one.errorCode)?.errorCode ?? ErrorCode.NONE;
     const code = codeOf(await client.coordinator(groupId, offsetCommitRequest, offsetCommitResponse, request, codeOf));
     if (EXPELLED.includes(code)) return this.#startOver();
-    if (code !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, code);
+    if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code);
     for (const range of moved) this.#committed.set(range, range.offset);
   }
 
@@ -120,7 +120,11 @@ export class GroupMember {
   #startOver(): void {
     const { reader, groupId, until } = this.options;
     if (until !== null) {
-      throw new Refused(`group ${groupId}`, ErrorCode.UNKNOWN_MEMBER_ID, "the session expired before the last commit");
+      throw new BrokerRefusal(
+        `group ${groupId}`,
+        ErrorCode.UNKNOWN_MEMBER_ID,
+        "the session expired before the last commit",
+      );
     }
     this.#epoch = JOINING;
     this.#assigned = null;

@@ -11,7 +11,7 @@ import { type NewRecord, RecordWriter } from "../../lib/network/client/record_wr
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { Compression } from "../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { type ConnectedOptions, withCluster } from "../admin/connected.ts";
+import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Input } from "../streams.ts";

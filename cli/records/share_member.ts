@@ -7,10 +7,10 @@ import { setStartOffsets, sharePositions } from "../../lib/admin/operations/queu
 import { Mutex } from "../../lib/base/async/mutex.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import { BrokerRefusal } from "../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
-import { keysOf, Leaders, type LedTopic } from "../../lib/network/client/leaders.ts";
+import { keysOf, type LeaderPartitions, Leaders } from "../../lib/network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader, recordsIn } from "../../lib/network/client/record_reader.ts";
-import { Refused } from "../../lib/network/client/refused.ts";
 import {
   AcknowledgeType,
   AcquireMode,
@@ -38,7 +38,7 @@ const WAIT_MS = 200;
 const JOINING = 0;
 const LEAVING = -1;
 
-/** A member of a share group. Methods throw {@link Refused}. */
+/** A member of a share group. Methods throw {@link BrokerRefusal}. */
 export class ShareMember {
   readonly #identity: { readonly groupId: string; readonly memberId: string };
   readonly #leaders: Leaders;
@@ -63,7 +63,7 @@ export class ShareMember {
     await reader.assign(this.partitions.filter((key) => !begun.has(partitionKey(key))), from, null);
     if (reader.ranges.length === 0) return;
     await setStartOffsets(client, groupId, reader.ranges).catch((error) => {
-      if (!(error instanceof Refused) || error.code !== ErrorCode.NON_EMPTY_GROUP) throw error;
+      if (!(error instanceof BrokerRefusal) || error.code !== ErrorCode.NON_EMPTY_GROUP) throw error;
     });
   }
 
@@ -95,7 +95,7 @@ export class ShareMember {
     await this.#heartbeat(LEAVING).catch(() => {});
   }
 
-  async #fetch(nodeId: number, led: readonly LedTopic<TopicPartition>[], maxRecords: number) {
+  async #fetch(nodeId: number, led: readonly LeaderPartitions<TopicPartition>[], maxRecords: number) {
     const reply = await this.client.node(nodeId, shareFetchRequest, shareFetchResponse, {
       ...this.#identity,
       shareSessionEpoch: ShareSessionEpoch.open,
@@ -112,7 +112,7 @@ export class ShareMember {
         }
       )),
     });
-    if (reply.errorCode) throw new Refused(`broker ${nodeId}`, reply.errorCode, reply.errorMessage);
+    if (reply.errorCode) throw new BrokerRefusal(`broker ${nodeId}`, reply.errorCode, reply.errorMessage);
     return reply.responses.flatMap(({ topicId, partitions }) =>
       partitions.map((part) => ({ ...part, topicId, key: keysOf(led, "", topicId).get(part.partitionIndex)! }))
     );
@@ -143,14 +143,18 @@ export class ShareMember {
     const failed = [reply, ...reply.responses.flatMap(({ partitions }) => partitions)].find(({ errorCode }) =>
       errorCode
     );
-    if (failed) throw new Refused("printed records will be delivered again", failed.errorCode, failed.errorMessage);
+    if (failed) {
+      throw new BrokerRefusal("printed records will be delivered again", failed.errorCode, failed.errorMessage);
+    }
   }
 
   async #stayAlive(): Promise<void> {
     if (performance.now() < this.#dueMs) return;
     let reply = await this.#heartbeat(this.#epoch);
     if (reply.errorCode !== ErrorCode.NONE && this.#epoch !== JOINING) reply = await this.#heartbeat(JOINING);
-    if (reply.errorCode) throw new Refused(`group ${this.#identity.groupId}`, reply.errorCode, reply.errorMessage);
+    if (reply.errorCode) {
+      throw new BrokerRefusal(`group ${this.#identity.groupId}`, reply.errorCode, reply.errorMessage);
+    }
     this.#epoch = reply.memberEpoch;
     this.#dueMs = performance.now() + reply.heartbeatIntervalMs;
   }

@@ -3,11 +3,11 @@
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
 import { givenListeners, type GivenValues } from "../kafka/implied_settings.ts";
-import type { Target } from "../setting_names.ts";
+import type { SettingTarget } from "../setting_names.ts";
 
 export const ADMINISTRATOR = "admin";
 /** Stands for the broker's key until `setup.ts` has made it. */
-export const KEY_TO_COME = "(to be made)";
+export const KEY_PLACEHOLDER = "(to be made)";
 
 /** Returns the folder of the authority and of the administrator's client file. */
 export function secureFolder(dataFolder: string): string {
@@ -20,14 +20,14 @@ export function clientFileIn(dataFolder: string): string {
 }
 
 /** Returns the settings that replace or complete the given ones. */
-export function secureSettings(given: GivenValues["given"]): Map<Target, string> {
-  const text = (name: Target) => given.get(name)?.texts.join();
-  const settings = new Map<Target, string>([
+export function secureSettings(given: GivenValues["given"]): Map<SettingTarget, string> {
+  const text = (name: SettingTarget) => given.get(name)?.texts.join();
+  const settings = new Map<SettingTarget, string>([
     ["authorizer.class.name", text("authorizer.class.name") ?? "StandardAuthorizer"],
     ["super.users", [`User:${ADMINISTRATOR}`, text("super.users")].filter(Boolean).join(";")],
   ]);
   if (!given.has("ssl.keystore.location") && !given.has("ssl.keystore.key")) {
-    settings.set("ssl.keystore.key", KEY_TO_COME);
+    settings.set("ssl.keystore.key", KEY_PLACEHOLDER);
   }
   if (given.has("listener.security.protocol.map")) return settings;
   // A listener without a name of its own is called PLAINTEXT.

@@ -24,12 +24,12 @@ import { readIfExists, replaceFile } from "../../lib/volume/disk/atomic_replace.
 import { ignoreDiskError } from "../../lib/volume/disk/disk.ts";
 import { makeDurableFolder } from "../../lib/volume/disk/durable_folder.ts";
 import { exists } from "../../lib/volume/disk/exists.ts";
-import { type Replacer, unfenced } from "../../lib/volume/disk/json_file.ts";
+import { type FileReplacer, unfenced } from "../../lib/volume/disk/json_file.ts";
 import { requireKnownFormat } from "../../lib/volume/state/format_version.ts";
 import type { StateOptions } from "../../lib/volume/state/state_file.ts";
 import { withState } from "../admin/volume_state.ts";
 import type { CommandContext } from "../command_context.ts";
-import { ADMINISTRATOR, clientFileIn, KEY_TO_COME, secureFolder } from "./settings.ts";
+import { ADMINISTRATOR, clientFileIn, KEY_PLACEHOLDER, secureFolder } from "./settings.ts";
 
 const DAYS = 3650;
 
@@ -40,7 +40,7 @@ export async function setUpSecurity(
   dataFolder: string,
 ): Promise<BrokerConfig> {
   const listeners = planListeners(config, Deno.hostname()) as ListenerAddress[];
-  const needsKey = config.get("ssl.keystore.key") === KEY_TO_COME;
+  const needsKey = config.get("ssl.keystore.key") === KEY_PLACEHOLDER;
   const [{ advertisedHost: host, advertisedPort, port }] = listeners;
   const bootstrap = (advertisedPort ?? port) === 0 ? "" : formatAddress({ host, port: advertisedPort ?? port });
   const issuer = await withState(context, dataFolder, (state) => setUpCluster(state, bootstrap, needsKey));
@@ -57,7 +57,7 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
   const read = async (name: string) =>
     new TextDecoder().decode(await readIfExists(disk, `${folder}/${name}`) ?? undefined);
   const authority = async () => identityIn(await read("ca.pem"), null, Date.now());
-  const write = (fence: Replacer, name: string, text: string) =>
+  const write = (fence: FileReplacer, name: string, text: string) =>
     fence.replace([{ path: `${folder}/${name}`, bytes: new TextEncoder().encode(text), isPrivate: true }]);
   const clientFile = (cert: string, password: string | null) =>
     clientProperties({ bootstrap, hasTls: true, authorities: isIssuer ? cert : "", user: ADMINISTRATOR, password });

@@ -6,13 +6,13 @@ import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
 import type { Broker } from "../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../lib/broker/handlers/shared/topic_creation.ts";
-import type { Instruments, Internals } from "../../lib/broker/instruments.ts";
+import type { BrokerInternals, Instruments } from "../../lib/broker/instruments.ts";
 import { replicasOf } from "../../lib/broker/partitions/assignment_view.ts";
 import { startBroker } from "../../lib/broker/start_broker.ts";
 import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { resolveSettings } from "../broker_settings.ts";
-import { type Refusals, refusingWrites } from "./refused_writes.ts";
+import { type ProduceErrors, refusingWrites } from "./refused_writes.ts";
 import { SkippingClock } from "./skipping_clock.ts";
 
 const DEFAULTS: Settings = {
@@ -30,8 +30,8 @@ const POLL_MS = 5;
 /** The controls of a cluster for tests. Methods check their arguments, which come from untyped tests. */
 export class TestCluster {
   readonly #clock = new SkippingClock();
-  readonly #refusals: Refusals = new Map();
-  readonly #nodes: Internals[] = [];
+  readonly #refusals: ProduceErrors = new Map();
+  readonly #nodes: BrokerInternals[] = [];
 
   constructor(private readonly dataFolder: string, private readonly logger: Logger) {}
 

@@ -4,7 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import type { View } from "../../lib/admin/check_volume/check.ts";
+import type { MountView } from "../../lib/admin/check_volume/check.ts";
 import type { VolumeReport } from "../../lib/admin/check_volume/run.ts";
 import { keepAlive, systemClock, within } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
@@ -12,8 +12,8 @@ import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { fileSystemOf } from "../../lib/volume/disk/file_system.ts";
 import { probeLocks } from "../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { hostAndPort, integerFrom } from "../admin/connected.ts";
-import type { CommandContext, EndWith } from "../command_context.ts";
+import { hostAndPort, integerFrom } from "../admin/cluster_options.ts";
+import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import { CLEAR_LINE, type Terminal } from "../terminal.ts";
 import { type Column, textTable } from "../text_table.ts";
@@ -23,7 +23,7 @@ const DEFAULT_SECONDS = 10;
 /** The command stops waiting for the volume after this time. A longer run time extends it in proportion. */
 const GIVE_UP_SECONDS = 58;
 
-export function checkVolumeCommand(context: CommandContext, endWith: EndWith) {
+export function checkVolumeCommand(context: CommandContext, endWith: SetExitCode) {
   return new Command("check-volume")
     .description("Test whether a volume meets kaas's requirements, and measure its latency.")
     .argument("<DIR>", "an existing folder on the volume, such as the data folder")
@@ -75,7 +75,7 @@ Works in a temporary folder in DIR and removes it. Exits with 1 when the volume 
 async function check(
   { terminal, nextStopSignal }: CommandContext,
   folder: string,
-  other: View | string | undefined,
+  other: MountView | string | undefined,
   seconds: number,
 ): Promise<VolumeReport> {
   const device = await deviceOf(folder);

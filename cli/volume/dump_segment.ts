@@ -13,12 +13,12 @@ import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.t
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import type { CommandContext, EndWith } from "../command_context.ts";
+import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import type { Terminal } from "../terminal.ts";
 import { type BatchHeader, batchHeader } from "./batch_header.ts";
 
-export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: EndWith) {
+export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith: SetExitCode) {
   return new Command("dump-segment")
     .description("Print the batches of segment files, and their records with --records.")
     .argument("<FILE...>", ".log files of a partition; with several, the output includes file names")

@@ -10,7 +10,7 @@ import { KafkaError } from "../../lib/base/errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { table } from "../admin/connected.ts";
+import { table } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import { sizeText } from "../text_table.ts";

@@ -19,14 +19,14 @@ import {
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import type { CommandContext, EndWith } from "../command_context.ts";
+import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
 import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
 
-export function inspectPartitionCommand(context: CommandContext, endWith: EndWith) {
+export function inspectPartitionCommand(context: CommandContext, endWith: SetExitCode) {
   return new Command("inspect-partition")
     .description("Show segments, offsets and what a takeover would do, from file names and sizes alone.")
     .argument("<PARTITION>", "TOPIC/PARTITION, such as orders/3, or the path of a partition's folder")

@@ -29,7 +29,7 @@ import {
   type BackupState,
   backupStateFile,
   earlierKeys,
-  type HeldState,
+  type FencedBackupState,
   latestBackup,
   type ListedBackup,
   neededRepositories,
@@ -37,7 +37,7 @@ import {
   repositoryUrl,
 } from "./backup_state.ts";
 import { retainedBackups } from "./good_copy.ts";
-import { Ownership } from "./ownership.ts";
+import { RepositoryOwnership } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
 import { gapText } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
@@ -69,13 +69,13 @@ export interface BackupKeeperOptions {
   isKeeper(): boolean;
   readonly snapshots: {
     readonly store: SnapshotStore;
-    take(order: { kind: "backup"; topics: null; unlessDigest: string | undefined }): Promise<Snapshot | null>;
+    take(params: { kind: "backup"; topics: null; unlessDigest: string | undefined }): Promise<Snapshot | null>;
     /** Resolves when the leaders have tried to heal these partitions. */
     heal(suspects: readonly Suspect[], acceptsLosses?: boolean): Promise<void>;
   };
 }
 
-export interface BackupOrder {
+export interface BackupParams {
   /** Whether to check first that the store lists every object that is needed. */
   readonly checksObjects?: boolean;
   /** Whether to give up what the volume has lost and cannot be healed. */
@@ -83,7 +83,7 @@ export interface BackupOrder {
 }
 
 /** One of the backups that an order leads to. */
-interface Round extends BackupOrder {
+interface Round extends BackupParams {
   readonly followsHealing?: boolean;
 }
 
@@ -94,10 +94,10 @@ export class BackupKeeper {
   /** The time for which this process has been the keeper since it last saved `uptimeMs`. The caller adds to it. */
   unsavedUptimeMs = 0;
   readonly #operations = new Mutex();
-  readonly #ownership: Ownership;
+  readonly #ownership: RepositoryOwnership;
 
   constructor(private readonly options: BackupKeeperOptions) {
-    this.#ownership = new Ownership(options);
+    this.#ownership = new RepositoryOwnership(options);
   }
 
   /** Resolves when all operations so far have ended. */
@@ -123,7 +123,7 @@ export class BackupKeeper {
    * Resolves to a backup that holds all that was acknowledged before the call, except for the state's `gaps`. If nothing
    * has changed, that is the latest backup.
    */
-  backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupOrder = {}): Promise<BackupSummary> {
+  backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupParams = {}): Promise<BackupSummary> {
     const { stores, config, snapshots } = this.options;
     return this.#fenced(async (held) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
@@ -184,7 +184,7 @@ export class BackupKeeper {
     return deleted.length;
   }
 
-  async #planSweep(held: HeldState, progress: SharedProgress) {
+  async #planSweep(held: FencedBackupState, progress: SharedProgress) {
     const { disk, stores, config, clock, dataFolders } = this.options;
     await this.#requireMounted(held.state);
     await this.#ownership.checkRepository(held);
@@ -221,11 +221,11 @@ export class BackupKeeper {
   }
 
   /** Makes one backup, unless nothing has changed. Resolves to the damage that has kept partitions as they were. */
-  async #backUpOnce(held: HeldState, url: string, order: Round, progress: SharedProgress): Promise<Suspect[]> {
+  async #backUpOnce(held: FencedBackupState, url: string, params: Round, progress: SharedProgress): Promise<Suspect[]> {
     const { stores, clock, snapshots } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
-    if (order.checksObjects || !isLatest) {
+    if (params.checksObjects || !isLatest) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
       const missingAnywhere = await this.#auditStubs(held).catch(ignoreDiskError) ?? [];
       const missing = missingAnywhere.filter((object) => object.startsWith(`${url}/`));
@@ -239,19 +239,19 @@ export class BackupKeeper {
       await held.save({ currentMs: takenMs });
       return [];
     }
-    const upload = await this.#upload(held, url, { snapshot, previous, order }, progress)
+    const upload = await this.#upload(held, url, { snapshot, previous, params }, progress)
       .finally(() => snapshots.store.remove(snapshot.id).catch(ignoreDiskError));
     const isKnownOffline = ({ topic, partition }: Suspect) =>
       gaps.some((gap) => gap.cause === "offline" && gap.topic === topic && gap.partition === partition);
-    const isLastOfTopic = upload.dropsTopic || order.acceptsLosses;
+    const isLastOfTopic = upload.dropsTopic || params.acceptsLosses;
     await this.#commit(held, url, { upload, backups, isLastOfTopic, takenMs, digest: snapshot.digest });
     return upload.suspects.filter((suspect) => suspect.offset >= 0 || !isKnownOffline(suspect));
   }
 
   async #upload(
-    { state: { backups, lost, sweptMs }, fence }: HeldState,
+    { state: { backups, lost, sweptMs }, fence }: FencedBackupState,
     url: string,
-    { snapshot, previous, order }: { snapshot: Snapshot; previous: FoundBackup | undefined; order: Round },
+    { snapshot, previous, params }: { snapshot: Snapshot; previous: FoundBackup | undefined; params: Round },
     progress: SharedProgress,
   ): Promise<UploadResult> {
     const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
@@ -270,8 +270,8 @@ export class BackupKeeper {
         ...await topicStore.deletedIds(),
         ...(await topicStore.deleted.list()).map(({ topicId }) => topicId),
       ],
-      followsHealing: order.followsHealing ?? false,
-      acceptsLosses: order.acceptsLosses ?? false,
+      followsHealing: params.followsHealing ?? false,
+      acceptsLosses: params.acceptsLosses ?? false,
     };
     const upload = await stores.upload(
       url,
@@ -286,7 +286,7 @@ export class BackupKeeper {
 
   /** Performs steps 2 and 3. */
   async #commit(
-    held: HeldState,
+    held: FencedBackupState,
     url: string,
     { upload, backups, isLastOfTopic, takenMs, digest }: {
       upload: UploadResult;
@@ -354,7 +354,7 @@ export class BackupKeeper {
   }
 
   /** Notes which repositories the stubs need, and which stubs cannot be read. Resolves to the missing objects. */
-  async #auditStubs(held: HeldState): Promise<string[]> {
+  async #auditStubs(held: FencedBackupState): Promise<string[]> {
     const { stores, dataFolders } = this.options;
     const readPaths = held.state.stubs.unreadable;
     const { urls, unreadable, missing } = await this.#withAllFolders(() =>
@@ -410,7 +410,7 @@ export class BackupKeeper {
   }
 
   /** Deletes the files of the backups that have expired. A sweep deletes their objects. */
-  async #expire(held: HeldState, url: string): Promise<void> {
+  async #expire(held: FencedBackupState, url: string): Promise<void> {
     const { stores, config } = this.options;
     const { state } = held;
     const backups = retainedBackups(state.backups, state.uptimeMs, config.get("backup.retention.ms"));
@@ -430,7 +430,7 @@ export class BackupKeeper {
     for (const { id } of left) await store.remove(id);
   }
 
-  #fenced<T>(run: (held: HeldState) => Promise<T>): Promise<T> {
+  #fenced<T>(run: (held: FencedBackupState) => Promise<T>): Promise<T> {
     const { disk, dataFolders: [dataFolder], clusterId, isKeeper } = this.options;
     return this.#operations.run(async () => {
       await makeDurableFolder(disk, backupFolder(dataFolder));
@@ -470,6 +470,6 @@ function backupIdOf(sequence: number, takenMs: number, random: Random): string {
   return `b${String(sequence).padStart(10, "0")}-${time}-${random.uuid().slice(0, 4)}`;
 }
 
-async function noteLost(held: HeldState, keys: readonly string[]): Promise<void> {
+async function noteLost(held: FencedBackupState, keys: readonly string[]): Promise<void> {
   if (keys.length > 0) await held.save({ lost: [...new Set([...held.state.lost, ...keys])] });
 }

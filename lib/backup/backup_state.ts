@@ -69,7 +69,7 @@ export function backupStateFile(disk: ReadOnlyDisk, dataFolder: string): JsonFil
 }
 
 /** The state under its fence. */
-export interface HeldState {
+export interface FencedBackupState {
   readonly fence: Fence;
   readonly state: BackupState;
   /** Durably changes the state. @throws {DiskError} */

@@ -27,7 +27,7 @@ import { hasOffsetsTopicRecord } from "../coordinator/groups/offsets_topic_recor
 import { changesAfterRestore, offsetsMovedBack } from "../coordinator/groups/restored_groups.ts";
 import { moveProducerIds } from "../coordinator/transactions/producer_id_space.ts";
 import { readTransaction } from "../coordinator/transactions/transaction_store.ts";
-import type { Detachment } from "../storage/image/log_image.ts";
+import type { DetachOptions } from "../storage/image/log_image.ts";
 import { Journal, type JournalEntry } from "../storage/journal/journal.ts";
 import { findJournalFiles } from "../storage/journal/journal_files.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
@@ -59,7 +59,7 @@ export interface GenerationOptions extends Volume {
 
 export interface NewGeneration {
   /** Every log must be written with this. */
-  readonly detachment: Detachment;
+  readonly detachment: DetachOptions;
   /** Why the backup's store has no record of this generation; null if it has. */
   readonly problem: string | null;
 }
@@ -99,8 +99,8 @@ export function moveOffsetsBack(volume: Volume, endOf: (topic: string, partition
   return changeJournals(volume, GROUP_SHARDS, (entries) => offsetsMovedBack(entries, endOf));
 }
 
-/** Returns {@link Detachment.epochAfter} for a topic that comes back into a running cluster. @throws {DiskError} */
-export async function topicEpochs({ disk, clock, dataFolder }: Volume): Promise<Detachment["epochAfter"]> {
+/** Returns {@link DetachOptions.epochAfter} for a topic that comes back into a running cluster. @throws {DiskError} */
+export async function topicEpochs({ disk, clock, dataFolder }: Volume): Promise<DetachOptions["epochAfter"]> {
   const { number, firstLeaderEpoch } = await readGeneration(disk, dataFolder);
   return (epoch) => Math.max(epoch, firstLeaderEpoch, epochByClock(clock, number)) + EPOCHS_PER_TOPIC;
 }

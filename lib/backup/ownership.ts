@@ -17,7 +17,7 @@ import { readIfExists } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Fence } from "../volume/fence.ts";
 import { Witness } from "../volume/state/witness.ts";
-import { type HeldState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
+import { type FencedBackupState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -33,7 +33,7 @@ interface OwnershipOptions {
 }
 
 /** Every method throws `DiskError`. */
-export class Ownership {
+export class RepositoryOwnership {
   constructor(private readonly options: OwnershipOptions) {}
 
   /** Durably notes the repository outside the state's folder. */
@@ -42,7 +42,7 @@ export class Ownership {
   }
 
   /** For a new state. A folder that has lost its state cannot prove that it owns its repository, but can heal from there. */
-  async checkLostState(held: HeldState): Promise<void> {
+  async checkLostState(held: FencedBackupState): Promise<void> {
     const { disk, stores, random, logger } = this.options;
     const bytes = await readIfExists(disk, this.#witness.path);
     if (bytes === null) return;
@@ -62,14 +62,14 @@ export class Ownership {
   }
 
   /** Leaves the repository if the data folder is a copy of another's files. Asks the store nothing otherwise. */
-  async checkFolder(held: HeldState): Promise<void> {
+  async checkFolder(held: FencedBackupState): Promise<void> {
     const inode = await inodeOfMark(held.fence);
     if (held.state.inode === undefined) await held.save({ inode });
     else if (held.state.inode !== inode) await this.#leave(held, inode);
   }
 
   /** Leaves the repository if a twin has changed it. Resolves to whether the repository is still this folder's. */
-  async checkRepository(held: HeldState): Promise<boolean> {
+  async checkRepository(held: FencedBackupState): Promise<boolean> {
     const { stores, config } = this.options;
     const { backups, discarded, claim, nextClaim, inode } = held.state;
     const url = repositoryUrl(config, held.state);
@@ -83,7 +83,7 @@ export class Ownership {
   }
 
   /** Resolves to whether this folder may delete in the repository at `url`. If not, it has left that repository. */
-  async claim(held: HeldState, url: string): Promise<boolean> {
+  async claim(held: FencedBackupState, url: string): Promise<boolean> {
     const { stores, random } = this.options;
     const { claim } = held.state;
     // A crash may have left this claim in the store.
@@ -97,7 +97,7 @@ export class Ownership {
   }
 
   /** Begins a new repository. New pins keep what the stubs need; the pins so far are the other folder's to release. */
-  async #leave(held: HeldState, inode: string | undefined): Promise<void> {
+  async #leave(held: FencedBackupState, inode: string | undefined): Promise<void> {
     const { random, logger, clusterId } = this.options;
     const { state } = held;
     // A deposed keeper would take its successor's backup for another cluster's.
@@ -122,7 +122,7 @@ export class Ownership {
   }
 
   /** Writes the pins of a folder that has left its repository. A store that is away gets them at the next call. */
-  async renewPins({ state }: HeldState): Promise<void> {
+  async renewPins({ state }: FencedBackupState): Promise<void> {
     for (const { url, key } of state.pins.filter(({ key }) => key.endsWith(PINS_ALL))) {
       await this.options.stores.touch(url, key).catch(ignoreDiskError);
     }

@@ -31,7 +31,7 @@ import { backupFolder } from "./paths.ts";
 import { partitionsOf } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary } from "./repository/repository.ts";
-import { type Incompleteness, RestoreSource } from "./restore_source.ts";
+import { type RestoreOmissions, RestoreSource } from "./restore_source.ts";
 import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
 import type { Stores } from "./store_work.ts";
@@ -66,7 +66,7 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
     readonly retention: RetentionReport;
   }[];
   /** Brokers of version 0.1.0 do not tell. */
-  readonly lacks?: Incompleteness;
+  readonly lacks?: RestoreOmissions;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
   /** Of a whole cluster: why the store has no record of the new generation; null if it has. */

@@ -4,7 +4,7 @@ import { CommandFailure } from "../base/command_errors.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { type BackedUpOffsets, rangeIn } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { type Detachment, EMPTY_IMAGE, writeLog } from "../storage/image/log_image.ts";
+import { type DetachOptions, EMPTY_IMAGE, writeLog } from "../storage/image/log_image.ts";
 import type { Disk } from "../volume/disk/disk.ts";
 import { type Gap, gapText, isHole, partitionPath } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
@@ -29,14 +29,14 @@ interface SourceOptions {
 }
 
 /** What a restore has done without. */
-export interface Incompleteness {
+export interface RestoreOmissions {
   readonly gaps: readonly Gap[];
   /** Such as `__cluster/groups/3`. */
   readonly lostJournals: readonly string[];
 }
 
 /** Returns one line for each thing that is lacking. */
-export function incompletenessLines({ gaps, lostJournals }: Incompleteness): string[] {
+export function omissionLines({ gaps, lostJournals }: RestoreOmissions): string[] {
   const contentOf = (path: string) =>
     path.includes("groups") ? "committed offsets" : "the outcomes of the last transactions";
   return [...gaps.map(gapText), ...lostJournals.map((path) => `${path} is lost, with ${contentOf(path)}`)];
@@ -44,7 +44,7 @@ export function incompletenessLines({ gaps, lostJournals }: Incompleteness): str
 
 /** Every method throws `DiskError`. */
 export class RestoreSource {
-  readonly lacks: Incompleteness;
+  readonly lacks: RestoreOmissions;
   readonly #lostPaths: ReadonlySet<string>;
 
   private constructor(
@@ -73,7 +73,7 @@ export class RestoreSource {
     const backup = await stores.backup(url, backupKey(id));
     const source = new RestoreSource(options, backup, (await stores.coverage(backup)).offsets, found);
     if (allowsIncomplete || source.isWhole) return source;
-    const lines = incompletenessLines(source.lacks);
+    const lines = omissionLines(source.lacks);
     throw new CommandFailure([
       `backup ${id} is incomplete:`,
       ...lines.slice(0, NAMED_LOSSES).map((line) => `- ${line}`),
@@ -112,7 +112,7 @@ export class RestoreSource {
     { name, topicId }: TopicDefinition,
     index: number,
     folder: string,
-    detachment: Detachment,
+    detachment: DetachOptions,
   ): Promise<string[]> {
     const { disk, stores } = this.options;
     const holes = this.lacks.gaps

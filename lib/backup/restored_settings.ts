@@ -15,7 +15,7 @@ import {
   parseOverrides,
   type TopicOverrides,
 } from "../config/topic_config.ts";
-import { logConfigOf } from "../storage/log_config_of_topic.ts";
+import { logConfigOf } from "../storage/log/log_config.ts";
 import type { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { retentionDueMs } from "../storage/unopened_log.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";

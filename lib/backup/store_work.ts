@@ -28,7 +28,7 @@ import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_p
 import { Upload } from "./repository/upload.ts";
 import { type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
 import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { type Findings, planSweep, type SweepPlan } from "./sweep.ts";
+import { planSweep, type SweepFindings, type SweepPlan } from "./sweep.ts";
 import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;
@@ -173,7 +173,7 @@ export class StoreWork {
   /** See {@link planSweep}. */
   async planSweep(
     url: string,
-    { ids, dataFolders, before }: { ids: string[]; dataFolders: readonly string[]; before: Findings | undefined },
+    { ids, dataFolders, before }: { ids: string[]; dataFolders: readonly string[]; before: SweepFindings | undefined },
     { cells }: SharedProgress,
   ): Promise<SweepPlan> {
     const stubs = await findStubs(this.machine.disk, dataFolders);

@@ -23,14 +23,14 @@ const findingsSchema = z.object({
     .default({}),
 });
 /** What a sweep tells the next. */
-export type Findings = z.infer<typeof findingsSchema>;
+export type SweepFindings = z.infer<typeof findingsSchema>;
 
-export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Findings> {
+export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<SweepFindings> {
   return new JsonFile(disk, `${backupFolder(dataFolder)}/unused.json`, findingsSchema.parse, { isCompact: true });
 }
 
 export interface SweepPlan {
-  readonly findings: Findings;
+  readonly findings: SweepFindings;
   /** The keys of the objects to delete. */
   readonly deleted: string[];
   readonly trimmed: PackUse[];
@@ -54,7 +54,7 @@ export function emptyPlan(): SweepPlan {
  */
 export async function planSweep(
   repository: Repository,
-  { ids, stubs, before }: { ids: readonly string[]; stubs: readonly FoundStub[]; before: Findings | undefined },
+  { ids, stubs, before }: { ids: readonly string[]; stubs: readonly FoundStub[]; before: SweepFindings | undefined },
   progress: SharedProgress,
 ): Promise<SweepPlan> {
   const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);

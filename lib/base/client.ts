@@ -19,7 +19,7 @@ export function clientOf(
 }
 
 /** Runs `work` for a client. All that `work` starts, also asynchronously, has this {@link currentClient}. */
-export function actingFor<T>(client: string, work: () => T): T {
+export function runAsClient<T>(client: string, work: () => T): T {
   return acting.run(client, work);
 }
 

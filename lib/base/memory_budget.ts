@@ -125,7 +125,7 @@ export class MemoryPool {
 }
 
 /** The memory of one thing whose size changes. Growth is charged to the client that causes it. */
-export class Holding {
+export class MemoryReservation {
   #bytes = 0;
   /** The clients that are charged, in order of their first growth. */
   readonly #payers: { readonly client: string; bytes: number }[] = [];

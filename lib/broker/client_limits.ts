@@ -12,7 +12,7 @@ const LOG_INTERVAL_MS = 60_000;
 
 /** Creates the memory budget of a worker's clients. It logs shortages. */
 export function clientMemoryBudget({ clock, logger }: Platform, config: BrokerConfig): MemoryBudget {
-  const memory = memoryBudget(config.get("client.memory.max.bytes"), config.shareOf("queued.max.request.bytes"));
+  const memory = memoryBudget(config.get("client.memory.max.bytes"), config.perWorker("queued.max.request.bytes"));
   for (const [name, pool] of Object.entries(memory)) {
     let loggedMs = -Infinity;
     pool.onShortage = (client) => {

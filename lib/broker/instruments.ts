@@ -9,7 +9,7 @@ import type { AnyHandler } from "../network/server/handler.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
 
 /** The objects of a running broker that the hooks can access. */
-export interface Internals {
+export interface BrokerInternals {
   readonly broker: Broker;
   readonly connections: ReadonlySet<Connection>;
   /** Runs retention and compaction now. */
@@ -22,5 +22,5 @@ export interface Instruments {
   /** Returns the handler to use in place of `handler`. */
   wrap(handler: AnyHandler, broker: Broker): AnyHandler;
   /** Called before the broker accepts connections. */
-  attach(internals: Internals): void;
+  attach(internals: BrokerInternals): void;
 }

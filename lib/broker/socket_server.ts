@@ -20,7 +20,7 @@ import { brokerInfo, connectionMetrics, type RequestMetrics } from "./metrics/re
 import type { SharedUsage } from "./workers/shared_usage.ts";
 
 export interface SocketServerOptions {
-  readonly guard: GuardedDisk;
+  readonly guardedDisk: GuardedDisk;
   readonly membership: Membership;
   readonly authentication: Authentication;
   readonly counters: NetworkCounters;
@@ -34,7 +34,7 @@ export interface SocketServerOptions {
 /** Returns the registry to which listeners hand their connections. Adds its metrics to `exported`. */
 export function createSocketServer(
   broker: Broker,
-  { guard, membership, authentication, counters, requests, exported, usage, instruments }: SocketServerOptions,
+  { guardedDisk, membership, authentication, counters, requests, exported, usage, instruments }: SocketServerOptions,
 ): ConnectionRegistry {
   const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
   const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
@@ -59,8 +59,8 @@ export function createSocketServer(
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   exported.add(() => [brokerInfo(nodeId, broker.listeners)]);
-  membership.listen({ sessionLost: () => void closeIfVolumeHangs(broker, guard, registry) });
-  guard.descriptors.clients = registry;
+  membership.listen({ sessionLost: () => void closeIfVolumeHangs(broker, guardedDisk, registry) });
+  guardedDisk.descriptors.clients = registry;
   return registry;
 }
 

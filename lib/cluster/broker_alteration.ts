@@ -1,7 +1,7 @@
 /** Applies AlterConfigs and IncrementalAlterConfigs to the dynamic settings of one broker or of all. Pure. */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
-import { type Alteration, applyAlteration, type OwnValues } from "../config/alteration.ts";
+import { type Alteration, applyAlteration, type ConfigOverrides } from "../config/alteration.ts";
 import { type ListenerSettingName, scopedSetting } from "../config/authentication_settings.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { cordonProblem } from "../config/data_folder_settings.ts";
@@ -15,9 +15,9 @@ import type { AlteredLayer } from "./broker_config_store.ts";
 export function alterBroker(
   config: BrokerConfig,
   layer: AlteredLayer,
-  own: OwnValues,
+  own: ConfigOverrides,
   alteration: Alteration,
-): OwnValues | Refusal {
+): ConfigOverrides | Refusal {
   const altered = applyAlteration(own, alteration, {
     invalidValue: ErrorCode.INVALID_REQUEST,
     find: (name) => alterable(name, layer),

@@ -7,7 +7,7 @@
 
 import * as z from "zod";
 import { isRefusal, type Refusal } from "../base/errors.ts";
-import type { OwnValues } from "../config/alteration.ts";
+import type { ConfigOverrides } from "../config/alteration.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { formatSetting, parseSetting, type SettingValue } from "../config/setting.ts";
 import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../config/settings.ts";
@@ -74,7 +74,7 @@ export class ConfigStore {
         parse: (json) => groupsSchema.parse(json),
         apply({ groups }) {
           config.groupOverrides = new Map(
-            groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings)) as OwnValues]),
+            groups.map(({ groupId, settings }) => [groupId, new Map(Object.entries(settings)) as ConfigOverrides]),
           );
         },
       }),
@@ -107,7 +107,7 @@ export class ConfigStore {
   }
 
   /** Replaces a layer with the result of `alter`. Resolves to null when the change is durable and in effect. */
-  alter(layer: AlteredLayer, alter: (present: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+  alter(layer: AlteredLayer, alter: (present: ConfigOverrides) => ConfigOverrides | Refusal): Promise<Refusal | null> {
     return this.#files[layer].alter((stored) => {
       const { values, foreign } = parseStored(stored);
       const altered = alter(new Map<string, SettingValue>([...Object.entries(foreign), ...values]));
@@ -116,7 +116,7 @@ export class ConfigStore {
   }
 
   /** Like {@link alter}, for the overrides of a group. */
-  alterGroup(groupId: string, alter: (present: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+  alterGroup(groupId: string, alter: (present: ConfigOverrides) => ConfigOverrides | Refusal): Promise<Refusal | null> {
     return this.#files.groups.alter((stored) => {
       const altered = alter(this.config.groupOverrides.get(groupId) ?? new Map());
       if (isRefusal(altered)) return altered;
@@ -127,7 +127,10 @@ export class ConfigStore {
   }
 
   /** Like {@link alter}, for a subscription to client metrics. A subscription without settings is removed. */
-  alterSubscription(name: string, alter: (present?: OwnValues) => OwnValues | Refusal): Promise<Refusal | null> {
+  alterSubscription(
+    name: string,
+    alter: (present?: ConfigOverrides) => ConfigOverrides | Refusal,
+  ): Promise<Refusal | null> {
     return this.#files.subscriptions.alter((stored) => {
       const altered = alter(this.config.clientSubscriptions.get(name));
       if (isRefusal(altered)) return altered;
@@ -206,7 +209,7 @@ function parseStored({ settings }: StoredSettings): { values: Values; foreign: R
   return { values, foreign };
 }
 
-function toStored(values: OwnValues): StoredSettings {
+function toStored(values: ConfigOverrides): StoredSettings {
   const settings: Record<string, string> = {};
   for (const [name, value] of values) {
     settings[name] = isBrokerSettingName(name) ? formatSetting(brokerSettings[name], value) ?? "" : String(value);

@@ -5,7 +5,7 @@
  */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../base/errors.ts";
-import { type Alteration, applyAlteration, type OwnValues } from "./alteration.ts";
+import { type Alteration, applyAlteration, type ConfigOverrides } from "./alteration.ts";
 import type { BrokerConfig } from "./broker_config.ts";
 import {
   asLimit,
@@ -95,7 +95,7 @@ export type GroupSettingName = keyof typeof groupSettings;
 /** Returns the value in effect for a group with these overrides, clamped to the current bounds. */
 export function groupSettingValue<Name extends GroupSettingName>(
   name: Name,
-  own: OwnValues | undefined,
+  own: ConfigOverrides | undefined,
   config: BrokerConfig,
 ) {
   const value = asLimit(own?.get(name) ?? brokerValue(`group.${name}`, config) ?? groupSettings[name].defaultValue);
@@ -117,10 +117,10 @@ function boundsOf(name: string, config: BrokerConfig): { min: number | undefined
 /** Returns a group's overrides after the alteration, or a refusal. */
 export function alterGroup(
   config: BrokerConfig,
-  own: OwnValues,
+  own: ConfigOverrides,
   alteration: Alteration,
   invalidName: Refusal | null = null,
-): OwnValues | Refusal {
+): ConfigOverrides | Refusal {
   const altered = applyAlteration(own, alteration, {
     invalidName,
     find: (name) => bounded(name, config),

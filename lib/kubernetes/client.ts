@@ -17,7 +17,7 @@ import {
   type WatchOptions,
 } from "./api.ts";
 import type { ApiServer, ApiServerOptions } from "./api_server.ts";
-import { dryRunResult, errorOf, eventOf, listOf, objectOf, shaped } from "./responses.ts";
+import { dryRunResult, errorOf, eventOf, listOf, objectOf, parseResponsePart } from "./responses.ts";
 
 export interface KubeClientOptions extends ApiServerOptions {
   /** The request timeout. */
@@ -162,7 +162,7 @@ class KubeClient implements KubeApi {
   }
 
   async #dryRun(call: Call): Promise<void> {
-    shaped(dryRunResult, await this.#ask({ ...call, query: { ...call.query, dryRun: "All" } }));
+    parseResponsePart(dryRunResult, await this.#ask({ ...call, query: { ...call.query, dryRun: "All" } }));
   }
 
   #createCall(kind: ResourceKind, body: KubeObject): Call {

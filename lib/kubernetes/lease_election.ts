@@ -4,7 +4,7 @@
  * Invariants:
  * - another holder's lease expires only after it has been unchanged for the duration *recorded in it*, measured on the
  *   local monotonic clock from the last observed change; its timestamps are informational and never compared;
- * - the holder gives up earlier, regardless of the API server: after {@link RENEW_SHARE} of the duration, measured from
+ * - the holder gives up earlier, regardless of the API server: after {@link RENEW_FRACTION} of the duration, measured from
  *   the *start* of the last renewal on the monotonic clock;
  * - a jump of the wall clock ends no term, but the machine may have slept: see {@link LeaseElection.isCertain};
  * - a deleted lease is recreated by its holder; candidates that saw the lease wait one duration after it vanishes;
@@ -20,7 +20,7 @@ import { Backoff } from "../base/async/retry.ts";
 import { type Clock, type Random, sleep } from "../base/clock.ts";
 import { errorText } from "../base/observability/logger.ts";
 import { apiVersionOf, causeOf, type KubeApi, KubeError, type KubeObject, leases } from "./api.ts";
-import { malformed, shaped } from "./responses.ts";
+import { malformed, parseResponsePart } from "./responses.ts";
 
 export interface LeaseElectionOptions {
   readonly api: KubeApi;
@@ -38,7 +38,7 @@ export interface LeaseElectionOptions {
 }
 
 /** The fraction of the lease duration after which a holder that could not renew steps down. */
-const RENEW_SHARE = 2 / 3;
+const RENEW_FRACTION = 2 / 3;
 /** Attempts to acquire or renew per lease duration. */
 const POLLS_PER_DURATION = 5;
 /** The first pause after a failure. Later pauses grow to the usual interval. */
@@ -143,7 +143,7 @@ export class LeaseElection {
   }
 
   #isRecent(by: keyof Moment): boolean {
-    return this.#renewedAt !== null && this.#now()[by] - this.#renewedAt[by] < this.#durationMs * RENEW_SHARE;
+    return this.#renewedAt !== null && this.#now()[by] - this.#renewedAt[by] < this.#durationMs * RENEW_FRACTION;
   }
 
   async #run(): Promise<void> {
@@ -177,7 +177,7 @@ export class LeaseElection {
       if (!this.#hasExpired(null) && !this.isCertain) return false;
       return this.#confirms(await api.create(leases, this.#object(null, {})));
     }
-    const spec = shaped(leaseSpec, found.spec);
+    const spec = parseResponsePart(leaseSpec, found.spec);
     this.#noteSpec(spec);
     const hasExpired = this.#hasExpired(found.metadata.resourceVersion ?? "");
     if (!hasExpired && this.#holder !== "" && this.#holder !== identity) return false;
@@ -186,7 +186,7 @@ export class LeaseElection {
 
   /** Checks the response to a write. @throws {KubeError} unless it names this process */
   #confirms(written: KubeObject): true {
-    const spec = shaped(leaseSpec, written.spec);
+    const spec = parseResponsePart(leaseSpec, written.spec);
     if (spec.holderIdentity !== this.options.identity) throw malformed("the written lease names another holder");
     this.#noteSpec(spec);
     this.#seen = null;
@@ -231,7 +231,7 @@ export class LeaseElection {
   async #release(): Promise<void> {
     const { api, name, identity, clock } = this.options;
     const found = await api.get(leases, name);
-    const spec = shaped(leaseSpec, found?.spec);
+    const spec = parseResponsePart(leaseSpec, found?.spec);
     if (found === null || spec.holderIdentity !== identity) return;
     const leaseTransitions = Math.max(this.#floor, spec.leaseTransitions ?? 0);
     const released = { ...spec, leaseTransitions, holderIdentity: "", renewTime: microTime(clock.wallMs()) };

@@ -42,7 +42,7 @@ export function malformed(problem: string): KubeError {
 }
 
 /** Parses part of a response. @throws {KubeError} */
-export function shaped<T>(schema: z.ZodType<T>, json: unknown): T {
+export function parseResponsePart<T>(schema: z.ZodType<T>, json: unknown): T {
   const parsed = schema.safeParse(json);
   if (parsed.success) return parsed.data;
   const [{ path, message }] = parsed.error.issues;
@@ -56,20 +56,20 @@ function typed(kind: ResourceKind, item: z.infer<typeof object>): KubeObject {
 
 /** Parses the response to a request for the object `name`. @throws {KubeError} */
 export function objectOf(kind: ResourceKind, name: string, json: unknown): KubeObject {
-  const found = shaped(object, json);
+  const found = parseResponsePart(object, json);
   if (found.metadata.name !== name) throw malformed(`asked for ${name}, got ${found.metadata.name}`);
   return typed(kind, found);
 }
 
 /** Parses a list. @throws {KubeError} */
 export function listOf(kind: ResourceKind, json: unknown): KubeList {
-  const { items, metadata: { resourceVersion } } = shaped(list, json);
+  const { items, metadata: { resourceVersion } } = parseResponsePart(list, json);
   return { items: items.map((item) => typed(kind, item)), resourceVersion };
 }
 
 /** Parses a watch event. @throws {KubeError} also for an event that reports an error */
 export function eventOf(kind: ResourceKind, json: unknown): WatchEvent {
-  const { type, object } = shaped(event, json);
+  const { type, object } = parseResponsePart(event, json);
   if (type === "ERROR") throw errorOf(object.code ?? 500, JSON.stringify(object));
   if (type === "BOOKMARK") return { type, resourceVersion: object.metadata.resourceVersion };
   return { type, object: typed(kind, object) };

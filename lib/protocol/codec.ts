@@ -42,7 +42,7 @@ export function decode<Value, Input>(
  *
  * @throws MalformedFrame when the bytes do not start with a valid message.
  */
-export function decodeFront<Value, Input>(
+export function decodeIgnoringTrailing<Value, Input>(
   message: Message<Value, Input>,
   version: number,
   bytes: Uint8Array,
@@ -97,7 +97,7 @@ export function prefixOf(bytes: Uint8Array): number {
   return bytes[0] << 8 | bytes[1];
 }
 
-/** Like {@link decodeFront}, from the position of a cursor. Updates the cursor. */
+/** Like {@link decodeIgnoringTrailing}, from the position of a cursor. Updates the cursor. */
 export function decodeAt<Value, Input>(
   message: Message<Value, Input>,
   version: number,

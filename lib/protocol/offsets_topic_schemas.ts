@@ -6,7 +6,7 @@
 import { array, bytes, int32, int64, int64Exact, int8, message, type Shape, string, struct, uuid } from "./schema.ts";
 
 /** Declares a record of an internal log. */
-export function data<S extends Shape>(name: string, versions: string, flexible: string, shape: S) {
+export function recordSchema<S extends Shape>(name: string, versions: string, flexible: string, shape: S) {
   return message({ name, apiKey: -1, type: "data", versions, flexible }, shape);
 }
 
@@ -20,7 +20,7 @@ export const RecordType = {
   CURRENT_ASSIGNMENT: 8,
 } as const;
 
-export const offsetCommitValue = data("OffsetCommitValue", "1-3", "none", {
+export const offsetCommitValue = recordSchema("OffsetCommitValue", "1-3", "none", {
   offset: int64Exact(),
   leaderEpoch: int32().since(3),
   metadata: string(),
@@ -28,7 +28,7 @@ export const offsetCommitValue = data("OffsetCommitValue", "1-3", "none", {
   expiresAtMs: int64().until(1),
 });
 
-export const groupMetadataValue = data("GroupMetadataValue", "3", "none", {
+export const groupMetadataValue = recordSchema("GroupMetadataValue", "3", "none", {
   protocolType: string(),
   generationId: int32(),
   protocolName: string().nullable(),
@@ -46,9 +46,9 @@ export const groupMetadataValue = data("GroupMetadataValue", "3", "none", {
   })),
 });
 
-export const consumerGroupValue = data("ConsumerGroupMetadataValue", "0", "0+", { epoch: int32() });
+export const consumerGroupValue = recordSchema("ConsumerGroupMetadataValue", "0", "0+", { epoch: int32() });
 
-export const memberMetadataValue = data("ConsumerGroupMemberMetadataValue", "0", "0+", {
+export const memberMetadataValue = recordSchema("ConsumerGroupMemberMetadataValue", "0", "0+", {
   instanceId: string().nullable(),
   rackId: string().nullable(),
   clientId: string(),
@@ -61,11 +61,11 @@ export const memberMetadataValue = data("ConsumerGroupMemberMetadataValue", "0",
 
 export const topicPartitions = () => array(struct({ topicId: uuid(), partitions: array(int32()) }));
 
-export const targetAssignmentValue = data("ConsumerGroupTargetAssignmentMemberValue", "0", "0+", {
+export const targetAssignmentValue = recordSchema("ConsumerGroupTargetAssignmentMemberValue", "0", "0+", {
   target: topicPartitions(),
 });
 
-export const currentAssignmentValue = data("ConsumerGroupCurrentMemberAssignmentValue", "0", "0+", {
+export const currentAssignmentValue = recordSchema("ConsumerGroupCurrentMemberAssignmentValue", "0", "0+", {
   epoch: int32(),
   previousEpoch: int32(),
   state: int8(),

@@ -53,7 +53,7 @@ export class FencedError extends DiskError {
 }
 
 /** Who acquires a fence. */
-export interface Candidate {
+export interface FenceCandidate {
   /** Letters, digits, `_` and `-`. Roles that share a folder do not affect each other. */
   readonly role: string;
   /** A candidate yields to an owner with a higher epoch, and deposes all others. */
@@ -85,7 +85,7 @@ export class Fence implements AsyncDisposable {
   #entries: readonly Entry[] = [];
   #hasDeposed = false;
 
-  private constructor(disk: Disk, readonly folder: string, { role, topicId = "", epoch }: Candidate) {
+  private constructor(disk: Disk, readonly folder: string, { role, topicId = "", epoch }: FenceCandidate) {
     const name = `.owner.${role}.${topicId}.${epoch}.${uniqueSuffix(disk)}`;
     assert(OWNER_NAME.test(name), `invalid owner name: ${name}`);
     this.#disk = disk;
@@ -97,7 +97,7 @@ export class Fence implements AsyncDisposable {
    * Deposes the role's earlier owners in `folder`, which must exist. Of two candidates, at least one sees the other.
    * An owner that has released its fence leaves no trace, so the caller must still compare the epoch in the files.
    */
-  static async acquire(disk: Disk, folder: string, candidate: Candidate): Promise<Fence> {
+  static async acquire(disk: Disk, folder: string, candidate: FenceCandidate): Promise<Fence> {
     const fence = new Fence(disk, folder, candidate);
     const ownName = basename(fence.#own.path);
     try {

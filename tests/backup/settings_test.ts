@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { resolveSettings, type SettingSources, type StartSettings } from "../../cli/broker_settings.ts";
 import { INHERITANCE_PATH, inheritAsController } from "../../lib/backup/settings/inheritance.ts";
-import { WAIVER } from "../../lib/backup/settings/saved_settings.ts";
+import { WAIVER_SETTING } from "../../lib/backup/settings/saved_settings.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
 import { BrokerConfig, type StaticSettings } from "../../lib/config/broker_config.ts";
 import { brokerSettings } from "../../lib/config/settings.ts";
@@ -56,7 +56,7 @@ Deno.test("A backup holds no secret, and a broker starts only when each is given
   assert.deepEqual(pathsIn(folder, /./).filter((path) => Deno.readTextFileSync(path).includes("gouda")), []);
   await startOn(folder, secret);
   await assert.rejects(startOn(folder), /delegation.token.secret.key: .* give it again/);
-  await startOn(await restore(), { [WAIVER]: "delegation.token.secret.key" });
+  await startOn(await restore(), { [WAIVER_SETTING]: "delegation.token.secret.key" });
 });
 
 Deno.test("Damaged settings keep a broker from starting", async () => {
@@ -103,7 +103,7 @@ Deno.test("No listener is more open than before, unless that is waived", () => {
   ];
   for (const [before, after, lack] of cases) {
     assert.throws(() => afterRestore(before, after), new RegExp(`had: ${lack}.*give --listen`));
-    afterRestore(before, `${after} ${WAIVER}=listeners`);
+    afterRestore(before, `${after} ${WAIVER_SETTING}=listeners`);
     afterRestore(before, before);
   }
   assert.throws(() => afterRestore("", "", { isContainer: true }), /loopback only/);
@@ -118,7 +118,7 @@ Deno.test("The rules of listeners, the authorizer and the console are inherited"
   assert.deepEqual(after.savedSettings, resolved(before).savedSettings);
   assert.ok(after.console!.isReadOnly);
   assert.equal(afterRestore("console-listen=none", "").console, null);
-  assert.deepEqual(afterRestore(before, `${WAIVER}=all`).inherited, []);
+  assert.deepEqual(afterRestore(before, `${WAIVER_SETTING}=all`).inherited, []);
 });
 
 Deno.test("A changed synonym replaces an inherited setting, and an unchanged one does not", () => {

@@ -10,16 +10,16 @@ import {
   type AclOperation,
   aclProblem,
   CLUSTER,
+  matchesAclFilter,
   operationCodes,
-  selects,
-  spelled,
+  parseCodeName,
   WILDCARD,
 } from "../../../lib/security/authorization/acl.ts";
 import { AclStore } from "../../../lib/security/authorization/acl_store.ts";
 import { AclTable } from "../../../lib/security/authorization/acl_table.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ExitCode, exitCode } from "../../exit.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { withVolumeState } from "../volume_state.ts";
 
 interface AclOptions extends ConnectedOptions {
@@ -49,20 +49,20 @@ export async function add(context: CommandContext, user: string, permission: Acl
   }
   if (problems.length > 0) throw new UsageError([...new Set(problems)]);
   await withAcls(context, options, (source) => source.create(acls));
-  say(context, options, acls, aclTable);
+  printResult(context, options, acls, aclTable);
 }
 
 export async function list(context: CommandContext, user: string | undefined, options: AclOptions) {
   const filters = filtersOf(options, { principal: user && principalOf(user), patternType: "match" });
   const all = await withAcls(context, options, (source) => source.list());
-  say(context, options, all.filter((acl) => filters.some((filter) => selects(filter, acl))), aclTable);
+  printResult(context, options, all.filter((acl) => filters.some((filter) => matchesAclFilter(filter, acl))), aclTable);
 }
 
 export async function remove(context: CommandContext, user: string, options: AclOptions) {
   const filters = filtersOf(options, { principal: principalOf(user), permission: options.deny ? "Deny" : "Allow" });
   const removed = await withAcls(context, options, (source) => source.remove(filters));
   if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas admin acls list");
-  say(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
+  printResult(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
 }
 
 export async function test(context: CommandContext, user: string, options: AclOptions): Promise<ExitCode> {
@@ -89,7 +89,7 @@ export async function test(context: CommandContext, user: string, options: AclOp
     name,
     ...rules.explain(subject, operation, type, name),
   }));
-  say(
+  printResult(
     context,
     options,
     verdicts,
@@ -121,7 +121,7 @@ function resourcesOf(options: AclOptions): Pick<Acl, "type" | "name" | "patternT
 function operationsOf(options: AclOptions): AclOperation[] {
   const flags = (["read", "write", "describe"] as const).filter((flag) => options[flag]);
   return [...flags, ...options.operation ?? []].map((text) => {
-    const operation = spelled(operationCodes, text);
+    const operation = parseCodeName(operationCodes, text);
     if (operation !== undefined) return operation;
     throw new UsageError([
       `--operation: ${text} is unknown, expected one of ${Object.keys(operationCodes).join(", ")}`,

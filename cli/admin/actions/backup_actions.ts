@@ -17,7 +17,7 @@ import {
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { incompletenessLines } from "../../../lib/backup/restore_source.ts";
+import { omissionLines } from "../../../lib/backup/restore_source.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
@@ -33,9 +33,9 @@ import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
 import { sizeText, timeText } from "../../text_table.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { restoreAdvice } from "./restore_advice.ts";
-import { liftedLines, limitsText } from "./retention_text.ts";
+import { liftedRetentionLines, limitsText } from "./retention_text.ts";
 import { configsOf } from "./topics_actions.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
@@ -44,7 +44,7 @@ type Options = ConnectedOptions & { readonly [Name in "backup" | "data" | "topic
 
 export async function run(context: CommandContext, options: Options & { readonly acceptLosses?: true }): Promise<void> {
   const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptLosses, show));
-  say(context, options, report, ({ id, bytes, uploadedBytes, problems = [] }) => {
+  printResult(context, options, report, ({ id, bytes, uploadedBytes, problems = [] }) => {
     const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
     if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
     return `backup ${id} was made, but not every record can be read back:\n${bulleted(problems)}`;
@@ -64,11 +64,11 @@ export async function status(context: CommandContext, from: string | undefined, 
         await stores.backup(url, backupKey(id)).then(summarySchema.parse, ignoreLost) ?? [];
       return { url, backups: (await mapLimited(ids.reverse(), REQUESTS_AT_ONCE, read)).flat() };
     });
-    return say(context, options, found, ({ url, backups }) => `${url}\n\n${backupTable(backups)}`);
+    return printResult(context, options, found, ({ url, backups }) => `${url}\n\n${backupTable(backups)}`);
   }
   const found = await withCluster(context, options, backupHealth);
   if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
-  say(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, formerUrls, pins }) =>
+  printResult(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, formerUrls, pins }) =>
     [
       `${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`,
       ...ageMs === null ? [] : [`holds all but the last ${Math.ceil(ageMs / 1000)} s`],
@@ -102,7 +102,7 @@ export async function verify(context: CommandContext, from: string | undefined, 
   );
   const lines = unreadableRecords(found);
   const objects = rows.length === 0 ? "" : table(["OBJECT", "PROBLEM", "PART OF"], rows);
-  say(context, options, found, ({ id }) => objects + bulleted(lines) || `backup ${id} is intact\n`);
+  printResult(context, options, found, ({ id }) => objects + bulleted(lines) || `backup ${id} is intact\n`);
   if (rows.length > 0) {
     throw new CommandFailure(`backup ${found.id} has lost ${counted(found.losses.length, "object")}`);
   }
@@ -118,7 +118,7 @@ export async function restore(
   const configs = configsOf(options);
   let report: RestoreReport;
   if (topic !== undefined && data === undefined) {
-    const order = {
+    const params = {
       url: url ?? null,
       backup: id ?? null,
       topic,
@@ -126,7 +126,7 @@ export async function restore(
       configs,
       allowsIncomplete,
     };
-    report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, order, show));
+    report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, params, show));
   } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
     const dataFolder = resolve(data).replaceAll(sep, "/");
     await keepOwnerOf(dataFolder);
@@ -138,12 +138,12 @@ export async function restore(
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
   const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
-  say(context, options, report, ({ topics, id, takenMs, url, lacks, pinProblem, generationProblem }) =>
+  printResult(context, options, report, ({ topics, id, takenMs, url, lacks, pinProblem, generationProblem }) =>
     [
       table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
-      ...liftedLines(topics),
+      ...liftedRetentionLines(topics),
       `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
-      ...(lacks ? incompletenessLines(lacks) : []).map((line) => `- ${line}`),
+      ...(lacks ? omissionLines(lacks) : []).map((line) => `- ${line}`),
       ...lacks?.gaps.length ? ["Transactions that wrote to these partitions may be incomplete."] : [],
       `Brokers read from ${url} until they have copied the records.`,
       ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],

@@ -9,7 +9,7 @@ import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
 import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { say, table } from "../connected.ts";
+import { printResult, table } from "../cluster_options.ts";
 import { readPassword } from "../login.ts";
 
 export async function create(
@@ -73,7 +73,7 @@ export async function show(
     const cells = rows.map((
       row,
     ) => [row.principal ?? "refused: no rule matches", row.subject, row.issuer, row.expires]);
-    say(context, options, rows, () => table(["PRINCIPAL", "SUBJECT", "ISSUER", "EXPIRES"], cells));
+    printResult(context, options, rows, () => table(["PRINCIPAL", "SUBJECT", "ISSUER", "EXPIRES"], cells));
   } catch (error) {
     throw new CommandFailure(`${file}: ${errorText(error, { forPeople: true })}`);
   }

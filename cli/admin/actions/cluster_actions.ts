@@ -3,9 +3,9 @@
 import { type ClusterSummary, countBrokers, type PartitionRow } from "../../../lib/admin/operations/cluster_rows.ts";
 import {
   describeHealth,
+  nullIfUnreachable,
   partitionStates,
   type ReportedPartition,
-  unlessAway,
 } from "../../../lib/admin/operations/health.ts";
 import {
   servedBrokers,
@@ -24,7 +24,14 @@ import { healthHeader } from "../../../lib/security/authentication/cluster_secre
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { usedDataFolderOf } from "../../volume/data_folder.ts";
-import { asksKubernetes, type ConnectedOptions, namesCluster, say, table, withCluster } from "../connected.ts";
+import {
+  type ConnectedOptions,
+  hasClusterFlag,
+  printResult,
+  table,
+  usesKubernetesDiscovery,
+  withCluster,
+} from "../cluster_options.ts";
 
 export interface VolumeOptions {
   readonly data?: string | undefined;
@@ -40,14 +47,14 @@ function asksBroker({ environment }: CommandContext, options: SourceOptions): bo
   if (data !== undefined && bootstrap !== undefined) {
     throw new UsageError(["--data and --bootstrap are mutually exclusive"]);
   }
-  if (data !== undefined && asksKubernetes(options)) {
+  if (data !== undefined && usesKubernetesDiscovery(options)) {
     throw new UsageError(["--data: cannot be combined with --cluster, --namespace, --kube-context"]);
   }
   if (data !== undefined && options.profile !== undefined) {
     throw new UsageError(["--data and --profile are mutually exclusive"]);
   }
   return data === undefined &&
-    (namesCluster(options) || !environment.KAAS_DATA ||
+    (hasClusterFlag(options) || !environment.KAAS_DATA ||
       Boolean(environment.KAAS_PROFILE || environment.KAAS_BOOTSTRAP));
 }
 
@@ -69,7 +76,7 @@ export async function cluster(context: CommandContext, options: SourceOptions): 
   const facts = asksBroker(context, options)
     ? await withCluster(context, options, servedSummary)
     : await volumeSummary(context, options);
-  say(
+  printResult(
     context,
     options,
     facts,
@@ -107,7 +114,7 @@ export async function brokers(context: CommandContext, options: SourceOptions): 
     : await volumeBrokers(context, options);
   const rows = brokerRows(nodes).map((row) => ({ ...row, state: stateOfBroker(row) }));
   const hasWorkers = rows.length < nodes.length;
-  say(context, options, rows, (rows) =>
+  printResult(context, options, rows, (rows) =>
     table(
       [
         "#NODE",
@@ -177,10 +184,10 @@ export async function partitions(
       options.broker === undefined || [leader, brokerIdOf(leader ?? -1)].includes(options.broker)
     );
   if (!wantsStates) {
-    return say(context, options, shown, (rows) => table(PARTITION_TITLES, rows.map(partitionCells)));
+    return printResult(context, options, shown, (rows) => table(PARTITION_TITLES, rows.map(partitionCells)));
   }
   const stated = withStates(shown, found.told);
-  say(
+  printResult(
     context,
     options,
     stated,
@@ -224,7 +231,7 @@ async function statesAt(urls: readonly string[], authorization: string | null): 
 }
 
 async function servedStates(client: ClusterClient): Promise<ReportedPartition[]> {
-  const ask = (nodeId: number) => unlessAway(describeHealth(client, nodeId, { includePartitions: true }));
+  const ask = (nodeId: number) => nullIfUnreachable(describeHealth(client, nodeId, { includePartitions: true }));
   return (await Promise.all((await client.nodeIds()).map(ask))).flatMap((answer) => answer?.partitions ?? []);
 }
 

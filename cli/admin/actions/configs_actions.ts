@@ -12,7 +12,7 @@ import { groupSettings } from "../../../lib/config/group_config.ts";
 import { brokerSetting } from "../../../lib/config/settings.ts";
 import { topicSetting } from "../../../lib/config/topic_settings.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 
 interface ResourceOptions extends ConnectedOptions {
   readonly topic?: string[] | undefined;
@@ -31,7 +31,7 @@ export async function describe(
       resource: resourceText(resource),
       configs: options.all === true ? configs : configs.filter(({ source }) => source !== "default"),
     }));
-    say(context, options, described, (described) =>
+    printResult(context, options, described, (described) =>
       described.map(({ resource, configs }) => {
         if (configs.length === 0) return `${resource}: all settings have their default values\n`;
         const rows = configs.map(({ name, value, source, synonyms }) => [
@@ -70,7 +70,7 @@ export async function alter(
       changes: Object.fromEntries(changes),
     }));
     const done = options.dryRun === true ? "would be changed" : "changed";
-    say(
+    printResult(
       context,
       options,
       outcome,

@@ -1,13 +1,13 @@
 /** Implements `kaas admin delete-records`. */
 
-import { type Cut, cutPartitions } from "../../../lib/admin/operations/partitions.ts";
+import { deleteRecordsBefore, type RecordsToDelete } from "../../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { LATEST } from "../../../lib/network/client/offsets.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
-import { nameOtherCopies } from "./snapshots_actions.ts";
+import { warnOfRemainingCopies } from "./snapshots_actions.ts";
 
 export interface DeleteRecordsOptions extends ConnectedOptions {
   readonly topic?: string | undefined;
@@ -33,13 +33,13 @@ export async function deleteRecords(context: CommandContext, options: DeleteReco
     ) {
       throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
     }
-    const { done, failure } = await cutPartitions(client, cuts);
-    say(context, options, done, (done) =>
+    const { done, failure } = await deleteRecordsBefore(client, cuts);
+    printResult(context, options, done, (done) =>
       done.length === 0 ? "" : table(
         ["TOPIC", "#PARTITION", "#LOG START"],
         done.map((one) => [one.topic, one.partition, one.logStartOffset]),
       ));
-    if (done.length > 0) await nameOtherCopies(context, client, done.map(({ topic }) => topic));
+    if (done.length > 0) await warnOfRemainingCopies(context, client, done.map(({ topic }) => topic));
     if (failure) throw failure;
   });
 }
@@ -51,7 +51,7 @@ function parseOffset(text: string): number {
   throw new UsageError([`--before-offset: ${JSON.stringify(text)} is not accepted, expected an offset or end`]);
 }
 
-async function readCuts(path: string, context: CommandContext): Promise<Cut[]> {
+async function readCuts(path: string, context: CommandContext): Promise<RecordsToDelete[]> {
   const wrong = (what: string) => new UsageError([`--from-file: ${path}: ${what}`]);
   let json: unknown;
   try {

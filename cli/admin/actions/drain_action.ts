@@ -43,11 +43,11 @@ export async function drain(context: CommandContext, nodeId: number, options: Dr
         { nodeId, draining, left: names, moving },
         `broker ${nodeId} is ${state} and leads ${countedDuties(left)}${moves}`,
       );
-    } else await order(context, placement, nodeId, options);
+    } else await submitDrain(context, placement, nodeId, options);
   });
 }
 
-async function order(
+async function submitDrain(
   context: CommandContext,
   placement: Placement,
   nodeId: number,

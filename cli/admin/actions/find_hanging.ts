@@ -1,11 +1,11 @@
 /** Implements `kaas admin transactions find-hanging`. */
 
-import { hangingIn } from "../../../lib/admin/operations/hanging_transactions.ts";
+import { findHangingTransactions } from "../../../lib/admin/operations/hanging_transactions.ts";
 import { partitionsOf } from "../../../lib/admin/operations/partitions.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 /** Longest transaction that brokers allow by default (transaction.max.timeout.ms). */
@@ -19,8 +19,8 @@ export async function findHanging(
     const keys = options.topic === undefined
       ? partitionsOf((await client.metadata(null)).topics)
       : await topicsAndPartitions(client, options.topic, "--topic");
-    const found = await hangingIn(client, keys, (options.olderThan ?? DEFAULT_AGE_S) * 1000);
-    say(context, options, found, (found) =>
+    const found = await findHangingTransactions(client, keys, (options.olderThan ?? DEFAULT_AGE_S) * 1000);
+    printResult(context, options, found, (found) =>
       found.length === 0 ? "no hanging transactions\n" : table(
         ["TOPIC", "#PARTITION", "#START OFFSET", "#PRODUCER", "#EPOCH", "LAST RECORD"],
         found.map((one) => [

@@ -8,10 +8,10 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
+import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export async function list(
@@ -29,7 +29,7 @@ export async function list(
     const groups = (await listGroups(client)).filter((group) =>
       (type === undefined || group.type === type) && (states?.includes(group.state.toLowerCase()) ?? true)
     );
-    say(context, options, groups, (groups) =>
+    printResult(context, options, groups, (groups) =>
       table(
         ["GROUP", "TYPE", "PROTOCOL", "STATE", "#COORDINATOR"],
         groups.map((group) => [
@@ -47,7 +47,7 @@ export async function describe(context: CommandContext, groupIds: string[], opti
   await withCluster(context, options, async (client) => {
     const reports: GroupReport[] = [];
     for (const groupId of groupIds) reports.push(await groupReport(client, groupId));
-    say(context, options, reports, (reports) => reports.map(reportText).join("\n"));
+    printResult(context, options, reports, (reports) => reports.map(reportText).join("\n"));
   });
 }
 
@@ -115,7 +115,7 @@ export async function deleteGroups(
       outcomes.push({ groupId, deleted: error === null, error });
     }
     const deleted = outcomes.filter((outcome) => outcome.deleted);
-    say(context, options, outcomes, () => deleted.map(({ groupId }) => `group ${groupId} deleted\n`).join(""));
+    printResult(context, options, outcomes, () => deleted.map(({ groupId }) => `group ${groupId} deleted\n`).join(""));
     failIfAny(outcomes.flatMap(({ error }) => error ?? []));
   });
 }
@@ -132,7 +132,7 @@ export async function deleteOffsets(
         throw new UsageError(["--topic: name whole topics for a share group"]);
       }
       for (const topic of new Set(options.topic)) await deleteShareOffsets(client, groupId, topic);
-      return say(
+      return printResult(
         context,
         options,
         keys.map((key) => ({ ...key, error: null })),
@@ -152,17 +152,19 @@ export async function deleteOffsets(
       },
       ({ errorCode }) => errorCode,
     );
-    if (reply.errorCode !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, reply.errorCode);
+    if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, reply.errorCode);
     const outcomes = reply.topics.flatMap(({ name, partitions }) =>
       partitions.map(({ partitionIndex, errorCode }) => ({
         topic: name,
         partition: partitionIndex,
         error: errorCode === ErrorCode.NONE ? null : errorName(errorCode),
-        refusal: errorCode === ErrorCode.NONE ? null : new Refused(`${name}/${partitionIndex}`, errorCode).message,
+        refusal: errorCode === ErrorCode.NONE
+          ? null
+          : new BrokerRefusal(`${name}/${partitionIndex}`, errorCode).message,
       }))
     );
     const shown = outcomes.map(({ refusal: _, ...outcome }) => outcome);
-    say(context, options, shown, () => {
+    printResult(context, options, shown, () => {
       const done = outcomes.filter(({ error }) => error === null);
       return done.length === 0 ? "" : `offsets deleted: ${partitionsText(done)}\n`;
     });
@@ -170,7 +172,7 @@ export async function deleteOffsets(
   });
 }
 
-export async function sendBack(
+export async function redriveDeadLetters(
   context: CommandContext,
   groupId: string,
   options: ConnectedOptions & { readonly execute?: true | undefined },
@@ -178,7 +180,7 @@ export async function sendBack(
   await withCluster(context, options, async (client) => {
     const isDryRun = options.execute !== true;
     const report = await redrive(client, groupId, { isDryRun });
-    say(context, options, report, ({ deadLetterTopic, sent, skipped }) => {
+    printResult(context, options, report, ({ deadLetterTopic, sent, skipped }) => {
       const lines = Object.entries(sent).map(([topic, count]) =>
         `${counted(count, "record")} ${isDryRun ? "would be sent" : "sent"} back to ${topic}\n`
       );

@@ -3,11 +3,11 @@
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
-import type { Move, Placement, Share } from "../../../lib/cluster/controller/placement.ts";
+import type { BrokerLoadChange, Move, Placement } from "../../../lib/cluster/controller/placement.ts";
 import type { BalancePolicy } from "../../../lib/cluster/membership/balance_policy.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar } from "../../progress_bar.ts";
-import { say, table } from "../connected.ts";
+import { printResult, table } from "../cluster_options.ts";
 import { type SourceOptions, withPlacement } from "./cluster_actions.ts";
 
 export interface RebalanceOptions extends SourceOptions {
@@ -30,7 +30,7 @@ export async function rebalance(context: CommandContext, options: RebalanceOptio
         `${left}; the policy stays in effect and rebalancing continues. See kaas admin partitions`,
       );
     }
-    say(
+    printResult(
       context,
       options,
       { dryRun, by, moves, shares },
@@ -61,7 +61,7 @@ async function watch(
   return isBalanced ? null : reason;
 }
 
-function shown(by: string, moves: readonly Move[], loads: readonly Share[]): string {
+function shown(by: string, moves: readonly Move[], loads: readonly BrokerLoadChange[]): string {
   const kib = (bytes: number) => (bytes / 1024).toFixed(1);
   const moveTable = moves.length === 0 ? "" : `${
     table(

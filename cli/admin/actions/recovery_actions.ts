@@ -5,12 +5,12 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import type { CloneReport } from "../../../lib/broker/backup/snapshots/topic_recovery.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
+import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { withProgress } from "../../progress_bar.ts";
 import { parsePastTime } from "../../records/position.ts";
 import { timeText } from "../../text_table.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { retentionText } from "./retention_text.ts";
 import { configsOf } from "./topics_actions.ts";
 
@@ -25,7 +25,7 @@ interface CloneOptions extends RecoveryOptions {
 }
 
 export async function deleted(context: CommandContext, options: ConnectedOptions): Promise<void> {
-  say(context, options, await withCluster(context, options, listDeletedTopics), deletedTable);
+  printResult(context, options, await withCluster(context, options, listDeletedTopics), deletedTable);
 }
 
 export async function undelete(
@@ -48,13 +48,13 @@ export async function undelete(
       context.terminal.err(deletedTable(found));
       throw new CommandFailure(`several deleted topics are named ${topic}: choose one with --id`);
     }
-    const order = { topic, topicId: found[0].topicId, newName, replaces, configs };
-    return await withProgress(context.terminal, (report) => undeleteTopic(client, order, report)).catch((error) => {
-      if (!(error instanceof Refused && error.code === ErrorCode.TOPIC_ALREADY_EXISTS)) throw error;
+    const params = { topic, topicId: found[0].topicId, newName, replaces, configs };
+    return await withProgress(context.terminal, (report) => undeleteTopic(client, params, report)).catch((error) => {
+      if (!(error instanceof BrokerRefusal && error.code === ErrorCode.TOPIC_ALREADY_EXISTS)) throw error;
       throw new CommandFailure(`${error.message}: use --as NAME, or --replace`);
     });
   });
-  say(
+  printResult(
     context,
     options,
     undeleted,
@@ -70,7 +70,7 @@ export async function clone(
 ): Promise<void> {
   if (topic === newName) throw new UsageError(["a clone needs a new name; kaas admin topics restore replaces a topic"]);
   const report = await run(context, options, { topic, newName });
-  say(
+  printResult(
     context,
     options,
     report,
@@ -93,7 +93,7 @@ export async function restore(
   if (options.toDatetime === undefined && options.snapshot === undefined) {
     throw new UsageError(["expected --to-datetime TIME or --snapshot SNAPSHOT"]);
   }
-  say(
+  printResult(
     context,
     options,
     await run(context, options, { topic, newName: topic, validateOnly: !options.execute }),
@@ -108,11 +108,11 @@ function run(
 ): Promise<CloneReport> {
   const { toDatetime, snapshot = null, groups = [] } = options;
   const timeMs = toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
-  const order = { ...target, snapshot, groups, timeMs, configs: configsOf(options) };
+  const params = { ...target, snapshot, groups, timeMs, configs: configsOf(options) };
   return withCluster(
     context,
     options,
-    (client) => withProgress(context.terminal, (report) => cloneTopic(client, order, report)),
+    (client) => withProgress(context.terminal, (report) => cloneTopic(client, params, report)),
   );
 }
 

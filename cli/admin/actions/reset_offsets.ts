@@ -6,9 +6,9 @@
 import {
   commitResets,
   committedOf,
+  type OffsetResetTarget,
   planResets,
-  refuseActive,
-  type Target,
+  requireEmptyGroup,
 } from "../../../lib/admin/operations/reset_offsets.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
@@ -18,7 +18,7 @@ import { parseDurationMs } from "../../../lib/base/units.ts";
 import { isoDurationMs } from "../../../lib/config/group_config.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export interface ResetOptions extends ConnectedOptions {
@@ -46,7 +46,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
   if (scopes.length === 0) throw new UsageError(["no topics specified: use --topic or --all-topics"]);
   if (scopes.length > 1) throw new UsageError([`${scopes.join(" and ")} are mutually exclusive`]);
   await withCluster(context, options, async (client) => {
-    await refuseActive(client, groupId);
+    await requireEmptyGroup(client, groupId);
     const committed = await committedOf(client, groupId);
     const keys = target.kind === "file" ? target.offsets : await chosen(client, options, committed);
     const resets = await planResets(client, keys, committed, target);
@@ -55,7 +55,7 @@ export async function resetOffsets(context: CommandContext, groupId: string, opt
       context.terminal.out(resets.map((one) => `${one.topic},${one.partition},${one.newOffset}\n`).join(""));
       return;
     }
-    say(context, options, resets, (resets) =>
+    printResult(context, options, resets, (resets) =>
       table(
         ["TOPIC", "#PARTITION", "#OFFSET", "#NEW OFFSET"],
         resets.map((one) => [one.topic, one.partition, one.currentOffset, one.newOffset]),
@@ -76,8 +76,8 @@ async function chosen(
   return keys;
 }
 
-async function targetOf(options: ResetOptions, context: CommandContext): Promise<Target> {
-  const given: [flag: string, target: () => Target | Promise<Target>][] = [];
+async function targetOf(options: ResetOptions, context: CommandContext): Promise<OffsetResetTarget> {
+  const given: [flag: string, target: () => OffsetResetTarget | Promise<OffsetResetTarget>][] = [];
   if (options.toEarliest) given.push(["--to-earliest", () => ({ kind: "earliest" })]);
   if (options.toLatest) given.push(["--to-latest", () => ({ kind: "latest" })]);
   if (options.toCurrent) given.push(["--to-current", () => ({ kind: "current" })]);
@@ -119,7 +119,7 @@ function parseDuration(text: string): number {
   return ms;
 }
 
-async function readOffsets(path: string, context: CommandContext): Promise<Target> {
+async function readOffsets(path: string, context: CommandContext): Promise<OffsetResetTarget> {
   let text: string;
   try {
     text = await context.readTextFile(path);

@@ -2,7 +2,7 @@
 
 import { storedUsers } from "../../../lib/admin/operations/users.ts";
 import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
-import { type SavedSettings, startFlags, WAIVER } from "../../../lib/backup/settings/saved_settings.ts";
+import { type SavedSettings, startFlags, WAIVER_SETTING } from "../../../lib/backup/settings/saved_settings.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
 import { formatAddress } from "../../../lib/base/ip_address.ts";
 import { isWildcard } from "../../../lib/network/server/listener_plan.ts";
@@ -46,7 +46,7 @@ function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string
     return [
       "This backup lacks the brokers' static settings, such as retention, listeners, the authorizer and backup.url.",
       "So the retention above assumes the defaults. A restore with --config retention.ms=-1 keeps records of any age.",
-      `A broker refuses to start until you add them, and confirm that with --set ${WAIVER}=all:`,
+      `A broker refuses to start until you add them, and confirm that with --set ${WAIVER_SETTING}=all:`,
       isSecure ? `${command} --secure` : command,
     ];
   }

@@ -15,7 +15,7 @@ export function limitsText({ retention }: RestoredTopic): string {
 }
 
 /** Returns the lines that name the lifted limits, and the commands that set them again. */
-export function liftedLines(topics: readonly RestoredTopic[]): string[] {
+export function liftedRetentionLines(topics: readonly RestoredTopic[]): string[] {
   const commands = topics.flatMap(({ topic, retention = [] }) => {
     const flags = retention.flatMap(({ name, liftedFrom }) => liftedFrom ? `--config ${name}=${liftedFrom}` : []);
     return flags.length > 0 ? `  kaas admin topics alter ${topic} ${flags.join(" ")}` : [];
@@ -28,5 +28,5 @@ export function liftedLines(topics: readonly RestoredTopic[]): string[] {
 
 /** Returns both for one topic. */
 export function retentionText(topic: RestoredTopic): string {
-  return [`Retention: ${limitsText(topic)}`, ...liftedLines([topic]), ""].join("\n");
+  return [`Retention: ${limitsText(topic)}`, ...liftedRetentionLines([topic]), ""].join("\n");
 }

@@ -16,18 +16,18 @@ import type { CommandContext } from "../../command_context.ts";
 import { withProgress } from "../../progress_bar.ts";
 import { parseInterval } from "../../records/position.ts";
 import { sizeText, timeText } from "../../text_table.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 
 type TopicsOptions = ConnectedOptions & { readonly topics?: string[] | undefined };
 
 export async function create(context: CommandContext, name: string | null, options: TopicsOptions): Promise<void> {
-  const order = { name, topics: options.topics ?? null };
+  const params = { name, topics: options.topics ?? null };
   const snapshot = await withCluster(
     context,
     options,
-    (client) => withProgress(context.terminal, (report) => createSnapshot(client, order, report)),
+    (client) => withProgress(context.terminal, (report) => createSnapshot(client, params, report)),
   );
-  say(
+  printResult(
     context,
     options,
     snapshot,
@@ -36,7 +36,7 @@ export async function create(context: CommandContext, name: string | null, optio
 }
 
 export async function list(context: CommandContext, options: ConnectedOptions): Promise<void> {
-  say(context, options, await withCluster(context, options, listSnapshots), (all) =>
+  printResult(context, options, await withCluster(context, options, listSnapshots), (all) =>
     table(
       ["ID", "NAME", "KIND", "TAKEN", "#SIZE", "CONTENT"],
       all.map((one) => [one.id, one.name, one.kind, timeText(one.takenMs), sizeText(one.bytes), contentOf(one)]),
@@ -54,7 +54,9 @@ export async function deleteSnapshots(
   const deleted: { id: string }[] = [];
   await withCluster(context, options, async (client) => {
     for (const name of names) deleted.push(await deleteSnapshot(client, name));
-  }).finally(() => say(context, options, deleted, (all) => all.map(({ id }) => `snapshot ${id} deleted\n`).join("")));
+  }).finally(() =>
+    printResult(context, options, deleted, (all) => all.map(({ id }) => `snapshot ${id} deleted\n`).join(""))
+  );
 }
 
 export async function schedule(
@@ -71,7 +73,7 @@ export async function schedule(
     if (changes.size > 0) await alterConfigs(client, { type: ResourceType.broker, name: "" }, changes, false);
     return await snapshotSchedule(client);
   });
-  say(context, options, present, ({ intervalMs, keep, topics }) => {
+  printResult(context, options, present, ({ intervalMs, keep, topics }) => {
     if (intervalMs === 0) return "no snapshots are scheduled\n";
     const [unit, ms] = Object.entries({ d: 864e5, h: 36e5, m: 6e4 }).find(([, ms]) => intervalMs % ms === 0) ??
       ["s", 1000];
@@ -82,7 +84,7 @@ export async function schedule(
 }
 
 /** Tells somebody who erases records where copies remain, if that user may describe the cluster. */
-export async function nameOtherCopies(
+export async function warnOfRemainingCopies(
   { terminal }: CommandContext,
   client: ClusterClient,
   topics: readonly string[],

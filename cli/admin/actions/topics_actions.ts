@@ -7,9 +7,9 @@ import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts"
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
+import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import type { TopicMetadata } from "../../../lib/network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../lib/protocol/messages/delete_topics.ts";
@@ -17,9 +17,9 @@ import { listDeletedTopicsRequest } from "../../../lib/protocol/messages/snapsho
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { timeText } from "../../text_table.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { changesOf } from "./configs_actions.ts";
-import { nameOtherCopies } from "./snapshots_actions.ts";
+import { warnOfRemainingCopies } from "./snapshots_actions.ts";
 
 /** A partition's leader and offset range. The range includes offsets removed by compaction. */
 interface DescribedPartition {
@@ -51,7 +51,7 @@ export async function list(
         internal: isInternal,
       }))
       .sort((a, b) => a.topic < b.topic ? -1 : 1);
-    say(
+    printResult(
       context,
       options,
       shown,
@@ -92,7 +92,7 @@ export async function describe(context: CommandContext, names: string[], options
         })),
       });
     }
-    say(context, options, described, (all) =>
+    printResult(context, options, described, (all) =>
       all.map(({ topic, topicId, configs, partitions }) => {
         const settings = Object.entries(configs).map(([name, value]) => `  ${name}=${value}\n`).join("");
         const hasLists = partitions.some(({ replicas }) => replicas.length > 1);
@@ -136,7 +136,7 @@ export async function create(
     const isPresent = (code: number) => options.ifNotExists === true && code === ErrorCode.TOPIC_ALREADY_EXISTS;
     const created = topics.filter(({ errorCode }) => errorCode === ErrorCode.NONE)
       .map(({ name, topicId, numPartitions }) => ({ topic: name, topicId, partitions: numPartitions }));
-    say(
+    printResult(
       context,
       options,
       created,
@@ -173,7 +173,7 @@ export async function alter(
       failIfAny(results.filter(({ errorCode }) => errorCode !== ErrorCode.NONE), "topic");
     }
     const outcome = { topic: name, partitions, ...changes.size > 0 && { changes: Object.fromEntries(changes) } };
-    say(context, options, outcome, () =>
+    printResult(context, options, outcome, () =>
       (changes.size > 0 ? `settings of topic ${name} changed\n` : "") +
       (partitions ? `topic ${name} has ${counted(partitions, "partition")} now\n` : ""));
   });
@@ -214,7 +214,7 @@ export async function deleteTopics(
       if (isDeleted || isPurged) done.push({ topic, expiresMs });
       else if (!isAbsent || !options.ifExists) failed.push(response);
     }
-    say(
+    printResult(
       context,
       options,
       done,
@@ -223,7 +223,7 @@ export async function deleteTopics(
           `topic ${topic} deleted${expiresMs === null ? "" : `; it can be undeleted until ${timeText(expiresMs)}`}\n`
         ).join(""),
     );
-    if (keepsTopics && options.purge) await nameOtherCopies(context, client, done.map(({ topic }) => topic));
+    if (keepsTopics && options.purge) await warnOfRemainingCopies(context, client, done.map(({ topic }) => topic));
     failIfAny(failed, "topic");
   });
 }
@@ -234,7 +234,7 @@ function failIfAny(
 ): void {
   if (failed.length === 0) return;
   const sentences = failed.map(({ name, errorCode, errorMessage }) =>
-    new Refused(`${what} ${name}`, errorCode, errorMessage).message
+    new BrokerRefusal(`${what} ${name}`, errorCode, errorMessage).message
   );
   throw new CommandFailure(sentences.join("; "));
 }

@@ -9,7 +9,7 @@ import {
 } from "../../../lib/admin/operations/transactions.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
 export async function list(
@@ -32,7 +32,7 @@ export async function list(
       longerThanMs: options.longerThan === undefined ? undefined : options.longerThan * 1000,
       idPattern: options.idPattern,
     });
-    say(context, options, listed, (listed) =>
+    printResult(context, options, listed, (listed) =>
       table(
         ["TRANSACTIONAL ID", "STATE", "#PRODUCER", "#COORDINATOR"],
         listed.map((one) => [one.transactionalId, one.state, one.producerId, one.coordinator]),
@@ -44,7 +44,7 @@ export async function describe(context: CommandContext, ids: string[], options: 
   await withCluster(context, options, async (client) => {
     const described: DescribedTransaction[] = [];
     for (const id of ids) described.push(await describeTransaction(client, id));
-    say(context, options, described, (all) => all.map(describedText).join("\n"));
+    printResult(context, options, described, (all) => all.map(describedText).join("\n"));
   });
 }
 
@@ -84,6 +84,6 @@ export async function abort(
       if (keys.length !== 1) throw new UsageError([`--topic: ${topic} is more than one partition, expected TOPIC:P`]);
       await abortHanging(client, keys[0], startOffset!);
     }
-    say(context, options, { aborted: what }, () => `${what} aborted\n`);
+    printResult(context, options, { aborted: what }, () => `${what} aborted\n`);
   });
 }

@@ -8,13 +8,13 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { stopOnFailure } from "../../../lib/base/lifecycle.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import { topicNameProblem } from "../../../lib/cluster/topics/topic_name.ts";
+import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
-import { Refused } from "../../../lib/network/client/refused.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
 import { randomText } from "../../../lib/security/sasl/scram.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { type ConnectedOptions, say, table, withCluster } from "../connected.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { askPassword, readPassword } from "../login.ts";
 import { withVolumeState } from "../volume_state.ts";
 import { aclTable } from "./acls_actions.ts";
@@ -37,7 +37,7 @@ interface Session {
 export function list(context: CommandContext, options: UserOptions): Promise<void> {
   return withUsers(context, options, ({ mechanisms }) => {
     const rows = [...mechanisms.keys()].sort().map((user) => ({ user, mechanisms: mechanisms.get(user)! }));
-    say(
+    printResult(
       context,
       options,
       rows,
@@ -73,7 +73,7 @@ export function setPassword(
       if (acls.length > 0) await grant(session!, acls);
       await storePassword(users, user, password);
     });
-    say(
+    printResult(
       context,
       options,
       { user, clientFile, ...acls.length > 0 && { acls } },
@@ -89,7 +89,7 @@ export function remove(context: CommandContext, options: UserOptions, user: stri
     const mechanisms = users.mechanisms.get(user);
     if (mechanisms === undefined) throw new CommandFailure(`there is no user ${user}`);
     for (const mechanism of mechanisms) await users.alter(user, mechanism, null);
-    say(context, options, { user }, () => `Deleted user ${user}.\n`);
+    printResult(context, options, { user }, () => `Deleted user ${user}.\n`);
   });
 }
 
@@ -115,7 +115,7 @@ function aclsOf(user: string, { produce = [], consume = [], group }: UserOptions
   ];
 }
 
-/** Creates the ACLs, and those of their topics that are missing. @throws {Refused} */
+/** Creates the ACLs, and those of their topics that are missing. @throws {BrokerRefusal} */
 async function grant({ client }: Session, acls: readonly Acl[]): Promise<void> {
   await servedAcls(client).create(acls);
   const names = new Set(acls.filter(({ type }) => type === "topic").map(({ name }) => name));
@@ -129,7 +129,7 @@ async function grant({ client }: Session, acls: readonly Acl[]): Promise<void> {
   const failed = topics.find(({ errorCode }) =>
     errorCode !== ErrorCode.NONE && errorCode !== ErrorCode.TOPIC_ALREADY_EXISTS
   );
-  if (failed !== undefined) throw new Refused(`topic ${failed.name}`, failed.errorCode, failed.errorMessage);
+  if (failed !== undefined) throw new BrokerRefusal(`topic ${failed.name}`, failed.errorCode, failed.errorMessage);
 }
 
 /** Writes a new file with which the user reaches the same listener as this command. @throws {CommandFailure} */

@@ -30,7 +30,7 @@ export interface CheckResult extends Required<CheckOutcome> {
 }
 
 /** One view of the folder that a check works in. */
-export interface View {
+export interface MountView {
   readonly disk: Disk;
   /** Path of the check's own folder in this view. */
   readonly folder: string;
@@ -38,8 +38,8 @@ export interface View {
 
 /** The inputs of a check. */
 export interface CheckContext {
-  readonly own: View;
-  readonly other: View;
+  readonly own: MountView;
+  readonly other: MountView;
   /** Whether the two views are two mounts, each with a cache of its own. */
   readonly areTwoMounts: boolean;
   readonly clock: Clock;
@@ -123,6 +123,6 @@ export async function delayUntil(
 }
 
 /** Returns a suffix for a finding that says whether one or two mounts were tested. */
-export function throughWhat({ areTwoMounts }: CheckContext): string {
+export function mountsSuffix({ areTwoMounts }: CheckContext): string {
   return areTwoMounts ? " (through two mounts)" : " (through one mount)";
 }

@@ -5,7 +5,7 @@
 
 import { counted } from "../../base/counted.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
-import { type Check, type CheckOutcome, failureText, throughWhat, type View } from "./check.ts";
+import { type Check, type CheckOutcome, failureText, mountsSuffix, type MountView } from "./check.ts";
 
 const LEAST_ROUNDS = 50;
 /** Per view. */
@@ -24,12 +24,12 @@ export const exclusiveCheck: Check = {
       if (fault !== null) return { ...fault, counts: { rounds } };
     }
     const finding = `${counted(rounds, "name")}, ${views.length} contenders for each: always exactly one winner`;
-    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
+    return { verdict: "pass", finding: finding + mountsSuffix(context), counts: { rounds } };
   },
 };
 
 /** Runs one round and returns null on success. `turn` selects the contender that starts first. */
-async function race(views: readonly View[], name: string, turn: number): Promise<CheckOutcome | null> {
+async function race(views: readonly MountView[], name: string, turn: number): Promise<CheckOutcome | null> {
   const order = views.map((_, at) => (at + turn) % views.length);
   const tries = await Promise.allSettled(
     order.map((at) => views[at].disk.open(`${views[at].folder}/${name}`, "create")),

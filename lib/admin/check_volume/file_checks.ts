@@ -3,7 +3,15 @@
 import { counted } from "../../base/counted.ts";
 import { MAX_NAME_BYTES, replaceFile } from "../../volume/disk/atomic_replace.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import { type Check, type CheckContext, type CheckOutcome, isKind, throughWhat, type View, writeNew } from "./check.ts";
+import {
+  type Check,
+  type CheckContext,
+  type CheckOutcome,
+  isKind,
+  mountsSuffix,
+  type MountView,
+  writeNew,
+} from "./check.ts";
 
 const LEAST_SYNCS = 20;
 
@@ -69,7 +77,7 @@ export const appendCheck: Check = {
       }
     }
     const finding = `${counted(rounds, "write")} at the end of a reopened file: sizes and bytes as written`;
-    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
+    return { verdict: "pass", finding: finding + mountsSuffix(context), counts: { rounds } };
   },
 };
 
@@ -129,7 +137,7 @@ export const namesCheck: Check = {
   },
 };
 
-async function longestName(view: View): Promise<number> {
+async function longestName(view: MountView): Promise<number> {
   if (await takes(view, "n".repeat(MAX_NAME_BYTES))) return MAX_NAME_BYTES;
   let works = 0;
   let fails = MAX_NAME_BYTES;
@@ -142,7 +150,7 @@ async function longestName(view: View): Promise<number> {
 }
 
 /** Reports whether a file can be created with this name and is listed under it. */
-async function takes({ disk, folder }: View, name: string): Promise<boolean> {
+async function takes({ disk, folder }: MountView, name: string): Promise<boolean> {
   try {
     await writeNew(disk, `${folder}/${name}`, new Uint8Array(1));
   } catch (error) {

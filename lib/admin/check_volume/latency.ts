@@ -4,7 +4,7 @@
  */
 
 import { DiskError } from "../../volume/disk/disk.ts";
-import { type CheckContext, type CheckVerdict, outcomeOf, type View, writeNew } from "./check.ts";
+import { type CheckContext, type CheckVerdict, type MountView, outcomeOf, writeNew } from "./check.ts";
 
 const LEAST_SAMPLES = 20;
 const MAX_SAMPLES = 20_000;
@@ -108,7 +108,7 @@ export const measurements: readonly Measurement[] = [
   },
 ];
 
-async function replaceTemporary({ disk, folder }: View): Promise<void> {
+async function replaceTemporary({ disk, folder }: MountView): Promise<void> {
   await writeNew(disk, `${folder}/temporary`, new Uint8Array(512));
 }
 

@@ -117,7 +117,7 @@ export const replacementCheck: Check = {
 };
 
 /** Checks free space. The verdict is `"not-tested"` if it cannot be queried. */
-export const roomCheck: Check = {
+export const freeSpaceCheck: Check = {
   name: "free-space",
   meaning: "A full volume refuses every write: partitions stall until space is freed.",
   timeFraction: 0,

@@ -15,8 +15,8 @@ import {
   delayUntil,
   failureText,
   isKind,
-  throughWhat,
-  type View,
+  mountsSuffix,
+  type MountView,
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
@@ -39,7 +39,7 @@ export const renameCheck: Check = {
   timeFraction: 0.1,
   async run(context) {
     const { own, other } = context;
-    const target = (view: View) => `${view.folder}/state`;
+    const target = (view: MountView) => `${view.folder}/state`;
     await writeNew(own.disk, target(own), contentOf(0));
     if (await delayUntil(context, () => isThere(other, target(other))) === null) {
       return { verdict: "fail", finding: "a new file could not be found through the other mount" };
@@ -74,11 +74,11 @@ function outcome(context: CheckContext, renames: number, watches: readonly Watch
   if (fault != null) return { verdict: "fail", finding: fault, counts };
   const stale = staleReads === 0 ? "" : `, ${staleReads} of them after reopening`;
   const finding = `${counted(reads, "read")} during ${counted(renames, "rename")} each found a whole file${stale}`;
-  return { verdict: "pass", finding: finding + throughWhat(context), counts };
+  return { verdict: "pass", finding: finding + mountsSuffix(context), counts };
 }
 
 /** Reads until it is stopped or finds a fault. Never rejects. */
-async function watch(view: View, path: string, seen: Watch): Promise<void> {
+async function watch(view: MountView, path: string, seen: Watch): Promise<void> {
   while (!seen.isOver && seen.fault === null) {
     try {
       const bytes = await view.disk.readFile(path);
@@ -98,7 +98,7 @@ async function watch(view: View, path: string, seen: Watch): Promise<void> {
   }
 }
 
-async function isThere(view: View, path: string): Promise<boolean> {
+async function isThere(view: MountView, path: string): Promise<boolean> {
   try {
     return versionOf(await view.disk.readFile(path)) !== null;
   } catch (error) {

@@ -13,14 +13,14 @@ import {
   type CheckContext,
   type CheckResult,
   delayUntil,
+  type MountView,
   outcomeOf,
   runCheck,
-  type View,
 } from "./check.ts";
 import { exclusiveCheck } from "./exclusive_check.ts";
 import { appendCheck, linksCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
-import { deletionCheck, lockCheck, replacementCheck, roomCheck } from "./machine_checks.ts";
+import { deletionCheck, freeSpaceCheck, lockCheck, replacementCheck } from "./machine_checks.ts";
 import { renameCheck } from "./rename_check.ts";
 import {
   closeToOpenCheck,
@@ -94,8 +94,8 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   const { disk, folder, second, signal, clock } = options;
   const deadlineMs = clock.monotonicMs() + Math.max(MIN_DEADLINE_MS, DEADLINE_BUDGETS * options.budgetMs);
   const base = FOLDER_PREFIX + disk.writerId;
-  const own: View = { disk, folder: `${folder}/${base}` };
-  const other: View = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
+  const own: MountView = { disk, folder: `${folder}/${base}` };
+  const other: MountView = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
   const checks = [
     waitsCheck,
     renameCheck,
@@ -107,7 +107,15 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
     topListingCheck(options, second ?? options, base),
     renamedFolderCheck,
     removedFolderCheck,
-    ...[appendCheck, deletionCheck, replacementCheck, linksCheck, namesCheck, lockCheck(options.probeLocks), roomCheck],
+    ...[
+      appendCheck,
+      deletionCheck,
+      replacementCheck,
+      linksCheck,
+      namesCheck,
+      lockCheck(options.probeLocks),
+      freeSpaceCheck,
+    ],
   ];
   signal.throwIfAborted();
   try {
@@ -136,7 +144,12 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   return report(options, results, latencies, leftover);
 }
 
-async function runOne(options: VolumeCheckOptions, own: View, other: View, check: Check): Promise<CheckResult> {
+async function runOne(
+  options: VolumeCheckOptions,
+  own: MountView,
+  other: MountView,
+  check: Check,
+): Promise<CheckResult> {
   options.onBegin(check.name);
   try {
     const context = await contextOf(options, own, other, check);
@@ -160,7 +173,12 @@ function leftOut({ name, meaning }: Check): CheckResult {
   };
 }
 
-async function measureOne(options: VolumeCheckOptions, own: View, other: View, which: Measurement): Promise<Latency> {
+async function measureOne(
+  options: VolumeCheckOptions,
+  own: MountView,
+  other: MountView,
+  which: Measurement,
+): Promise<Latency> {
   options.onBegin(which.name);
   try {
     const context = await contextOf(options, own, other, which);
@@ -176,11 +194,11 @@ async function measureOne(options: VolumeCheckOptions, own: View, other: View, w
 /** Creates the folder for a check, waits until both views see it, and starts the check's time budget. */
 async function contextOf(
   { clock, signal, second, budgetMs, boundMs }: VolumeCheckOptions,
-  own: View,
-  other: View,
+  own: MountView,
+  other: MountView,
   { name, timeFraction }: { readonly name: string; readonly timeFraction: number },
 ): Promise<CheckContext> {
-  const at = (view: View): View => ({ disk: view.disk, folder: `${view.folder}/${name}` });
+  const at = (view: MountView): MountView => ({ disk: view.disk, folder: `${view.folder}/${name}` });
   const views = { own: at(own), other: at(other) };
   await own.disk.makeFolder(views.own.folder);
   await delayUntil({ clock, signal, boundMs }, () => isFolder(views.other));
@@ -201,7 +219,7 @@ async function contextOf(
 }
 
 /** Waits until the second mount shows the folder of the checks. @throws {OtherVolumeError} */
-async function meet(options: VolumeCheckOptions, own: View, other: View): Promise<void> {
+async function meet(options: VolumeCheckOptions, own: MountView, other: MountView): Promise<void> {
   if (await delayUntil(options, () => isFolder(other)) !== null) return;
   throw new OtherVolumeError(
     `${other.folder} does not show up within ${options.boundMs} ms after ${own.folder} was created: ` +
@@ -209,7 +227,7 @@ async function meet(options: VolumeCheckOptions, own: View, other: View): Promis
   );
 }
 
-async function isFolder({ disk, folder }: View): Promise<boolean> {
+async function isFolder({ disk, folder }: MountView): Promise<boolean> {
   try {
     return (await disk.stat(folder)).isFolder;
   } catch (error) {

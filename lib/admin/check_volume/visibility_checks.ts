@@ -15,8 +15,8 @@ import {
   type CheckContext,
   type CheckOutcome,
   delayUntil,
-  throughWhat,
-  type View,
+  mountsSuffix,
+  type MountView,
   writeNew,
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
@@ -46,7 +46,7 @@ export const closeToOpenCheck: Check = {
       }
     }
     const finding = `${counted(rounds, "file")} written and closed, each read whole at the next open`;
-    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
+    return { verdict: "pass", finding: finding + mountsSuffix(context), counts: { rounds } };
   },
 };
 
@@ -80,7 +80,7 @@ export const listingCheck: Check = {
  * Returns the listing check for the folder that the user named. That may be the root of a mount, which clients cache
  * by other rules. The names of the check's files start with `prefix`.
  */
-export function topListingCheck(own: View, other: View, prefix: string): Check {
+export function topListingCheck(own: MountView, other: MountView, prefix: string): Check {
   return {
     name: "top-listing-visible",
     meaning: "Other brokers would not notice when topics are added or removed.",
@@ -130,7 +130,7 @@ export const removedFolderCheck: Check = {
       }
     }
     const finding = `${counted(rounds, "removed folder")} could neither be listed nor renamed into`;
-    return { verdict: "pass", finding: finding + throughWhat(context), counts: { rounds } };
+    return { verdict: "pass", finding: finding + mountsSuffix(context), counts: { rounds } };
   },
 };
 
@@ -159,7 +159,7 @@ async function names(
       return { verdict: "fail", finding: `${what} was seen ${delayMs} ms late`, counts: { rounds, delayMs } };
     }
   }
-  const finding = `${counted(rounds, "change")} visible immediately${throughWhat(context)}`;
+  const finding = `${counted(rounds, "change")} visible immediately${mountsSuffix(context)}`;
   return { verdict: "pass", finding, counts: { rounds } };
 }
 
@@ -167,7 +167,7 @@ function neverFound({ boundMs }: CheckContext, what: string): CheckOutcome {
   return { verdict: "fail", finding: `${what} was not seen through the other view within ${boundMs} ms` };
 }
 
-async function overwrite(view: View, name: string, bytes: Uint8Array): Promise<void> {
+async function overwrite(view: MountView, name: string, bytes: Uint8Array): Promise<void> {
   const handle = await view.disk.open(`${view.folder}/${name}`, "write");
   try {
     await handle.write(0, bytes);
@@ -177,13 +177,13 @@ async function overwrite(view: View, name: string, bytes: Uint8Array): Promise<v
   }
 }
 
-async function seesAfterListing(view: View, name: string, version: number): Promise<boolean> {
+async function seesAfterListing(view: MountView, name: string, version: number): Promise<boolean> {
   await view.disk.list(view.folder);
   return await sees(view, name, version);
 }
 
 /** Reports whether a fresh open finds the file with exactly this version. */
-async function sees(view: View, name: string, version: number): Promise<boolean> {
+async function sees(view: MountView, name: string, version: number): Promise<boolean> {
   try {
     return versionOf(await view.disk.readFile(`${view.folder}/${name}`)) === version;
   } catch (error) {

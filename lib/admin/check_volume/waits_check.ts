@@ -5,7 +5,7 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import { ignoreGone } from "../../volume/disk/disk.ts";
-import { type Check, throughWhat, type View, writeNew } from "./check.ts";
+import { type Check, mountsSuffix, type MountView, writeNew } from "./check.ts";
 import { contentOf } from "./content.ts";
 
 const LEAST_ROUNDS = 20;
@@ -35,7 +35,7 @@ export const waitsCheck: Check = {
       longestMs = Math.max(longestMs, tookMs);
       if (tookMs >= LONG_WAIT_MS) slowRounds.add(rounds);
     };
-    const renew = async ({ disk, folder }: View, name: string, otherName: string) => {
+    const renew = async ({ disk, folder }: MountView, name: string, otherName: string) => {
       const next = `${folder}/${name}-${rounds}`;
       await timed(() => writeNew(disk, next, contentOf(rounds)));
       await timed(() => disk.rename(next, `${folder}/${name}`));
@@ -48,7 +48,7 @@ export const waitsCheck: Check = {
     return {
       // Through one mount, a long wait says nothing about other clients, and must not keep a broker from starting.
       verdict: hasFailed() && areTwoMounts ? "fail" : slowRounds.size > 0 ? "warn" : "pass",
-      finding: `with two writers in one folder, the longest operation took ${longestMs} ms${throughWhat(context)}`,
+      finding: `with two writers in one folder, the longest operation took ${longestMs} ms${mountsSuffix(context)}`,
       counts: { rounds, slowRounds: slowRounds.size, longestMs },
     };
   },

@@ -10,7 +10,7 @@ export interface Queries {
   account(input: Nothing): Account;
   cluster(input: Nothing): Cluster;
   health(input: Nothing): Health;
-  planRebalance(input: RebalanceOrder): RebalancePlan;
+  planRebalance(input: RebalanceParams): RebalancePlan;
   volume(input: Nothing): Volume;
   backup(input: Nothing): BackupStatus;
   topics(input: Nothing): TopicSummary[];
@@ -40,7 +40,7 @@ export interface Changes {
   drain: { nodeId: number };
   cancelDrain: { nodeId: number };
   forgetBroker: { nodeId: number };
-  rebalance: RebalanceOrder;
+  rebalance: RebalanceParams;
   createTopic: { topic: string; partitions: number; settings: Record<string, string> };
   addPartitions: { topic: string; partitions: number };
   deleteTopic: { topic: string };
@@ -157,7 +157,7 @@ export interface Cluster {
   moves: Move[];
 }
 
-export interface RebalanceOrder {
+export interface RebalanceParams {
   /** By default, the policy stays. */
   by?: "count" | "load";
   /** Whether to forget manually chosen leaders. */

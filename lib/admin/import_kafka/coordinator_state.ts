@@ -9,7 +9,7 @@ import type { ValueOf } from "../../protocol/schema.ts";
 import { Journal } from "../../storage/journal/journal.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { batchesOfReplica, dataRecords, type Reading } from "./kafka_log.ts";
+import { batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import type { Replica } from "./log_folders.ts";
 import { commitKey, commitValue, decodeRecord, transactionValue } from "./record_schemas.ts";
 
@@ -22,9 +22,9 @@ export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue>;
  * Returns the producers whose commit was decided, and acknowledged, but whose markers may be missing.
  * @throws {ImportError} @throws {DiskError}
  */
-export async function committingProducers(reading: Reading, log: Replica): Promise<Set<number>> {
+export async function committingProducers(readContext: LogReadContext, log: Replica): Promise<Set<number>> {
   const byKey = new Map<string, number>();
-  for await (const { batch } of batchesOfReplica(reading, log)) {
+  for await (const { batch } of batchesOfReplica(readContext, log)) {
     for (const { key, value } of dataRecords(batch)) {
       if (key === null || readInt16(key, 0) !== 0) continue;
       const state = value && decodeRecord(transactionValue, readInt16(value, 0), value, 2);
@@ -36,13 +36,17 @@ export async function committingProducers(reading: Reading, log: Replica): Promi
 }
 
 /** Returns the offsets that one partition of `__consumer_offsets` holds. @throws {ImportError} @throws {DiskError} */
-export async function readCommits(reading: Reading, log: Replica, committing: ReadonlySet<number>): Promise<Commit[]> {
+export async function readCommits(
+  readContext: LogReadContext,
+  log: Replica,
+  committing: ReadonlySet<number>,
+): Promise<Commit[]> {
   type Change = { readonly key: string; readonly at: number; readonly commit: Commit | null };
   const latest = new Map<string, Change>();
   const pending = new Map<number, Change[]>();
   // The order of the records counts, not that of their markers.
   const apply = (change: Change) => change.at > (latest.get(change.key)?.at ?? -1) && latest.set(change.key, change);
-  for await (const { batch } of batchesOfReplica(reading, log)) {
+  for await (const { batch } of batchesOfReplica(readContext, log)) {
     const producer = producerId(batch);
     if (readEndTransactionMarker(batch)?.result === "commit") pending.get(producer)?.forEach(apply);
     if (isControl(batch)) pending.delete(producer);

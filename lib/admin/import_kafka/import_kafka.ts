@@ -24,13 +24,13 @@ import {
   type TopicOverrides,
 } from "../../config/topic_config.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
-import { logConfigOf } from "../../storage/log_config_of_topic.ts";
+import { logConfigOf } from "../../storage/log/log_config.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
-import { endOf, newest, type Reading, type ReplicaEnd } from "./kafka_log.ts";
+import { endOf, type LogReadContext, newestReplica, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
 import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
@@ -84,7 +84,7 @@ async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string)
 
 class Import {
   readonly #report: ImportReport = { topics: [], groups: 0, missing: [], notes: [] };
-  readonly #reading: Reading;
+  readonly #readContext: LogReadContext;
   /** By topic. */
   readonly #replicas: Map<string, Replica[]>;
   /** For each replica that was chosen, the others of its partition. */
@@ -94,7 +94,7 @@ class Import {
   #committing: ReadonlySet<number> = new Set();
 
   constructor(private readonly options: ImportOptions, private readonly folders: readonly LogFolder[]) {
-    this.#reading = { disk: options.disk, note: (text) => this.#report.notes.push(text) };
+    this.#readContext = { disk: options.disk, note: (text) => this.#report.notes.push(text) };
     this.#replicas = Map.groupBy(folders.flatMap(({ replicas }) => replicas), ({ topic }) => topic);
   }
 
@@ -107,11 +107,11 @@ class Import {
     }
     for (const log of logs.get("__transaction_state") ?? []) {
       await this.#attempt(`__transaction_state-${log.partition}`, async () => {
-        const found = await this.#withSpares(log, (replica) => committingProducers(this.#reading, replica));
+        const found = await this.#withSpares(log, (replica) => committingProducers(this.#readContext, replica));
         this.#committing = found.union(this.#committing);
       });
     }
-    if (logs.has("__share_group_state")) this.#reading.note("Not imported: share groups.");
+    if (logs.has("__share_group_state")) this.#readContext.note("Not imported: share groups.");
 
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
     await makeDurableFolder(disk, dataFolder);
@@ -149,7 +149,7 @@ class Import {
   }
 
   async #findTopics(): Promise<KafkaTopic[]> {
-    const { note } = this.#reading;
+    const { note } = this.#readContext;
     const log = this.#replicas.get(METADATA_TOPIC);
     if (log === undefined) {
       if (this.folders.some(({ isKraft }) => isKraft)) {
@@ -168,7 +168,7 @@ class Import {
     }
     const metadata = this.#metadata = await this.#withSpares(
       await this.#choose(log),
-      (replica) => KraftMetadata.read(this.#reading, replica),
+      (replica) => KraftMetadata.read(this.#readContext, replica),
     );
     if (metadata.others.size > 0) note(`Not imported: ${[...metadata.others].join(", ")}.`);
     const defaults = [...metadata.defaults.keys()].filter((name) => brokerSetting(name)?.effect !== "accepted");
@@ -187,7 +187,7 @@ class Import {
       const { topic, partition, topicId, path } = replica;
       const known = byName.get(topic);
       if (topic === METADATA_TOPIC || (known?.partitions[partition] && hasIdOf(replica, known))) continue;
-      if (deletedIds.has(topicId)) this.#reading.note(`Not imported: ${path}, of a deleted topic.`);
+      if (deletedIds.has(topicId)) this.#readContext.note(`Not imported: ${path}, of a deleted topic.`);
       else {this.#report.missing.push(
           `${path} was not imported: its topic was deleted, or the metadata log is too old.`,
         );}
@@ -207,7 +207,7 @@ class Import {
       }
     }
     if (ends.length === 0) throw damages[0];
-    const { replica, offset } = newest(ends, leader);
+    const { replica, offset } = newestReplica(ends, leader);
     for (const damage of damages) this.#reportReplaced(replica, damage);
     const acknowledged = Math.max(...replicas.map(({ highWatermark }) => highWatermark));
     if (offset < acknowledged) {
@@ -264,13 +264,13 @@ class Import {
     }
     const overrides = this.#metadata === null ? KEEP_RECORDS : this.#overridesOf(name, this.#metadata);
     const config = logConfigOf(effectiveSettings(overrides, BrokerConfig.of()), BrokerConfig.of());
-    const copying = { ...this.#reading, clock, config, committing: this.#committing, onCopied };
+    const copyContext = { ...this.#readContext, clock, config, committing: this.#committing, onCopied };
     try {
       for (const [index, log] of logs.entries()) {
         await this.#withSpares(log, async (replica) => {
           if (replica !== log) await disk.remove(`${folder}/${index}`, { recursive: true });
           await copyPartition(
-            { ...copying, leaderEpoch: partitions[index].leaderEpoch },
+            { ...copyContext, leaderEpoch: partitions[index].leaderEpoch },
             replica,
             `${folder}/${index}`,
           );
@@ -301,7 +301,7 @@ class Import {
     return new Map([...texts].flatMap((entry) => {
       const parsed = parseOverrides([entry]);
       if (!isRefusal(parsed)) return [...parsed];
-      this.#reading.note(`Not imported: the setting ${entry[0]} of ${topic}.`);
+      this.#readContext.note(`Not imported: the setting ${entry[0]} of ${topic}.`);
       return [];
     }));
   }
@@ -310,7 +310,8 @@ class Import {
     const { disk, clock, dataFolder } = this.options;
     const found: Commit[][] = [];
     for (const log of logs) {
-      const read = async (replica: Replica) => found.push(await readCommits(this.#reading, replica, this.#committing));
+      const read = async (replica: Replica) =>
+        found.push(await readCommits(this.#readContext, replica, this.#committing));
       await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, () => this.#withSpares(log, read));
     }
     const imported = new Set(this.#report.topics.map(({ topic }) => topic));

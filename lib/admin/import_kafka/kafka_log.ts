@@ -23,7 +23,7 @@ import { ImportError, type Replica } from "./log_folders.ts";
 const CHUNK_BYTES = 1024 * 1024;
 
 /** The file system, and where to say what a user should know. */
-export interface Reading {
+export interface LogReadContext {
   readonly disk: Disk;
   note(text: string): void;
 }
@@ -33,7 +33,7 @@ export interface Reading {
  * @throws {ImportError} at damage, or at messages from before Kafka 0.11
  * @throws {DiskError}
  */
-export async function* batchesOfFile({ disk, note }: Reading, path: string, mayBeTorn = false) {
+export async function* batchesOfFile({ disk, note }: LogReadContext, path: string, mayBeTorn = false) {
   const file = await disk.open(path, "read");
   try {
     const endPosition = await file.size();
@@ -68,7 +68,11 @@ function isOldFormat(bytes: Uint8Array): boolean {
 }
 
 /** Yields the batches of a replica, from segment `first` on, each with the index of its segment. Throws likewise. */
-export async function* batchesOfReplica(reading: Reading, { path, files, segments, isClosed }: Replica, first = 0) {
+export async function* batchesOfReplica(
+  readContext: LogReadContext,
+  { path, files, segments, isClosed }: Replica,
+  first = 0,
+) {
   if (files.some((name) => name.endsWith(".log.swap"))) {
     throw new ImportError(`${path} is in the middle of a compaction; start and stop Kafka once`);
   }
@@ -76,7 +80,7 @@ export async function* batchesOfReplica(reading: Reading, { path, files, segment
   for (let segment = first; segment < segments.length; segment++) {
     const file = segments[segment];
     const endOffset = segments.at(segment + 1)?.baseOffset ?? Number.MAX_SAFE_INTEGER;
-    for await (const batch of batchesOfFile(reading, file.path, !isClosed && segment === segments.length - 1)) {
+    for await (const batch of batchesOfFile(readContext, file.path, !isClosed && segment === segments.length - 1)) {
       if (baseOffset(batch) < Math.max(next, file.baseOffset) || nextOffset(batch) > endOffset) {
         throw new ImportError(`${file.path} is damaged: offset ${baseOffset(batch)} is out of order`);
       }
@@ -117,7 +121,7 @@ export async function endOf(disk: Disk, replica: Replica): Promise<ReplicaEnd> {
  * Returns the most recent replica of a partition. Replicas apply retention separately, so among equal ends the leader's
  * replica wins, since clients read from there, or else the longest.
  */
-export function newest(ends: readonly ReplicaEnd[], leader = -1): ReplicaEnd {
+export function newestReplica(ends: readonly ReplicaEnd[], leader = -1): ReplicaEnd {
   const lead = (a: ReplicaEnd, b: ReplicaEnd) =>
     (Math.min(a.epoch, b.epoch) >= 0 && a.epoch - b.epoch) || a.offset - b.offset ||
     Number(a.replica.nodeId === leader) - Number(b.replica.nodeId === leader) ||

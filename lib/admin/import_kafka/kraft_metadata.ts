@@ -1,7 +1,7 @@
 /** Replays Kafka's metadata log (KIP-631), from its newest snapshot on, for topics and their settings. */
 
 import type { Message } from "../../protocol/schema.ts";
-import { batchesOfFile, batchesOfReplica, dataRecords, type Reading } from "./kafka_log.ts";
+import { batchesOfFile, batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import { ImportError, type Replica } from "./log_folders.ts";
 import {
   configRecord,
@@ -36,15 +36,15 @@ export class KraftMetadata {
   readonly #settings = new Map<string, Map<string, string>>();
 
   /** @throws {ImportError} @throws {DiskError} */
-  static async read(reading: Reading, log: Replica): Promise<KraftMetadata> {
+  static async read(readContext: LogReadContext, log: Replica): Promise<KraftMetadata> {
     const metadata = new KraftMetadata();
     const snapshot = log.files.findLast((name) => /^\d{20}-\d{10}\.checkpoint$/.test(name));
     const from = parseInt(snapshot ?? "0");
     if (log.startOffset > from) throw new ImportError(`${log.path} lacks its snapshot`);
-    for await (const batch of snapshot === undefined ? [] : batchesOfFile(reading, `${log.path}/${snapshot}`)) {
+    for await (const batch of snapshot === undefined ? [] : batchesOfFile(readContext, `${log.path}/${snapshot}`)) {
       for (const { value } of dataRecords(batch)) if (value !== null) metadata.#apply(value);
     }
-    for await (const { batch } of batchesOfReplica(reading, log)) {
+    for await (const { batch } of batchesOfReplica(readContext, log)) {
       for (const { offset, value } of dataRecords(batch)) if (offset >= from && value !== null) metadata.#apply(value);
     }
     return metadata;

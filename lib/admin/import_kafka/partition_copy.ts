@@ -31,13 +31,13 @@ import { replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import type { Disk, FileHandle } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { batchesOfReplica, type Reading } from "./kafka_log.ts";
+import { batchesOfReplica, type LogReadContext } from "./kafka_log.ts";
 import { ImportError, type Replica } from "./log_folders.ts";
 
 const WRITE_BYTES = 1024 * 1024;
 
 /** What a copy needs besides the replica. */
-export interface Copying extends Reading {
+export interface CopyContext extends LogReadContext {
   readonly clock: Clock;
   readonly config: LogConfig;
   /** The partition's last leader epoch in Kafka. */
@@ -48,39 +48,41 @@ export interface Copying extends Reading {
 }
 
 /** Copies a replica to a new `folder`; durable when it resolves. @throws {ImportError} @throws {DiskError} */
-export async function copyPartition(copying: Copying, replica: Replica, folder: string): Promise<void> {
-  const { disk, clock, config } = copying;
+export async function copyPartition(copyContext: CopyContext, replica: Replica, folder: string): Promise<void> {
+  const { disk, clock, config } = copyContext;
   await makeDurableFolder(disk, folder);
   const writer = new SegmentWriter(disk, folder, replica.segments.at(0)?.baseOffset ?? 0);
   try {
     /** The epochs of the producers that have a transaction open. */
     const open = new Map<number, number>();
     let current = 0;
-    for await (const { batch, segment } of batchesOfReplica(copying, replica)) {
+    for await (const { batch, segment } of batchesOfReplica(copyContext, replica)) {
       if (segment !== current) await writer.finishSegment();
       current = segment;
       if (isControl(batch)) open.delete(producerId(batch));
       else if (isTransactional(batch)) open.set(producerId(batch), producerEpoch(batch));
       await writer.add(batch);
-      copying.onCopied(batch.length);
+      copyContext.onCopied(batch.length);
     }
     await writer.padTo(Math.max(replica.startOffset, replica.segments.at(-1)?.baseOffset ?? 0));
     for (const [producerId, producerEpoch] of open) {
-      const result = copying.committing.has(producerId) ? "commit" : "abort";
+      const result = copyContext.committing.has(producerId) ? "commit" : "abort";
       const marker = buildEndTransactionMarker(
         { result, producerId, producerEpoch, coordinatorEpoch: 0 },
         clock.wallMs(),
       );
       setBaseOffset(marker, 0, writer.endOffset);
       await writer.add(marker);
-      if (result === "abort") copying.note(`An open transaction in ${replica.topic}-${replica.partition} was aborted.`);
+      if (result === "abort") {
+        copyContext.note(`An open transaction in ${replica.topic}-${replica.partition} was aborted.`);
+      }
     }
     await writer.finishSegment();
   } finally {
     await writer.close();
   }
   // With an empty last segment of a later epoch, recovery takes the gaps in the others for the work of compaction.
-  const epoch = Math.max(writer.epoch, copying.leaderEpoch) + 1;
+  const epoch = Math.max(writer.epoch, copyContext.leaderEpoch) + 1;
   await createMarker(disk, `${folder}/${segmentStem(epoch, writer.endOffset)}.log`);
   const manifest = { epoch, highWatermark: writer.endOffset, logStartOffset: replica.startOffset, others: {} };
   await replaceFiles(disk, [manifestFile(folder, manifest)]);

@@ -1,7 +1,7 @@
 /** The records of Kafka's internal logs that an import reads. Tagged fields that it does not need are left out. */
 
-import { decodeFront, MalformedFrame } from "../../protocol/codec.ts";
-import { data } from "../../protocol/offsets_topic_schemas.ts";
+import { decodeIgnoringTrailing, MalformedFrame } from "../../protocol/codec.ts";
+import { recordSchema } from "../../protocol/offsets_topic_schemas.ts";
 import {
   array,
   int16,
@@ -25,17 +25,17 @@ export function decodeRecord<Value>(
 ) {
   if (!schema.hasVersion(version)) throw new ImportError(`version ${version} of Kafka's ${schema.name} is not known`);
   try {
-    return decodeFront(schema, version, bytes, start);
+    return decodeIgnoringTrailing(schema, version, bytes, start);
   } catch (error) {
     throw error instanceof MalformedFrame ? new ImportError(error.message) : error;
   }
 }
 
-export const topicRecord = data("TopicRecord", "0", "0+", { name: string(), topicId: uuid() });
+export const topicRecord = recordSchema("TopicRecord", "0", "0+", { name: string(), topicId: uuid() });
 
-export const removeTopicRecord = data("RemoveTopicRecord", "0", "0+", { topicId: uuid() });
+export const removeTopicRecord = recordSchema("RemoveTopicRecord", "0", "0+", { topicId: uuid() });
 
-export const partitionRecord = data("PartitionRecord", "0-2", "0+", {
+export const partitionRecord = recordSchema("PartitionRecord", "0-2", "0+", {
   partition: int32(),
   topicId: uuid(),
   replicas: array(int32()),
@@ -50,34 +50,34 @@ export const partitionRecord = data("PartitionRecord", "0-2", "0+", {
 
 export const SAME_LEADER = -2;
 
-export const partitionChangeRecord = data("PartitionChangeRecord", "0-2", "0+", {
+export const partitionChangeRecord = recordSchema("PartitionChangeRecord", "0-2", "0+", {
   partition: int32(),
   topicId: uuid(),
   leader: int32().default(SAME_LEADER).tagged(1, 0),
   replicas: array(int32()).nullable().default(null).tagged(2, 0),
 });
 
-export const configRecord = data("ConfigRecord", "0", "0+", {
+export const configRecord = recordSchema("ConfigRecord", "0", "0+", {
   resourceType: int8(),
   resource: string(),
   name: string(),
   value: string().nullable(),
 });
 
-export const commitKey = data("OffsetCommitKey", "0-1", "none", {
+export const commitKey = recordSchema("OffsetCommitKey", "0-1", "none", {
   groupId: string(),
   topic: string(),
   partition: int32(),
 });
 
-export const commitValue = data("OffsetCommitValue", "0-4", "4+", {
+export const commitValue = recordSchema("OffsetCommitValue", "0-4", "4+", {
   offset: int64Exact(),
   leaderEpoch: int32().since(3),
   metadata: string(),
   committedAtMs: int64(),
 });
 
-export const transactionValue = data("TransactionLogValue", "0-1", "1+", {
+export const transactionValue = recordSchema("TransactionLogValue", "0-1", "1+", {
   producerId: int64(),
   producerEpoch: int16(),
   timeoutMs: int32(),

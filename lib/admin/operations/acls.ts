@@ -1,8 +1,8 @@
 /** Reads and changes ACLs, through a broker or on the volume. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import {
   createAclsRequest,
   createAclsResponse,
@@ -11,13 +11,13 @@ import {
   describeAclsRequest,
   describeAclsResponse,
 } from "../../protocol/messages/acls.ts";
-import { type Acl, type AclFilter, selects } from "../../security/authorization/acl.ts";
+import { type Acl, type AclFilter, matchesAclFilter } from "../../security/authorization/acl.ts";
 import type { AclStore } from "../../security/authorization/acl_store.ts";
 import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
 import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
 import { describeConfigs, ResourceType } from "./configs.ts";
 
-/** Changes are durable when they resolve. Every method throws {@link Refused}. */
+/** Changes are durable when they resolve. Every method throws {@link BrokerRefusal}. */
 export interface AclSource {
   list(): Promise<readonly Acl[]>;
   create(acls: readonly Acl[]): Promise<void>;
@@ -57,7 +57,7 @@ export function servedAcls(client: ClusterClient): AclSource {
           isTrial: valueOf("authorizer.trial.enable") === "true",
         };
       } catch (error) {
-        if (error instanceof Refused) return null;
+        if (error instanceof BrokerRefusal) return null;
         throw error;
       }
     },
@@ -68,13 +68,13 @@ export function servedAcls(client: ClusterClient): AclSource {
 export function storedAcls(store: AclStore): AclSource {
   const alter = async (change: (present: readonly Acl[]) => Acl[]) => {
     const refusal = await store.alter(change);
-    if (refusal !== null) throw new Refused("ACLs", refusal.errorCode, refusal.message);
+    if (refusal !== null) throw new BrokerRefusal("ACLs", refusal.errorCode, refusal.message);
   };
   return {
     list: () => Promise.resolve(store.acls),
     create: (acls) => alter((present) => [...present, ...acls]),
     async remove(filters) {
-      const isSelected = (acl: Acl) => filters.some((filter) => selects(filter, acl));
+      const isSelected = (acl: Acl) => filters.some((filter) => matchesAclFilter(filter, acl));
       let removed: Acl[] = [];
       await alter((present) => {
         removed = present.filter(isSelected);
@@ -87,6 +87,6 @@ export function storedAcls(store: AclStore): AclSource {
 }
 
 function accepted<T extends { readonly errorCode: number; readonly errorMessage: string | null }>(result: T): T {
-  if (result.errorCode !== ErrorCode.NONE) throw new Refused("ACLs", result.errorCode, result.errorMessage);
+  if (result.errorCode !== ErrorCode.NONE) throw new BrokerRefusal("ACLs", result.errorCode, result.errorMessage);
   return result;
 }

@@ -1,4 +1,4 @@
-/** The backups of a running cluster. Every function throws `Refused` or `CommandFailure`. */
+/** The backups of a running cluster. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
 import { gapText } from "../../backup/repository/layout.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
@@ -16,11 +16,11 @@ import {
   verifyBackupResponse,
 } from "../../protocol/messages/snapshots.ts";
 import type { InputOf } from "../../protocol/schema.ts";
-import { accepted, runJob } from "./jobs.ts";
+import { requireSuccess, runJob } from "./jobs.ts";
 
 export async function backupStatus(client: ClusterClient) {
   await client.metadata([]);
-  const reply = accepted("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
+  const reply = requireSuccess("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
   const { errorCode: _code, errorMessage: _message, ...status } = reply;
   return { ...status, ageMs: status.ageMs < 0 ? null : status.ageMs };
 }
@@ -51,9 +51,9 @@ export function unreadableRecords({ gaps, unreadableStubs }: ClusterVerification
 
 export async function restoreBackedUpTopic(
   client: ClusterClient,
-  order: Omit<InputOf<typeof restoreTopicRequest>, "jobId">,
+  params: Omit<InputOf<typeof restoreTopicRequest>, "jobId">,
   onProgress?: Progress,
 ): Promise<RestoreReport> {
-  const options = { subject: `topic ${order.newName}`, onProgress };
-  return await runJob(client, restoreTopicRequest, restoreTopicResponse, order, options) as RestoreReport;
+  const options = { subject: `topic ${params.newName}`, onProgress };
+  return await runJob(client, restoreTopicRequest, restoreTopicResponse, params, options) as RestoreReport;
 }

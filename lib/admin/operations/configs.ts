@@ -3,8 +3,8 @@
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { withoutUnit } from "../../base/units.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { alterClientQuotasRequest, alterClientQuotasResponse } from "../../protocol/messages/alter_client_quotas.ts";
 import {
   describeClientQuotasRequest,
@@ -15,7 +15,7 @@ import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../protocol/messages/incremental_alter_configs.ts";
-import { accepted } from "./jobs.ts";
+import { requireSuccess } from "./jobs.ts";
 
 /** Kafka's config resource types. */
 export const ResourceType = { topic: 2, broker: 4, group: 32 } as const;
@@ -46,7 +46,7 @@ const sources: Readonly<Record<number, string>> = {
   8: "group",
 };
 
-/** Returns the settings of each resource. @throws {Refused} */
+/** Returns the settings of each resource. @throws {BrokerRefusal} */
 export async function describeConfigs(
   client: ClusterClient,
   resources: readonly Resource[],
@@ -62,7 +62,7 @@ export async function describeConfigs(
       ? await client.node(Number(resource.name), describeConfigsRequest, describeConfigsResponse, request)
       : await client.any(describeConfigsRequest, describeConfigsResponse, request);
     const [{ errorCode, errorMessage, configs }] = results;
-    if (errorCode !== ErrorCode.NONE) throw new Refused(resourceText(resource), errorCode, errorMessage);
+    if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage);
     described.push({
       resource,
       configs: configs.map((config) => ({
@@ -78,7 +78,7 @@ export async function describeConfigs(
   return described;
 }
 
-/** Alters the settings of a resource. A null value removes the override. @throws {Refused} */
+/** Alters the settings of a resource. A null value removes the override. @throws {BrokerRefusal} */
 export async function alterConfigs(
   client: ClusterClient,
   resource: Resource,
@@ -104,7 +104,7 @@ export async function alterConfigs(
     ? await client.node(Number(resource.name), incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, request)
     : await client.controller(incrementalAlterConfigsRequest, incrementalAlterConfigsResponse, request);
   const [{ errorCode, errorMessage }] = responses;
-  if (errorCode !== ErrorCode.NONE) throw new Refused(resourceText(resource), errorCode, errorMessage);
+  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(resourceText(resource), errorCode, errorMessage);
 }
 
 /** Formats a resource: `topic orders`, `broker 0`, `all brokers`. */
@@ -117,7 +117,7 @@ export function resourceText({ type, name }: Resource): string {
 /** Whom a quota is for: names by `user`, `client-id` or `ip`. Null is the default for all that have none of their own. */
 export type QuotaHolder = Record<string, string | null>;
 
-/** Returns the quotas whose holder includes `wanted`. @throws {Refused} */
+/** Returns the quotas whose holder includes `wanted`. @throws {BrokerRefusal} */
 export async function describeQuotas(client: ClusterClient, wanted: QuotaHolder = {}) {
   const components = Object.entries(wanted).map(([entityType, match]) => ({
     entityType,
@@ -128,13 +128,13 @@ export async function describeQuotas(client: ClusterClient, wanted: QuotaHolder 
     components,
     strict: false,
   });
-  return (accepted("quotas", reply).entries ?? []).flatMap(({ entity, values }) => {
+  return (requireSuccess("quotas", reply).entries ?? []).flatMap(({ entity, values }) => {
     const holder: QuotaHolder = Object.fromEntries(entity.map((one) => [one.entityType, one.entityName]));
     return values.map(({ key, value }) => ({ holder, quota: key, value }));
   }).sort((a, b) => JSON.stringify(a) < JSON.stringify(b) ? -1 : 1);
 }
 
-/** Sets quotas. A null value removes one. @throws {Refused | CommandFailure} */
+/** Sets quotas. A null value removes one. @throws {BrokerRefusal | CommandFailure} */
 export async function alterQuotas(
   client: ClusterClient,
   holder: QuotaHolder,
@@ -147,5 +147,5 @@ export async function alterQuotas(
     return { key, value, remove: text === null };
   });
   const request = { entries: [{ entity, ops }], validateOnly: false };
-  accepted("quotas", (await client.any(alterClientQuotasRequest, alterClientQuotasResponse, request)).entries[0]);
+  requireSuccess("quotas", (await client.any(alterClientQuotasRequest, alterClientQuotasResponse, request)).entries[0]);
 }

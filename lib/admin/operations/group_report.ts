@@ -25,7 +25,7 @@ type Position = TopicPartition & { readonly offset: Int64 } & Partial<Pick<Share
 
 export type GroupReport = DescribedGroup & { readonly offsets: readonly PartitionLag[]; readonly totalLag: number };
 
-/** Describes a group with its offsets and lag. @throws {Refused} */
+/** Describes a group with its offsets and lag. @throws {BrokerRefusal} */
 export async function groupReport(client: ClusterClient, groupId: string): Promise<GroupReport> {
   const group = await describeGroup(client, groupId);
   const owners = new Map<string, string>();

@@ -3,8 +3,8 @@
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
@@ -51,7 +51,7 @@ export interface DescribedGroup {
 }
 
 /** A committed offset. */
-export interface Committed extends TopicPartition {
+export interface CommittedPartitionOffset extends TopicPartition {
   readonly offset: Int64;
   readonly metadata: string;
 }
@@ -64,7 +64,7 @@ export async function listGroups(client: ClusterClient): Promise<ListedGroup[]> 
       statesFilter: [],
       typesFilter: [],
     });
-    if (reply.errorCode !== ErrorCode.NONE) throw new Refused(`groups of broker ${coordinator}`, reply.errorCode);
+    if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`groups of broker ${coordinator}`, reply.errorCode);
     for (const { groupId, groupType, protocolType, groupState } of reply.groups) {
       groups.push({ groupId, type: groupType.toLowerCase(), protocolType, state: groupState, coordinator });
     }
@@ -72,7 +72,7 @@ export async function listGroups(client: ClusterClient): Promise<ListedGroup[]> 
   return groups.sort((a, b) => a.groupId < b.groupId ? -1 : 1);
 }
 
-/** Describes a group of any type. @throws {Refused} if it does not exist */
+/** Describes a group of any type. @throws {BrokerRefusal} if it does not exist */
 export async function describeGroup(client: ClusterClient, groupId: string): Promise<DescribedGroup> {
   const classic = await client.coordinator(
     groupId,
@@ -96,12 +96,12 @@ export async function describeGroup(client: ClusterClient, groupId: string): Pro
   const group = await describeSubscribers(client, groupId, "consumer") ??
     await describeSubscribers(client, groupId, "share") ?? await describeStreams(client, groupId);
   if (group === null) {
-    throw new Refused(`group ${groupId}`, errorCode || ErrorCode.GROUP_ID_NOT_FOUND, errorMessage && null);
+    throw new BrokerRefusal(`group ${groupId}`, errorCode || ErrorCode.GROUP_ID_NOT_FOUND, errorMessage && null);
   }
   return group;
 }
 
-/** Returns null if the group is of another type, or the type is disabled. @throws {Refused} */
+/** Returns null if the group is of another type, or the type is disabled. @throws {BrokerRefusal} */
 async function describeWith<Group extends { errorCode: number }>(
   client: ClusterClient,
   groupId: string,
@@ -120,7 +120,7 @@ async function describeWith<Group extends { errorCode: number }>(
   if (group.errorCode === ErrorCode.GROUP_ID_NOT_FOUND || group.errorCode === ErrorCode.UNSUPPORTED_VERSION) {
     return null;
   }
-  throw new Refused(`group ${groupId}`, group.errorCode);
+  throw new BrokerRefusal(`group ${groupId}`, group.errorCode);
 }
 
 async function describeSubscribers(
@@ -175,14 +175,14 @@ function memberOf(
   return { memberId, instanceId, clientId, host: clientHost.replace(/^\//, ""), partitions };
 }
 
-/** Returns whether a share group has this ID. @throws {Refused} */
+/** Returns whether a share group has this ID. @throws {BrokerRefusal} */
 export async function isShareGroup(client: ClusterClient, groupId: string): Promise<boolean> {
   return await client.serves((await client.nodeIds())[0], shareGroupDescribeRequest) &&
     await describeSubscribers(client, groupId, "share") !== null;
 }
 
 /** Returns a group's committed offsets, sorted by topic and partition. */
-export async function committedOffsets(client: ClusterClient, groupId: string): Promise<Committed[]> {
+export async function committedOffsets(client: ClusterClient, groupId: string): Promise<CommittedPartitionOffset[]> {
   const reply = await client.coordinator(
     groupId,
     offsetFetchRequest,
@@ -191,7 +191,7 @@ export async function committedOffsets(client: ClusterClient, groupId: string): 
     ({ errorCode, groups }) => groups[0]?.errorCode ?? errorCode,
   );
   const code = reply.groups[0]?.errorCode ?? reply.errorCode;
-  if (code !== ErrorCode.NONE) throw new Refused(`group ${groupId}`, code);
+  if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code);
   const topics = reply.groups[0]?.topics ?? reply.topics;
   return sorted(
     topics.flatMap(({ name, partitions }) =>
@@ -206,7 +206,7 @@ export async function committedOffsets(client: ClusterClient, groupId: string): 
 }
 
 /** Deletes a group. Returns null, or why it was refused. */
-export async function deleteGroup(client: ClusterClient, groupId: string): Promise<Refused | null> {
+export async function deleteGroup(client: ClusterClient, groupId: string): Promise<BrokerRefusal | null> {
   const { results } = await client.coordinator(
     groupId,
     deleteGroupsRequest,
@@ -215,7 +215,7 @@ export async function deleteGroup(client: ClusterClient, groupId: string): Promi
     ({ results }) => results[0].errorCode,
   );
   const { errorCode } = results[0];
-  return errorCode === ErrorCode.NONE ? null : new Refused(`group ${groupId}`, errorCode);
+  return errorCode === ErrorCode.NONE ? null : new BrokerRefusal(`group ${groupId}`, errorCode);
 }
 
 function sorted<Key extends TopicPartition>(keys: readonly Key[]): Key[] {

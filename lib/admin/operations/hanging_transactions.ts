@@ -7,15 +7,19 @@ import { sleep, systemClock, systemRandom } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { type ActiveProducer, activeProducers, describeTransaction, listTransactions } from "./transactions.ts";
 
 const RECHECK_MS = 2000;
 
-/** Returns the hanging transactions of these partitions. @throws {Refused} */
-export async function hangingIn(client: ClusterClient, keys: readonly TopicPartition[], olderThanMs: number) {
+/** Returns the hanging transactions of these partitions. @throws {BrokerRefusal} */
+export async function findHangingTransactions(
+  client: ClusterClient,
+  keys: readonly TopicPartition[],
+  olderThanMs: number,
+) {
   const before = systemClock.wallMs() - olderThanMs;
   const open = (await activeProducers(client, keys))
     .filter(({ transactionStart, lastTimestamp }) => transactionStart >= 0 && lastTimestamp <= before);
@@ -39,9 +43,9 @@ export async function hangingIn(client: ClusterClient, keys: readonly TopicParti
 /** Listings hide the ids that the user may not describe, so their transactions would seem to hang. */
 async function assertSeesAll(client: ClusterClient): Promise<void> {
   await describeTransaction(client, systemRandom.uuid()).catch((error) => {
-    if (!(error instanceof Refused)) throw error;
+    if (!(error instanceof BrokerRefusal)) throw error;
     if (error.code === ErrorCode.TRANSACTIONAL_ID_NOT_FOUND) return;
-    throw new Refused("all transactional ids", error.code);
+    throw new BrokerRefusal("all transactional ids", error.code);
   });
 }
 
@@ -72,7 +76,7 @@ export async function abortHanging(client: ClusterClient, key: TopicPartition, s
     throw new CommandFailure(`no open transaction starts at ${startOffset} of ${name}`);
   }
   // The producer of a live transaction could still commit in the other partitions, which would break atomicity.
-  if (!(await hangingIn(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
+  if (!(await findHangingTransactions(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
     throw new CommandFailure(`the transaction at ${startOffset} of ${name} does not hang: abort it by its id`);
   }
   const { producerId, producerEpoch, coordinatorEpoch } = producer;

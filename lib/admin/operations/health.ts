@@ -6,12 +6,12 @@ import { counted } from "../../base/counted.ts";
 import { ErrorCode, errorName } from "../../base/errors.ts";
 import { brokerRows, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { describeHealthRequest, describeHealthResponse } from "../../protocol/messages/operations.ts";
 import type { InputOf } from "../../protocol/schema.ts";
 import { backupStatus } from "./backup.ts";
-import { accepted } from "./jobs.ts";
+import { requireSuccess } from "./jobs.ts";
 import { servedBrokers } from "./served_cluster.ts";
 
 /** A partition's state on one broker. */
@@ -57,21 +57,24 @@ export interface HealthReason {
   readonly text: string;
 }
 
-/** Returns what a broker says of itself. @throws {Refused | CommandFailure} */
+/** Returns what a broker says of itself. @throws {BrokerRefusal | CommandFailure} */
 export async function describeHealth(
   client: ClusterClient,
   nodeId: number,
   wanted: InputOf<typeof describeHealthRequest> = {},
 ) {
-  return accepted(`broker ${nodeId}`, await client.node(nodeId, describeHealthRequest, describeHealthResponse, wanted));
+  return requireSuccess(
+    `broker ${nodeId}`,
+    await client.node(nodeId, describeHealthRequest, describeHealthResponse, wanted),
+  );
 }
 
-/** Returns the answer, or null if the broker or its coordinator cannot be reached in time. @throws {Refused} */
-export async function unlessAway<T>(asking: Promise<T>): Promise<T | null> {
+/** Returns the answer, or null if the broker or its coordinator cannot be reached in time. @throws {BrokerRefusal} */
+export async function nullIfUnreachable<T>(asking: Promise<T>): Promise<T | null> {
   try {
     return await finishesWithin(systemClock, TIMEOUT_MS, asking) ? await asking : null;
   } catch (error) {
-    if (error instanceof CommandFailure || error instanceof Refused && isAway(error.code)) return null;
+    if (error instanceof CommandFailure || error instanceof BrokerRefusal && isAway(error.code)) return null;
     throw error;
   }
 }
@@ -80,12 +83,12 @@ function isAway(code: number): boolean {
   return errorName(code).includes("COORDINATOR");
 }
 
-/** Judges the cluster. The worst reason and the latest warning come first. @throws {Refused | CommandFailure} */
+/** Judges the cluster. The worst reason and the latest warning come first. @throws {BrokerRefusal | CommandFailure} */
 export async function clusterHealth(client: ClusterClient) {
   const { topics, controllerId } = await client.metadata(null);
   const nodes = await servedBrokers(client);
   const up = nodes.filter(({ state }) => state === "up");
-  const answers = await Promise.all(up.map(({ nodeId }) => unlessAway(describeHealth(client, nodeId))));
+  const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(describeHealth(client, nodeId))));
   const told = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
   const answering = new Set(told.map(({ nodeId }) => nodeId));
 
@@ -137,14 +140,14 @@ export async function clusterHealth(client: ClusterClient) {
 export async function backupHealth(client: ClusterClient) {
   const status = await backupStatus(client);
   const nodeIds = status.url === null ? [] : await client.nodeIds();
-  const answers = await Promise.all(nodeIds.map((nodeId) => unlessAway(describeHealth(client, nodeId))));
+  const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(describeHealth(client, nodeId))));
   const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) => check === "store");
   return { ...status, problems: [...status.problems, ...failing.map(({ text }) => text)] };
 }
 
 async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, "verdict" | "text">[]> {
   try {
-    const status = await unlessAway(backupStatus(client));
+    const status = await nullIfUnreachable(backupStatus(client));
     if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not tell its status" }];
     return [
       ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
@@ -154,7 +157,7 @@ async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, 
       })),
     ];
   } catch (error) {
-    if (!(error instanceof Refused)) throw error;
+    if (!(error instanceof BrokerRefusal)) throw error;
     if (error.code !== ErrorCode.CLUSTER_AUTHORIZATION_FAILED) return [{ verdict: "degraded", text: error.message }];
     return [{ verdict: "healthy", text: "backups were not checked: that needs Describe on the cluster" }];
   }

@@ -1,8 +1,8 @@
 /** Runs long work on a broker; see `lib/broker/backup/snapshots/jobs.ts`. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { describeJobRequest, describeJobResponse } from "../../protocol/messages/snapshots.ts";
 import type { Message } from "../../protocol/schema.ts";
 
@@ -17,25 +17,25 @@ export interface JobOptions {
   onProgress?(text: string): void;
 }
 
-/** Returns a response without an error. @throws {Refused} */
-export function accepted<Reply extends Outcome>(subject: string, reply: Reply): Reply {
-  if (reply.errorCode !== ErrorCode.NONE) throw new Refused(subject, reply.errorCode, reply.errorMessage);
+/** Returns a response without an error. @throws {BrokerRefusal} */
+export function requireSuccess<Reply extends Outcome>(subject: string, reply: Reply): Reply {
+  if (reply.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(subject, reply.errorCode, reply.errorMessage);
   return reply;
 }
 
-/** Starts a job on the controller, and resolves to its result. @throws {Refused} @throws {CommandFailure} */
+/** Starts a job on the controller, and resolves to its result. @throws {BrokerRefusal} @throws {CommandFailure} */
 export async function runJob<Input extends { readonly jobId: string }>(
   client: ClusterClient,
   request: Message<unknown, Input>,
   response: Message<Outcome, unknown>,
-  order: Omit<Input, "jobId">,
+  params: Omit<Input, "jobId">,
   { subject, onProgress }: JobOptions,
 ): Promise<unknown> {
   const controllerId = await client.liveController();
   const jobId = crypto.randomUUID();
-  accepted(subject, await client.node(controllerId, request, response, { ...order, jobId } as unknown as Input));
+  requireSuccess(subject, await client.node(controllerId, request, response, { ...params, jobId } as unknown as Input));
   for (;;) {
-    const { progress, result } = accepted(
+    const { progress, result } = requireSuccess(
       subject,
       await client.node(controllerId, describeJobRequest, describeJobResponse, { jobId }),
     );

@@ -100,7 +100,7 @@ export async function reachableAddress(
 }
 
 /** Formats a result: `cluster kaas in namespace kaas, by kaas-bootstrap.kaas.svc:9092 (3 of 3 brokers ready)`. */
-export function describeFound({ name, namespace, brokers }: KubeCluster, address: HostAndPort): string {
+export function describeKubeCluster({ name, namespace, brokers }: KubeCluster, address: HostAndPort): string {
   return `cluster ${name} in namespace ${namespace}, by ${textOf([address])}${readiness(brokers)}`;
 }
 

@@ -3,10 +3,10 @@
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { keysOf } from "../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../network/client/offsets.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../protocol/messages/delete_records.ts";
 
 /** Returns the given partitions that exist. */
@@ -26,7 +26,7 @@ export async function existingTopics(client: ClusterClient, names: readonly stri
   const missing = topics.filter(({ errorCode }) => errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   if (missing.length > 0) throw new CommandFailure(`there is no topic ${missing.map(({ name }) => name).join(", ")}`);
   for (const { name, errorCode } of topics) {
-    if (errorCode !== ErrorCode.NONE) throw new Refused(`topic ${name}`, errorCode);
+    if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`topic ${name}`, errorCode);
   }
   return topics;
 }
@@ -41,12 +41,12 @@ export function partitionsOf(topics: readonly TopicMetadata[]): TopicPartition[]
 }
 
 /** The first offset of a partition to keep; {@link LATEST} keeps nothing. */
-export type Cut = TopicPartition & { offset: number };
+export type RecordsToDelete = TopicPartition & { offset: number };
 
 /** Deletes the records before each cut. Returns what was done, and why the rest was not. */
-export async function cutPartitions(client: ClusterClient, cuts: readonly Cut[]) {
-  const starts = new Map<Cut, number>();
-  const codes = new Map<Cut, number>(cuts.map((cut) => [cut, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]));
+export async function deleteRecordsBefore(client: ClusterClient, cuts: readonly RecordsToDelete[]) {
+  const starts = new Map<RecordsToDelete, number>();
+  const codes = new Map<RecordsToDelete, number>(cuts.map((cut) => [cut, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]));
   const existing = await existingPartitions(client, cuts);
   // A retry with LATEST would also delete what has been produced since the first attempt.
   const toEnd = existing.filter(({ offset }) => offset === LATEST);
@@ -76,6 +76,6 @@ export async function cutPartitions(client: ClusterClient, cuts: readonly Cut[])
   const done = cuts.filter((cut) => starts.has(cut))
     .map((cut) => ({ topic: cut.topic, partition: cut.partition, logStartOffset: starts.get(cut)! }));
   const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
-    .map(([{ topic, partition }, code]) => new Refused(`${topic}/${partition}`, code).message);
+    .map(([{ topic, partition }, code]) => new BrokerRefusal(`${topic}/${partition}`, code).message);
   return { done, failure: endFailure || failure || (failed.length > 0 && new CommandFailure(failed.join("; "))) };
 }

@@ -5,9 +5,9 @@ import { counted } from "../../base/counted.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
 import { committedOffsets, describeGroup, isShareGroup } from "./groups.ts";
 import { setStartOffsets, sharePositions } from "./queues/share_offsets.ts";
@@ -19,7 +19,7 @@ interface Reset extends TopicPartition {
 }
 
 /** The position to reset offsets to. */
-export type Target =
+export type OffsetResetTarget =
   | { readonly kind: "earliest" | "latest" | "current" }
   | { readonly kind: "offset"; readonly offset: number }
   | { readonly kind: "shift"; readonly by: number }
@@ -27,7 +27,7 @@ export type Target =
   | { readonly kind: "file"; readonly offsets: readonly (TopicPartition & { readonly offset: number })[] };
 
 /** @throws {CommandFailure} if the group has members */
-export async function refuseActive(client: ClusterClient, groupId: string): Promise<void> {
+export async function requireEmptyGroup(client: ClusterClient, groupId: string): Promise<void> {
   try {
     const { state, members } = await describeGroup(client, groupId);
     if (members.length === 0) return;
@@ -36,7 +36,7 @@ export async function refuseActive(client: ClusterClient, groupId: string): Prom
     );
   } catch (error) {
     // A group that does not exist yet can be given initial offsets.
-    if (!(error instanceof Refused) || error.code !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
+    if (!(error instanceof BrokerRefusal) || error.code !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
   }
 }
 
@@ -44,7 +44,7 @@ export async function refuseActive(client: ClusterClient, groupId: string): Prom
 export async function committedOf(client: ClusterClient, groupId: string): Promise<Map<string, Int64>> {
   const read = await isShareGroup(client, groupId) ? sharePositions : committedOffsets;
   const offsets = await read(client, groupId).catch((error) => {
-    if (error instanceof Refused && error.code === ErrorCode.GROUP_ID_NOT_FOUND) return [];
+    if (error instanceof BrokerRefusal && error.code === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
   });
   return new Map(offsets.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]));
@@ -55,7 +55,7 @@ export async function planResets(
   client: ClusterClient,
   keys: readonly TopicPartition[],
   committed: ReadonlyMap<string, Int64>,
-  target: Target,
+  target: OffsetResetTarget,
 ): Promise<Reset[]> {
   const at = (timestamp: number) => offsetsAt(client.leaders(), keys, timestamp);
   const starts = await at(EARLIEST);
@@ -77,7 +77,7 @@ export async function planResets(
 }
 
 function wantedOffset(
-  target: Target,
+  target: OffsetResetTarget,
   { index, currentOffset, start, end, times }: {
     readonly index: number;
     readonly currentOffset: Int64 | null;
@@ -104,7 +104,7 @@ function wantedOffset(
   }
 }
 
-/** Commits the new offsets. Resolves when they are durable. @throws {Refused} */
+/** Commits the new offsets. Resolves when they are durable. @throws {BrokerRefusal} */
 export async function commitResets(
   client: ClusterClient,
   groupId: string,
@@ -134,7 +134,9 @@ export async function commitResets(
   );
   for (const { name, partitions } of reply.topics) {
     for (const { partitionIndex, errorCode } of partitions) {
-      if (errorCode !== ErrorCode.NONE) throw new Refused(`${name}/${partitionIndex} of group ${groupId}`, errorCode);
+      if (errorCode !== ErrorCode.NONE) {
+        throw new BrokerRefusal(`${name}/${partitionIndex} of group ${groupId}`, errorCode);
+      }
     }
   }
 }

@@ -4,8 +4,8 @@ import { ErrorCode } from "../../base/errors.ts";
 import type { Placement } from "../../cluster/controller/placement.ts";
 import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../protocol/messages/describe_cluster.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../protocol/messages/describe_configs.ts";
 import {
@@ -22,7 +22,7 @@ import { unregisterBrokerRequest, unregisterBrokerResponse } from "../../protoco
 import type { ValueOf } from "../../protocol/schema.ts";
 import { type ClusterSummary, countBrokers, type PartitionRow } from "./cluster_rows.ts";
 import { ResourceType } from "./configs.ts";
-import { accepted } from "./jobs.ts";
+import { requireSuccess } from "./jobs.ts";
 
 /** Returns all partitions, sorted by topic and index. @throws {CommandFailure} */
 export async function servedPartitions(client: ClusterClient): Promise<PartitionRow[]> {
@@ -49,7 +49,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
   if (reported.length > 0) return reported;
   const partitions = await servedPartitions(client);
   const { brokers, errorCode, errorMessage } = await describe(client);
-  if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
+  if (errorCode !== 0) throw new BrokerRefusal("cluster", errorCode, errorMessage);
   return brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(({ brokerId, host, port }) => ({
     nodeId: brokerId,
     state: "up" as const,
@@ -67,7 +67,7 @@ export async function servedBrokers(client: ClusterClient): Promise<BrokerRow[]>
 export async function servedSummary(client: ClusterClient): Promise<ClusterSummary> {
   const partitions = await servedPartitions(client);
   const { brokers, controllerId, clusterId, errorCode, errorMessage } = await describe(client);
-  if (errorCode !== 0) throw new Refused("cluster", errorCode, errorMessage);
+  if (errorCode !== 0) throw new BrokerRefusal("cluster", errorCode, errorMessage);
   const report = await reportOf(client);
   const known = report.flatMap(({ broker }) => broker ?? []);
   const up = new Set(brokers.map(({ brokerId }) => brokerIdOf(brokerId))).size;
@@ -88,11 +88,11 @@ export async function servedSummary(client: ClusterClient): Promise<ClusterSumma
 /** Drains and rebalances through any broker. */
 export function servedPlacement(client: ClusterClient): Placement {
   const resultOf = (subject: string, reply: ValueOf<typeof rebalanceResponse>) =>
-    JSON.parse(new TextDecoder().decode(accepted(subject, reply).result));
+    JSON.parse(new TextDecoder().decode(requireSuccess(subject, reply).result));
   return {
-    drain: async (order) =>
-      resultOf(`broker ${order.nodeId}`, await client.any(drainBrokerRequest, drainBrokerResponse, order)),
-    rebalance: async (order) => resultOf("cluster", await client.any(rebalanceRequest, rebalanceResponse, order)),
+    drain: async (params) =>
+      resultOf(`broker ${params.nodeId}`, await client.any(drainBrokerRequest, drainBrokerResponse, params)),
+    rebalance: async (params) => resultOf("cluster", await client.any(rebalanceRequest, rebalanceResponse, params)),
   };
 }
 
@@ -121,7 +121,7 @@ async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
     topics: null,
   });
   if (reply.errorCode === ErrorCode.CLUSTER_AUTHORIZATION_FAILED) return new Map();
-  if (reply.errorCode !== 0) throw new Refused("moves", reply.errorCode, reply.errorMessage);
+  if (reply.errorCode !== 0) throw new BrokerRefusal("moves", reply.errorCode, reply.errorMessage);
   return new Map(
     reply.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap(({ partitionIndex, addingReplicas }): [string, number][] =>
@@ -131,7 +131,10 @@ async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
   );
 }
 
-/** Removes the record of a broker that does not run. @throws {Refused} */
+/** Removes the record of a broker that does not run. @throws {BrokerRefusal} */
 export async function forgetBroker(client: ClusterClient, brokerId: number): Promise<void> {
-  accepted(`broker ${brokerId}`, await client.any(unregisterBrokerRequest, unregisterBrokerResponse, { brokerId }));
+  requireSuccess(
+    `broker ${brokerId}`,
+    await client.any(unregisterBrokerRequest, unregisterBrokerResponse, { brokerId }),
+  );
 }

@@ -1,4 +1,4 @@
-/** Snapshots, deleted topics, clones and restores. Every function throws `Refused` or `CommandFailure`. */
+/** Snapshots, deleted topics, clones and restores. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
 import type { RetentionReport } from "../../backup/restored_settings.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
@@ -22,23 +22,23 @@ import {
 } from "../../protocol/messages/snapshots.ts";
 import type { AnyMessage, InputOf, ValueOf } from "../../protocol/schema.ts";
 import { describeConfigs, ResourceType } from "./configs.ts";
-import { accepted, runJob } from "./jobs.ts";
+import { requireSuccess, runJob } from "./jobs.ts";
 
 type Order<Request extends AnyMessage> = Omit<InputOf<Request>, "jobId">;
 export type ListedSnapshot = ValueOf<typeof listSnapshotsResponse>["snapshots"][number];
 
 /** Returns the snapshots, oldest first. */
 export async function listSnapshots(client: ClusterClient): Promise<ListedSnapshot[]> {
-  return accepted("snapshots", await client.any(listSnapshotsRequest, listSnapshotsResponse, {})).snapshots;
+  return requireSuccess("snapshots", await client.any(listSnapshotsRequest, listSnapshotsResponse, {})).snapshots;
 }
 
 export async function createSnapshot(
   client: ClusterClient,
-  order: Order<typeof createSnapshotRequest>,
+  params: Order<typeof createSnapshotRequest>,
   onProgress?: Progress,
 ) {
   const options = { subject: "snapshot", onProgress };
-  return await runJob(client, createSnapshotRequest, createSnapshotResponse, order, options) as ListedSnapshot & {
+  return await runJob(client, createSnapshotRequest, createSnapshotResponse, params, options) as ListedSnapshot & {
     heldMs: number;
   };
 }
@@ -63,27 +63,32 @@ export async function snapshotSchedule(client: ClusterClient) {
 
 /** Returns the topics that can be undeleted, oldest first. */
 export async function listDeletedTopics(client: ClusterClient) {
-  return accepted("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {})).topics;
+  return requireSuccess("deleted topics", await client.any(listDeletedTopicsRequest, listDeletedTopicsResponse, {}))
+    .topics;
 }
 
 /** Resolves to the number of deleted topics that were purged. */
-export async function purgeTopic(client: ClusterClient, order: Order<typeof purgeTopicRequest>) {
-  return await runJob(client, purgeTopicRequest, purgeTopicResponse, order, {
-    subject: `topic ${order.topic}`,
+export async function purgeTopic(client: ClusterClient, params: Order<typeof purgeTopicRequest>) {
+  return await runJob(client, purgeTopicRequest, purgeTopicResponse, params, {
+    subject: `topic ${params.topic}`,
   }) as number;
 }
 
 export async function undeleteTopic(
   client: ClusterClient,
-  order: Order<typeof undeleteTopicRequest>,
+  params: Order<typeof undeleteTopicRequest>,
   onProgress?: Progress,
 ) {
-  const options = { subject: `topic ${order.newName}`, onProgress };
-  const result = await runJob(client, undeleteTopicRequest, undeleteTopicResponse, order, options);
+  const options = { subject: `topic ${params.newName}`, onProgress };
+  const result = await runJob(client, undeleteTopicRequest, undeleteTopicResponse, params, options);
   return result as { topic: string; topicId: string; partitions: number; retention: RetentionReport };
 }
 
-export async function cloneTopic(client: ClusterClient, order: Order<typeof cloneTopicRequest>, onProgress?: Progress) {
-  const options = { subject: `topic ${order.newName}`, onProgress };
-  return await runJob(client, cloneTopicRequest, cloneTopicResponse, order, options) as CloneReport;
+export async function cloneTopic(
+  client: ClusterClient,
+  params: Order<typeof cloneTopicRequest>,
+  onProgress?: Progress,
+) {
+  const options = { subject: `topic ${params.newName}`, onProgress };
+  return await runJob(client, cloneTopicRequest, cloneTopicResponse, params, options) as CloneReport;
 }

@@ -4,7 +4,7 @@ import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import { describeStatusRequest, describeStatusResponse } from "../../protocol/messages/describe_status.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
-import type { Committed } from "./groups.ts";
+import type { CommittedPartitionOffset } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 
 /** Rates, moves, data folders and lag of one broker; see `describe_status.ts`. */
@@ -21,7 +21,7 @@ export async function brokerStatus(
 }
 
 /** Returns the lag of each offset in seconds, where its leader knows the lag. @throws {CommandFailure} */
-export async function secondsBehind<Position extends Omit<Committed, "metadata">>(
+export async function secondsBehind<Position extends Omit<CommittedPartitionOffset, "metadata">>(
   client: ClusterClient,
   offsets: readonly Position[],
 ): Promise<Map<Position, number>> {

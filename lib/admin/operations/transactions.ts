@@ -4,9 +4,9 @@ import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { keysOf } from "../../network/client/leaders.ts";
-import { Refused } from "../../network/client/refused.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../protocol/messages/describe_producers.ts";
 import {
   describeTransactionsRequest,
@@ -66,7 +66,7 @@ export async function listTransactions(
       transactionalIdPattern: idPattern ?? null,
     });
     const { errorCode, unknownStateFilters } = reply;
-    if (errorCode !== ErrorCode.NONE) throw new Refused(`transactions of broker ${coordinator}`, errorCode);
+    if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactions of broker ${coordinator}`, errorCode);
     if (unknownStateFilters.length > 0) {
       throw new CommandFailure(
         `unknown state ${unknownStateFilters.join(", ")}; expected Ongoing, CompleteCommit, …`,
@@ -79,7 +79,7 @@ export async function listTransactions(
   return listed.sort((a, b) => a.transactionalId < b.transactionalId ? -1 : 1);
 }
 
-/** Describes a transactional id. @throws {Refused} if it does not exist */
+/** Describes a transactional id. @throws {BrokerRefusal} if it does not exist */
 export async function describeTransaction(client: ClusterClient, id: string): Promise<DescribedTransaction> {
   const reply = await client.coordinator(
     id,
@@ -90,7 +90,7 @@ export async function describeTransaction(client: ClusterClient, id: string): Pr
     "transactional id",
   );
   const [found] = reply.transactionStates;
-  if (found.errorCode !== ErrorCode.NONE) throw new Refused(`transactional id ${id}`, found.errorCode);
+  if (found.errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, found.errorCode);
   return {
     transactionalId: id,
     state: found.transactionState,
@@ -148,5 +148,5 @@ export async function fenceProducer(client: ClusterClient, id: string): Promise<
     ({ errorCode }) => errorCode,
     "transactional id",
   );
-  if (errorCode !== ErrorCode.NONE) throw new Refused(`transactional id ${id}`, errorCode);
+  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`transactional id ${id}`, errorCode);
 }

@@ -2,8 +2,8 @@
 
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
-import { Refused } from "../../network/client/refused.ts";
 import {
   alterUserScramCredentialsRequest,
   alterUserScramCredentialsResponse,
@@ -45,14 +45,14 @@ export async function storePassword(users: Users, user: string, password: string
   }
 }
 
-/** The users of a running cluster. @throws {Refused} */
+/** The users of a running cluster. @throws {BrokerRefusal} */
 export async function servedUsers(client: ClusterClient): Promise<Users> {
   const { errorCode, results } = await client.any(
     describeUserScramCredentialsRequest,
     describeUserScramCredentialsResponse,
     { users: null },
   );
-  if (errorCode !== ErrorCode.NONE) throw new Refused("users", errorCode);
+  if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal("users", errorCode);
   return {
     mechanisms: new Map(
       results.map(({ user, credentialInfos }) => [
@@ -70,7 +70,9 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
           upsertions: password ? [{ ...item, ...password }] : [],
         },
       );
-      if (result.errorCode !== ErrorCode.NONE) throw new Refused(`user ${name}`, result.errorCode, result.errorMessage);
+      if (result.errorCode !== ErrorCode.NONE) {
+        throw new BrokerRefusal(`user ${name}`, result.errorCode, result.errorMessage);
+      }
     },
   };
 }

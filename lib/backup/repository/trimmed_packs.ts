@@ -8,7 +8,7 @@
 
 import { Buffer } from "node:buffer";
 import { gunzipSync, gzipSync } from "node:zlib";
-import { type Extent, holds } from "../../storage/remote/extent.ts";
+import { type Extent, matchesExtent } from "../../storage/remote/extent.ts";
 import { type ByteRange, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { PACK_BYTES } from "./object_writer.ts";
 
@@ -51,7 +51,7 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
  */
 export async function trimPack(store: ObjectStore, { key, extents, ranges }: PackUse): Promise<void> {
   const verify = (pack: Uint8Array) => {
-    if (extents.every((one) => holds(one, pack.subarray(one.position, one.position + one.length)))) return;
+    if (extents.every((one) => matchesExtent(one, pack.subarray(one.position, one.position + one.length)))) return;
     throw new StoreError("damaged", `${store.url}/${key}`, "wrong checksum");
   };
   const pack = await withTrimmedPacks(store).get(key);

@@ -26,7 +26,7 @@ import {
   missingProtections,
   type SavedSettings,
   savedSettingsSchema,
-  WAIVER,
+  WAIVER_SETTING,
 } from "./saved_settings.ts";
 
 export const INHERITANCE_PATH = "__cluster/inherited.json";
@@ -105,13 +105,13 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
     const secrets = settings.secrets.filter(definitionOf);
     problems.push(...missingProtections({ ...settings, secrets }, config, given));
     if (settings.isSecure && config.get("authorizer.class.name") === "" && !isWaived("secure", given)) {
-      problems.push(`The backed-up cluster ran with --secure; give that flag, or add secure to ${WAIVER}`);
+      problems.push(`The backed-up cluster ran with --secure; give that flag, or add secure to ${WAIVER_SETTING}`);
     }
   } else if (!isWaived("all", given)) {
     problems.push(
       `${INHERITANCE_PATH} lacks the former settings, since the backup is of kaas 0.1.0 or the file is damaged. ` +
         "The defaults would delete records after 7 days, admit everybody and make no backups. " +
-        `Give the former flags, variables and configuration file, and confirm that with --set ${WAIVER}=all`,
+        `Give the former flags, variables and configuration file, and confirm that with --set ${WAIVER_SETTING}=all`,
     );
   }
   if (problems.length > 0) throw new Error(`${dataFolder} was restored from a backup. ${problems.join(". ")}`);
@@ -120,7 +120,9 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
 
 /** A setting that an operator removes goes on being inherited, so each start names them. */
 export function reportInherited(logger: Logger, names: readonly string[]): void {
-  if (names.length > 0) logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER });
+  if (names.length > 0) {
+    logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER_SETTING });
+  }
 }
 
 function withInherited({ config, logger }: Setup, settings: SavedSettings): BrokerConfig {

@@ -22,7 +22,7 @@ import { brokerSetting } from "../../config/settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
 import { isWildcard } from "../../network/server/listener_plan.ts";
 
-export const WAIVER = "restore.waived.settings";
+export const WAIVER_SETTING = "restore.waived.settings";
 
 /** Settings that say who and where one process is. */
 const LOCAL: ReadonlySet<string> = new Set([
@@ -45,7 +45,7 @@ const LOCAL: ReadonlySet<string> = new Set([
   "num.workers",
   "process.roles",
   "worker.port.step",
-  WAIVER,
+  WAIVER_SETTING,
 ]);
 
 const listenerSchema = z.object({
@@ -117,7 +117,7 @@ export function inheritedValues({ values }: SavedSettings, given: GivenTexts): [
 export function missingProtections(saved: SavedSettings, config: BrokerConfig, given: GivenTexts): string[] {
   const problems = saved.secrets.filter((name) => !given.has(name) && !isWaived(name, given)).map((name) =>
     `${name}: the backed-up cluster had this setting, and a backup holds no secrets; ` +
-    `give it again, or do without it by adding its name to ${WAIVER}`
+    `give it again, or do without it by adding its name to ${WAIVER_SETTING}`
   );
   for (const listener of isWaived("listeners", given) ? [] : listenersOf(config)) {
     const namesake = saved.listeners.find(({ name }) => scopeOf(name) === scopeOf(listener.name));
@@ -127,7 +127,7 @@ export function missingProtections(saved: SavedSettings, config: BrokerConfig, g
     if (fewest.length === 0) continue;
     problems.push(
       `listeners: ${listener.name} lacks what the backed-up cluster had: ${fewest.join(", ")}; ` +
-        `give ${startFlags(saved).join(" ")}, or accept that by adding listeners to ${WAIVER}`,
+        `give ${startFlags(saved).join(" ")}, or accept that by adding listeners to ${WAIVER_SETTING}`,
     );
   }
   return problems;
@@ -147,7 +147,7 @@ export function startFlags({ listeners, isSecure, nodeId, overriding, values }: 
 }
 
 export function isWaived(name: string, given: GivenTexts): boolean {
-  return (given.get(WAIVER) ?? "").split(",").some((waived) => ["all", name].includes(scopeOf(waived.trim())));
+  return (given.get(WAIVER_SETTING) ?? "").split(",").some((waived) => ["all", name].includes(scopeOf(waived.trim())));
 }
 
 export function givenTexts(config: BrokerConfig): GivenTexts {

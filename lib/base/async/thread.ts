@@ -23,7 +23,7 @@ export function textOfFailure(error: unknown): string {
 }
 
 /** Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread. */
-export function batching<T>(post: (messages: T[]) => void): (message: T) => void {
+export function batchingSender<T>(post: (messages: T[]) => void): (message: T) => void {
   const waiting: T[] = [];
   return (message) => {
     if (waiting.push(message) === 1) void nextTurn().then(() => post(waiting.splice(0)));
@@ -40,7 +40,7 @@ export interface ThreadOptions<Failure> {
   readonly name: ThreadName | "console" | "worker";
   /** The program's main module. When evaluated in a thread, it runs that thread. */
   readonly module: string;
-  /** Whether messages travel in arrays; see {@link batching}. */
+  /** Whether messages travel in arrays; see {@link batchingSender}. */
   readonly isBatched?: boolean;
   /** Rebuilds an error, since error classes are lost between threads. */
   errorOf(failure: Failure): Error;
@@ -104,7 +104,7 @@ export class Thread<Message, Failure> {
     this.#options.requireDescriptors(START_DESCRIPTORS);
     const worker = new Worker(module, { type: "module", name });
     const post = (data: unknown) => worker.postMessage(data);
-    this.#post = this.#options.isBatched ? batching(post) : post;
+    this.#post = this.#options.isBatched ? batchingSender(post) : post;
     this.#queued = [];
     const receive = (data: FromThread<Failure>) => {
       if (worker !== this.#worker) return;

@@ -1,7 +1,7 @@
 /** Writes metrics in the text formats of Prometheus and OpenMetrics. Streaming lets other work run meanwhile. */
 
 import { yieldToEventLoop } from "../clock.ts";
-import { type HistogramMetric, inPieces, Labels, type Metric, metricsBy, type NumberMetric } from "./metric.ts";
+import { chunkMetrics, type HistogramMetric, Labels, type Metric, metricsBy, type NumberMetric } from "./metric.ts";
 import { HISTOGRAM_BOUNDS_MS } from "./timings.ts";
 
 const SERIES_AT_ONCE = 1000;
@@ -33,7 +33,7 @@ export async function metricTexts(
 ): Promise<MetricTexts> {
   const texts: MetricTexts = new Map();
   const labeled = (_: string, name: string, next: string) => `${name}{worker="${worker}"${next === "{" ? "," : "} "}`;
-  for (const piece of inPieces(metrics, SERIES_AT_ONCE)) {
+  for (const piece of chunkMetrics(metrics, SERIES_AT_ONCE)) {
     const head = headOf(piece, isOpenMetrics);
     // The flag m would also match after a carriage return, which a label may contain.
     texts.set(head, (texts.get(head) ?? "") + linesOf(piece).replace(/((?:^|\n)(?!process_)\w+)([{ ])/g, labeled));
@@ -59,7 +59,7 @@ async function* chunksOf(metrics: Iterable<Metric>, isOpenMetrics: boolean): Asy
   const encoder = new TextEncoder();
   let text = "";
   let name = "";
-  for (const piece of inPieces(metrics, SERIES_AT_ONCE)) {
+  for (const piece of chunkMetrics(metrics, SERIES_AT_ONCE)) {
     if (piece.name !== name) text += headOf(piece, isOpenMetrics);
     name = piece.name;
     text += linesOf(piece);

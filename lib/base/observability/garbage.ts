@@ -8,7 +8,7 @@ const MAX_GROWTH_BYTES = 64 << 20;
 let leastBytes = 0;
 
 /** Collects this thread's garbage if its memory has grown by much. Does nothing without V8's `--expose-gc`. */
-export function collectIfGrown(): void {
+export function collectGarbageIfGrown(): void {
   const bytes = usedBytes();
   leastBytes = Math.min(leastBytes, bytes);
   if (bytes < leastBytes + MAX_GROWTH_BYTES) return;

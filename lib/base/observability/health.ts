@@ -106,14 +106,14 @@ export interface FolderHealth {
 }
 
 const SLOW_SYNC_MS = 250;
-const LOW_FREE_SHARE = 0.05;
+const LOW_FREE_FRACTION = 0.05;
 /** Sessions that expire time and again must not look healthy in between. */
 const EXPIRY_COUNTS_MS = 10 * 60_000;
 
 export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, syncP99Ms }: FolderHealth) {
   if (hungOperations > 0) return "hung";
   if (isFull) return "full";
-  if (totalBytes > 0 && freeBytes < LOW_FREE_SHARE * totalBytes) return "nearly full";
+  if (totalBytes > 0 && freeBytes < LOW_FREE_FRACTION * totalBytes) return "nearly full";
   return syncP99Ms >= SLOW_SYNC_MS ? "slow" : "healthy";
 }
 

@@ -37,7 +37,7 @@ export type Metric = NumberMetric | HistogramMetric;
 export type MetricSource = () => Iterable<Metric>;
 
 /** Returns builders of metrics that have one series for each row. */
-export function metricsOver<Row>(all: Iterable<Row>, labelsOf: (row: Row) => Labels | Labels["pairs"]) {
+export function metricBuilders<Row>(all: Iterable<Row>, labelsOf: (row: Row) => Labels | Labels["pairs"]) {
   const rows = [...all];
   const labels = rows.map(labelsOf).map((one) => one instanceof Labels ? one : new Labels(one));
   const numbers =
@@ -72,11 +72,11 @@ export function counter(name: string, help: string, value: number): Metric {
 
 /** Returns builders of metrics whose one label has the keys of a map as its values. */
 export function metricsBy<Value>(label: string, entries: Iterable<readonly [string, Value]>) {
-  return metricsOver(entries, ([key]) => ({ [label]: key }));
+  return metricBuilders(entries, ([key]) => ({ [label]: key }));
 }
 
 /** Cuts metrics into pieces of at most `size` series, so that no step of an export takes long. */
-export function* inPieces(metrics: Iterable<Metric>, size: number): Iterable<Metric> {
+export function* chunkMetrics(metrics: Iterable<Metric>, size: number): Iterable<Metric> {
   for (const metric of metrics) {
     const { labels, values } = metric;
     for (let at = 0; at < labels.length; at += size) {

@@ -2,7 +2,7 @@
 
 import process from "node:process";
 import { type Clock, repeat, type Timer } from "../clock.ts";
-import { counter, gauge, type Metric, metricsOver } from "./metric.ts";
+import { counter, gauge, type Metric, metricBuilders } from "./metric.ts";
 import { Timings } from "./timings.ts";
 
 const PROBE_INTERVAL_MS = 100;
@@ -33,7 +33,7 @@ export class ProcessMetrics {
       yield gauge("process_start_time_seconds", "When the process started.", performance.timeOrigin / 1000);
     }
     yield gauge("kaas_heap_used_bytes", "JavaScript heap of the event loop.", heapUsed);
-    yield metricsOver([this.#delays], () => ({}))
+    yield metricBuilders([this.#delays], () => ({}))
       .histogram("kaas_event_loop_delay_seconds", "How late a timer fires, probed ten times a second.", (one) => one);
   }
 

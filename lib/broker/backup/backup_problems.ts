@@ -11,10 +11,10 @@ const OVERDUE_MS = 15 * 60_000;
 const NAMED_GAPS = 10;
 
 /** Returns whether the caller may know that a topic exists. */
-export type SeesTopic = (topic: string) => boolean;
+export type TopicVisibility = (topic: string) => boolean;
 
 /** Lists the records that cannot be read back. */
-export function lossProblems({ lost, gaps, stubs }: BackupState, sees: SeesTopic): string[] {
+export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisibility): string[] {
   const problems = gaps.filter(({ topic }) => sees(topic)).slice(0, NAMED_GAPS).map(gapText);
   if (gaps.length > problems.length) {
     problems.push(`${counted(gaps.length - problems.length, "further gap")} in the latest backup`);

@@ -10,9 +10,9 @@ import type { Partition } from "../partitions/partitions.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
 import type { BackupContext } from "./backups.ts";
 import { Healer } from "./healer.ts";
-import { Housekeeping } from "./snapshots/housekeeping.ts";
 import { Jobs } from "./snapshots/jobs.ts";
 import type { SnapshotContext } from "./snapshots/snapshot_context.ts";
+import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
@@ -68,9 +68,9 @@ export function createBackupServices(
     recovery,
   };
   const scheduler = backupScheduler(backupContext, remote, healer, exported);
-  const housekeeping = new Housekeeping(context, snapshots);
-  for (const space of spaces) space.makeRoom = (isShort) => housekeeping.makeRoom(space.folder, isShort);
-  exported.add(() => housekeeping.metrics());
-  const { start, stop } = inOrder(housekeeping, { stop: () => snapshotLinks.close() }, scheduler);
+  const maintenance = new SnapshotMaintenance(context, snapshots);
+  for (const space of spaces) space.makeRoom = (isShort) => maintenance.makeRoom(space.folder, isShort);
+  exported.add(() => maintenance.metrics());
+  const { start, stop } = inOrder(maintenance, { stop: () => snapshotLinks.close() }, scheduler);
   return { snapshots, recovery, jobs: new Jobs(clock), backups: scheduler.backups, start, stop };
 }

@@ -1,6 +1,6 @@
 /** The backups of a running cluster: their schedule, and the work that people ask for. The controller does both. */
 
-import { BackupKeeper, type BackupOrder } from "../../backup/backup_keeper.ts";
+import { BackupKeeper, type BackupParams } from "../../backup/backup_keeper.ts";
 import { neededRepositories, repositoryUrl } from "../../backup/backup_state.ts";
 import { findBackups, type FoundRepository, withBackups } from "../../backup/catalog.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
@@ -29,7 +29,7 @@ import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Partitions } from "../partitions/partitions.ts";
-import { lossProblems, overdueProblems, type SeesTopic } from "./backup_problems.ts";
+import { lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import { readCoordinators } from "./snapshots/group_offsets.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -177,15 +177,15 @@ export class Backups {
   }
 
   /** Makes a backup of all that has been acknowledged. */
-  async run(acceptsLosses: boolean, sees: SeesTopic, progress?: Progress): Promise<BackupReport> {
+  async run(acceptsLosses: boolean, sees: TopicVisibility, progress?: Progress): Promise<BackupReport> {
     await this.#load();
     const report = await this.#backUp({ checksObjects: true, acceptsLosses }, progress);
     return { ...report, problems: lossProblems(this.#keeper.state!, sees) };
   }
 
-  async #backUp(order: BackupOrder, progress?: Progress): Promise<BackupReport> {
+  async #backUp(params: BackupParams, progress?: Progress): Promise<BackupReport> {
     const backUp = async (shared: SharedProgress) => {
-      const backup = await this.#keeper.backUp(shared, order).finally(() =>
+      const backup = await this.#keeper.backUp(shared, params).finally(() =>
         this.#counts.uploadedBytes += shared.uploadedBytes
       );
       return { ...backup, uploadedBytes: shared.uploadedBytes };
@@ -219,12 +219,12 @@ export class Backups {
   }
 
   /** Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort. */
-  restoreTopic(order: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
+  restoreTopic(params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
     const { context, context: { disk, clock, random, stores, recovery, clusterId, snapshots: { store } } } = this;
     return this.#reading.run(async () => {
       const { url: own } = await this.status();
-      const { url, id, topic } = await this.#findTopic(own, order);
-      const { allowsIncomplete } = order;
+      const { url, id, topic } = await this.#findTopic(own, params);
+      const { allowsIncomplete } = params;
       const source = await RestoreSource.open({ disk, stores, url, id, topicId: topic.topicId, allowsIncomplete });
       const pin = { url, key: `pins/${random.uuid()}.json` };
       const pinProblem = url === own ? null : await source.pin(pin.key);
@@ -242,13 +242,13 @@ export class Backups {
         const endOffset = source.endOfOlder(topic.name, one.partition);
         return one.offset > endOffset ? { ...one, offset: endOffset } : one;
       });
-      const groups = order.newName === topic.name ? undefined : [];
+      const groups = params.newName === topic.name ? undefined : [];
       const { retention } = await recovery.install({
-        name: order.newName,
+        name: params.newName,
         topic,
-        configs: order.configs,
+        configs: params.configs,
         progress,
-        offsets: order.newName === topic.name ? offsets : [],
+        offsets: params.newName === topic.name ? offsets : [],
         folders: await context.folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),
@@ -261,28 +261,28 @@ export class Backups {
         takenMs: source.backup.takenMs,
         lacks: source.lacks,
         clusterId,
-        topics: [{ topic: order.newName, partitions: topic.partitionCount, retention }],
+        topics: [{ topic: params.newName, partitions: topic.partitionCount, retention }],
         pinProblem,
       };
     });
   }
 
   /** Finds the newest backup that has the topic. */
-  async #findTopic(own: string, order: RestoreOrder) {
+  async #findTopic(own: string, params: RestoreOrder) {
     const { stores } = this.context;
-    const given = order.url?.replace(/\/$/, "") ?? own;
-    for (const { url, ids } of await this.#findRepositories(own, given, order.backup ?? undefined)) {
+    const given = params.url?.replace(/\/$/, "") ?? own;
+    for (const { url, ids } of await this.#findRepositories(own, given, params.backup ?? undefined)) {
       for (const id of ids) {
         // A backup may have expired since the listing, or have lost an object.
         const topics = await stores.backup(url, backupKey(id)).then((backup) => stores.topics(backup)).catch(
           ignoreLost,
         );
-        const topic = topics?.find(({ name }) => name === order.topic);
+        const topic = topics?.find(({ name }) => name === params.topic);
         if (topic) return { url, id, topic };
       }
     }
-    const backups = order.backup === null ? "no readable backup" : `no readable backup ${order.backup}`;
-    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `${backups} in ${given} has a topic ${order.topic}`);
+    const backups = params.backup === null ? "no readable backup" : `no readable backup ${params.backup}`;
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `${backups} in ${given} has a topic ${params.topic}`);
   }
 
   /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
@@ -301,7 +301,7 @@ export class Backups {
     );
   }
 
-  async status(sees: SeesTopic = () => false): Promise<Status & { url: string; backups: BackupSummary[] }> {
+  async status(sees: TopicVisibility = () => false): Promise<Status & { url: string; backups: BackupSummary[] }> {
     if (!this.#isKeeper) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
     await this.#load();
     const { config } = this.context;

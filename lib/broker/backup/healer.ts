@@ -8,7 +8,7 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import type { Partition } from "../partitions/partitions.ts";
-import { hasRoom } from "./download_room.ts";
+import { hasFreeSpace } from "./download_space.ts";
 
 interface HealerOptions extends CopiesOptions {
   readonly disk: Disk;
@@ -48,7 +48,7 @@ export class Healer {
       const files = await partition.heal({
         acceptsLosses,
         backups: () => backedUpLogs(this.options, partition.topicId!, partition.index),
-        hasRoom: async (bytes) => await hasRoom(disk, config, await partition.located(), bytes),
+        hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),
       });
       for (const file of files) logger.warn("segment healed from the backup", { ...named, file });
       this.#healedSegments += files.length;

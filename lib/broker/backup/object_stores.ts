@@ -4,7 +4,7 @@ import { connectStores } from "../../backup/store_thread.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { type Component, inOrder } from "../../base/lifecycle.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { inTime } from "../../storage/remote/object_store.ts";
+import { withDeadline } from "../../storage/remote/object_store.ts";
 import { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { Platform } from "../../volume/platform.ts";
 
@@ -25,6 +25,9 @@ export function connectObjectStores(
   const { stores, close } = connectStores(module, { disk, clock, random }, { environment, timeoutMs });
   // The thread itself may be blocked by a volume that hangs. Its own attempts take up to twice the timeout.
   const deadline = { clock, timeoutMs: 3 * timeoutMs };
-  const reader = new RemoteReader(clock, (url, extent) => inTime(deadline, url, () => stores.extent(url, extent)));
+  const reader = new RemoteReader(
+    clock,
+    (url, extent) => withDeadline(deadline, url, () => stores.extent(url, extent)),
+  );
   return { stores, reader, ...inOrder({ stop: close }, { stop: () => reader.clear() }) };
 }

@@ -4,11 +4,11 @@ import { latestCopies } from "../../backup/segment_copies.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { DueTimes } from "../../storage/due_times.ts";
-import { logConfigOf } from "../../storage/log_config_of_topic.ts";
+import { logConfigOf } from "../../storage/log/log_config.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { Partition } from "../partitions/partitions.ts";
 import type { BackupContext } from "./backups.ts";
-import { hasRoom } from "./download_room.ts";
+import { hasFreeSpace } from "./download_space.ts";
 
 const PARTITIONS_AT_ONCE = 2;
 
@@ -60,7 +60,8 @@ export class SegmentMover {
     await partition.openLog?.tier({
       copies: copiesOf?.(partition.topicId ?? topic.topicId, partition.index) ?? null,
       confirmSettings: async () => void await topics.reload(topic.name),
-      hasRoom: async (bytes) => await hasRoom(disk, config, await partition.located(), PARTITIONS_AT_ONCE * bytes),
+      hasFreeSpace: async (bytes) =>
+        await hasFreeSpace(disk, config, await partition.located(), PARTITIONS_AT_ONCE * bytes),
     });
   }
 }

@@ -90,7 +90,7 @@ import {
 import { describeJobHandler } from "./shared/own_apis.ts";
 import { routing } from "./shared/routing.ts";
 import type { Broker } from "./shared/served_broker.ts";
-import { shareMember } from "./shares/acknowledging.ts";
+import { shareMember } from "./shares/acknowledgements.ts";
 import { appendDeadLettersHandler, shareStateHandler, verifyShareTopicHandler } from "./shares/between_brokers.ts";
 import { shareAcknowledgeHandler } from "./shares/share_acknowledge.ts";
 import { shareFetchHandler } from "./shares/share_fetch.ts";

@@ -21,7 +21,7 @@ import type { PartitionStates, RecordedState } from "../partitions/partition_sta
 import type { Partitions } from "../partitions/partitions.ts";
 
 /** A partition as `/partitions` shows it. */
-export interface ShownPartition {
+export interface PartitionHealth {
   readonly topic: string;
   readonly partition: number;
   readonly leader: string;
@@ -162,7 +162,7 @@ export class BrokerHealth implements HealthSource {
   }
 
   /** Lists the partitions of a topic, or of all. */
-  *partitions(topic: string | null): Iterable<ShownPartition> {
+  *partitions(topic: string | null): Iterable<PartitionHealth> {
     if (this.#node === null) return;
     this.#stalled();
     const { assignment, states } = this.#node;

@@ -38,7 +38,7 @@ const RATE_INTERVAL_MS = 2000;
 
 export interface BrokerMetricsOptions {
   readonly config: BrokerConfig;
-  readonly guard: GuardedDisk;
+  readonly guardedDisk: GuardedDisk;
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
@@ -79,7 +79,7 @@ export function createBrokerMetrics(
   { disk, clock, random, logger }: Platform,
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
-  const { config, guard, membership, brokers, assignment, cluster, controller, topics, partitions } = options;
+  const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, partitions } = options;
   const { resources, moves, groups, shares, lostFiles, memory, yielder, links, exported } = options;
   const { nodeId } = membership;
   const { otlp } = exported;
@@ -101,7 +101,7 @@ export function createBrokerMetrics(
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
     for (const source of [requests, led, lag, shares, moves, states]) yield* source.metrics();
-    yield* folderMetrics(guard, resources);
+    yield* folderMetrics(guardedDisk, resources);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))
       .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
@@ -123,7 +123,7 @@ export function createBrokerMetrics(
       moves: moves.latest,
       sizes: () => sizes.read(),
       groups: () => lag.groups(),
-      folders: () => folderStatus(guard, resources),
+      folders: () => folderStatus(guardedDisk, resources),
     },
   };
 }

@@ -1,7 +1,7 @@
 /** Tells the log and the metrics what becomes of each broker. Every broker does, since the controller may be the one that dies. */
 
 import type { Logger } from "../../base/observability/logger.ts";
-import { type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import { brokerRows, brokerStates, stateOfBroker } from "../../cluster/membership/cluster_report.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 
@@ -22,7 +22,7 @@ export class BrokerStates {
 
   *metrics(): Iterable<Metric> {
     const states = [...this.#states.values()];
-    yield metricsOver(brokerStates, (state) => ({ state }))
+    yield metricBuilders(brokerStates, (state) => ({ state }))
       .gauge("kaas_brokers", "Brokers of the cluster.", (state) => states.filter((one) => one === state).length);
   }
 }

@@ -2,7 +2,7 @@
 
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
-import { counter, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import { counter, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
 
 /** The metrics name this many clients of each pool. */
 const NAMED_CLIENTS = 5;
@@ -27,7 +27,7 @@ export function* clientLimitMetrics(memory: MemoryBudget, yielder: Yielder): Ite
   const largest = Object.entries(memory).flatMap(([pool, { held }]) =>
     [...held].sort((a, b) => b[1] - a[1]).slice(0, NAMED_CLIENTS).map(([client, bytes]) => ({ pool, client, bytes }))
   );
-  yield metricsOver(largest, ({ pool, client }) => ({ pool, client }))
+  yield metricBuilders(largest, ({ pool, client }) => ({ pool, client }))
     .gauge(
       "kaas_memory_client_bytes",
       "Memory of the five largest users or addresses in each pool.",

@@ -1,7 +1,7 @@
 /** Subscriptions to the metrics of clients (KIP-714): their settings, and which clients they select. Pure. */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
-import { type Alteration, applyAlteration, type OwnValues } from "../../config/alteration.ts";
+import { type Alteration, applyAlteration, type ConfigOverrides } from "../../config/alteration.ts";
 import { int, list, named, type Setting } from "../../config/setting.ts";
 import { SubscriptionRegex } from "../../coordinator/groups/regex/subscription_regex.ts";
 
@@ -35,14 +35,14 @@ export interface WantedMetrics {
 }
 
 type Matcher = (client: ClientSelectors) => boolean;
-const matchers = new WeakMap<OwnValues, Matcher | Refusal>();
+const matchers = new WeakMap<ConfigOverrides, Matcher | Refusal>();
 
 /** Returns a subscription's settings after the alteration, or a refusal with Kafka's error code. */
 export function alterSubscription(
-  own: OwnValues,
+  own: ConfigOverrides,
   alteration: Alteration,
   invalidName: Refusal | null,
-): OwnValues | Refusal {
+): ConfigOverrides | Refusal {
   const altered = applyAlteration(own, alteration, {
     invalidName,
     find: (name) =>
@@ -61,7 +61,7 @@ export function alterSubscription(
 }
 
 /** Combines the subscriptions that select a client. As in Kafka, the interval is at most the default. */
-export function wantedFrom(client: ClientSelectors, subscriptions: Iterable<OwnValues>): WantedMetrics {
+export function mergeSubscriptions(client: ClientSelectors, subscriptions: Iterable<ConfigOverrides>): WantedMetrics {
   const selecting = [...subscriptions].filter((own) => {
     const matcher = matchers.get(own) ?? compile(own);
     matchers.set(own, matcher);
@@ -74,7 +74,7 @@ export function wantedFrom(client: ClientSelectors, subscriptions: Iterable<OwnV
   };
 }
 
-function compile(own: OwnValues): Matcher | Refusal {
+function compile(own: ConfigOverrides): Matcher | Refusal {
   const expressions = new Map<keyof ClientSelectors, string>();
   for (const pair of listOf(own, "match")) {
     const [name, expression, ...rest] = pair.split("=").map((part) => part.trim());
@@ -93,11 +93,11 @@ function compile(own: OwnValues): Matcher | Refusal {
   return (client) => all.every((matches) => matches(client));
 }
 
-function listOf(own: OwnValues, name: "match" | "metrics"): readonly string[] {
+function listOf(own: ConfigOverrides, name: "match" | "metrics"): readonly string[] {
   const value = own.get(name);
   return Array.isArray(value) ? value : [];
 }
 
-function intervalOf(own: OwnValues): number {
+function intervalOf(own: ConfigOverrides): number {
   return Number(own.get("interval.ms") ?? DEFAULT_INTERVAL_MS);
 }

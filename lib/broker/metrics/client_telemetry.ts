@@ -16,7 +16,7 @@ import { decompress, isKnownCompression } from "../../protocol/records/compressi
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
-import { type ClientSelectors, wantedFrom } from "./client_subscriptions.ts";
+import { type ClientSelectors, mergeSubscriptions } from "./client_subscriptions.ts";
 
 /** Beyond this many clients, the least recently seen is evicted. */
 const MAX_INSTANCES = 16_384;
@@ -106,7 +106,7 @@ export class ClientTelemetry {
   /** Returns a client's state. It starts anew when its subscription changes. */
   #find(instanceId: string, context: RequestContext) {
     const client = selectorsOf(instanceId, context);
-    const wanted = wantedFrom(client, this.options.config.clientSubscriptions.values());
+    const wanted = mergeSubscriptions(client, this.options.config.clientSubscriptions.values());
     const subscriptionId = crc32c(new TextEncoder().encode(`${instanceId} ${wanted.intervalMs} ${wanted.prefixes}`)) |
       0;
     let instance = this.#instances.get(instanceId);

@@ -1,6 +1,6 @@
 /** The space and latency of the data folders, as this broker last saw them. */
 
-import { type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 
@@ -28,7 +28,7 @@ export function folderStatus(disk: GuardedDisk, resources: FolderResources) {
 /** Returns the metrics of the data folders. */
 export function* folderMetrics(disk: GuardedDisk, resources: FolderResources): Iterable<Metric> {
   const folders = folderStatus(disk, resources);
-  const { gauge, histogram } = metricsOver(folders, ({ path }) => ({ folder: path }));
+  const { gauge, histogram } = metricBuilders(folders, ({ path }) => ({ folder: path }));
   const known = (bytes: number) => bytes < 0 ? null : bytes;
   yield gauge("kaas_volume_size_bytes", "Size of the file system.", (one) => known(one.totalBytes));
   yield gauge("kaas_volume_free_bytes", "Free space, including the reserve.", (one) => known(one.freeBytes));
@@ -41,7 +41,7 @@ export function* folderMetrics(disk: GuardedDisk, resources: FolderResources): I
     ({ path }) => disk.threadsAt(path).waits,
   );
   const operations = folders.flatMap(({ path }) => OPERATIONS.map((operation) => ({ folder: path, operation })));
-  yield metricsOver(operations, (labels) => labels).histogram(
+  yield metricBuilders(operations, (labels) => labels).histogram(
     "kaas_volume_operation_seconds",
     "Time of a sync or another operation on logs and journals.",
     ({ folder, operation }) => disk.threadsAt(folder).times.of(operation),

@@ -6,18 +6,18 @@
 import { YieldingItems } from "../../base/async/yielding.ts";
 import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { CommittedOffsets } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
-import { askLeaders, partitionsOfTopics } from "../shares/share_offsets.ts";
+import { fetchShareStatuses, partitionsOfTopics } from "../shares/share_offsets.ts";
 import { SharePartitions, type ShareStatus } from "../shares/share_partitions.ts";
 import { type LagSample, withSample } from "./lag_history.ts";
 import { type Lag, type LogPosition, type LogProbe, UNKNOWN_LAG } from "./log_probe.ts";
-import { OnDemand } from "./on_demand.ts";
+import { OnDemandMeasurement } from "./on_demand_measurement.ts";
 
 /** A group's ID is repeated in each of its series, so groups with longer ones are left out. */
 const MAX_GROUP_ID_LENGTH = 512;
@@ -51,11 +51,11 @@ export interface GroupLagOptions {
 export class GroupLag {
   /** Groups that the limits have left out. */
   omitted = 0;
-  readonly #measured: OnDemand<MeasuredGroup[]>;
+  readonly #measured: OnDemandMeasurement<MeasuredGroup[]>;
 
   constructor(private readonly options: GroupLagOptions) {
     const { clock, config } = options;
-    this.#measured = new OnDemand(
+    this.#measured = new OnDemandMeasurement(
       clock,
       () => config.get("metrics.lag.interval.ms"),
       (signal, last) => this.#measure(signal, last ?? []),
@@ -73,9 +73,9 @@ export class GroupLag {
 
   *metrics(): Iterable<Metric> {
     const groups = this.groups();
-    yield metricsOver(groups, ({ groupId }) => ({ consumergroup: groupId }))
+    yield metricBuilders(groups, ({ groupId }) => ({ consumergroup: groupId }))
       .gauge("kafka_consumergroup_members", "Members of the group.", ({ members }) => members);
-    const { gauge } = metricsOver(groups.flatMap(({ partitions }) => partitions), ({ labels }) => labels);
+    const { gauge } = metricBuilders(groups.flatMap(({ partitions }) => partitions), ({ labels }) => labels);
     yield gauge(
       "kafka_consumergroup_current_offset",
       "Committed offset, or start offset of a share group.",
@@ -101,7 +101,7 @@ export class GroupLag {
     const topics = groups.flatMap(({ groupId, partitions }) =>
       Array.from(Map.groupBy(partitions, ({ topic }) => topic), ([topic, all]) => ({ groupId, topic, all }))
     );
-    const { untyped } = metricsOver(topics, ({ groupId, topic }) => ({ consumergroup: groupId, topic }));
+    const { untyped } = metricBuilders(topics, ({ groupId, topic }) => ({ consumergroup: groupId, topic }));
     yield untyped(
       "kafka_consumergroup_current_offset_sum",
       "Sum of the committed offsets in a topic.",
@@ -179,7 +179,7 @@ export class GroupLag {
   async #startOffsets(groupId: string): Promise<Position[]> {
     const { groups, shares } = this.options;
     const partitions = partitionsOfTopics(shares, groups.of(groupId).shareTopics.of(groupId) ?? []);
-    const statuses = await askLeaders(shares, groupId, partitions, { patienceMs: 0 });
+    const statuses = await fetchShareStatuses(shares, groupId, partitions, { patienceMs: 0 });
     return statuses.map((share, at) => ({ ...partitions[at], offset: share.startOffset, share }));
   }
 

@@ -1,7 +1,7 @@
 /** The metrics of the partitions that this broker leads. Replicas are as in Metadata: the live ones are in sync. */
 
 import type { Clock } from "../../base/clock.ts";
-import { counter, gauge, Labels, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import { counter, gauge, Labels, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ClosedExtent } from "../../storage/unopened_log.ts";
@@ -9,7 +9,7 @@ import { replicasOf } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Partition, Partitions } from "../partitions/partitions.ts";
 import type { LogProbe } from "./log_probe.ts";
-import { OnDemand } from "./on_demand.ts";
+import { OnDemandMeasurement } from "./on_demand_measurement.ts";
 
 const MEASURE_INTERVAL_MS = 5000;
 
@@ -36,12 +36,12 @@ export class PartitionMetrics {
   /** Partitions that the limit has left out. */
   omitted = 0;
   readonly #labels = new WeakMap<Partition, Labels>();
-  readonly #measure: OnDemand<void>;
+  readonly #measure: OnDemandMeasurement<void>;
 
   constructor(private readonly options: PartitionMetricsOptions) {
     const { clock, config, partitions, probe } = options;
-    this.#measure = new OnDemand(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
-      for (const partition of [...partitions.all()].slice(0, config.shareOf("metrics.max.partitions"))) {
+    this.#measure = new OnDemandMeasurement(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
+      for (const partition of [...partitions.all()].slice(0, config.perWorker("metrics.max.partitions"))) {
         if (!signal.aborted && probe.extentOf(partition) === undefined) await probe.measure(partition);
       }
     });
@@ -76,18 +76,18 @@ export class PartitionMetrics {
       rows.filter(({ live, replicas }) => live < replicas).length,
     );
     const firsts = led.filter(({ index }) => index === 0).slice(0, config.get("metrics.max.topics"));
-    yield metricsOver(firsts, ({ topic }) => ({ topic })).gauge(
+    yield metricBuilders(firsts, ({ topic }) => ({ topic })).gauge(
       "kafka_topic_partitions",
       "Partitions of the topic, reported by the leader of its first.",
       ({ topic }) => topics.get(topic)?.partitionCount ?? null,
     );
-    this.omitted = rows.splice(config.shareOf("metrics.max.partitions")).length;
+    this.omitted = rows.splice(config.perWorker("metrics.max.partitions")).length;
     yield* this.#ofEach(rows);
   }
 
   *#ofEach(rows: readonly Row[]): Iterable<Metric> {
     const { nodeId, probe } = this.options;
-    const { gauge } = metricsOver(rows, ({ partition }) => this.#labelsOf(partition));
+    const { gauge } = metricBuilders(rows, ({ partition }) => this.#labelsOf(partition));
     const known = (key: keyof ClosedExtent) => ({ partition }: Row) => probe.extentOf(partition)?.[key] ?? null;
     yield gauge("kafka_log_log_size", "Bytes of all segments.", known("sizeBytes"));
     yield gauge("kafka_topic_partition_current_offset", "High watermark.", known("highWatermark"));

@@ -3,15 +3,15 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import type { LogProbe } from "./log_probe.ts";
-import { OnDemand } from "./on_demand.ts";
+import { OnDemandMeasurement } from "./on_demand_measurement.ts";
 
 const MEASURE_INTERVAL_MS = 2000;
 
 export class PartitionSizes {
-  readonly #measure: OnDemand<void>;
+  readonly #measure: OnDemandMeasurement<void>;
 
   constructor(clock: Clock, private readonly partitions: Partitions, private readonly probe: LogProbe) {
-    this.#measure = new OnDemand(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
+    this.#measure = new OnDemandMeasurement(clock, () => MEASURE_INTERVAL_MS, async (signal) => {
       const unknown = [...partitions.all()].filter((one) => probe.extentOf(one) === undefined);
       for (const partition of unknown) if (!signal.aborted) await probe.measure(partition);
     });

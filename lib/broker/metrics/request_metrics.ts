@@ -1,7 +1,7 @@
 /** Counts and times requests, and describes the connections that they come from. */
 
 import type { Clock } from "../../base/clock.ts";
-import { counter, gauge, type Metric, metricsBy, metricsOver } from "../../base/observability/metric.ts";
+import { counter, gauge, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
 import { Timings } from "../../base/observability/timings.ts";
 import type { Connection, NetworkCounters } from "../../network/server/connection.ts";
 import { apiName, type Exchange, type RequestObserver } from "../../network/server/dispatcher.ts";
@@ -44,15 +44,15 @@ export class RequestMetrics implements RequestObserver {
     const versions = named.flatMap(({ request, byVersion }) =>
       Array.from(byVersion, (count, version) => ({ request, version, count })).filter(({ count }) => count > 0)
     );
-    yield metricsOver(versions, ({ request, version }) => ({ request, version }))
+    yield metricBuilders(versions, ({ request, version }) => ({ request, version }))
       .counter("kafka_network_requestmetrics_requests_total", "Answered requests.", ({ count }) => count);
     const quantiles = named.flatMap((api) => QUANTILES.map((quantile) => ({ ...api, quantile })));
-    yield metricsOver(quantiles, ({ request, quantile }) => ({ request, quantile })).untyped(
+    yield metricBuilders(quantiles, ({ request, quantile }) => ({ request, quantile })).untyped(
       "kafka_network_requestmetrics_totaltimems",
       "Milliseconds until the response is encoded, over the last 30 to 60 seconds.",
       ({ times, quantile }) => times.recent(Number(quantile)),
     );
-    yield metricsOver(apis, ({ request }) => ({ request }))
+    yield metricBuilders(apis, ({ request }) => ({ request }))
       .histogram("kaas_request_duration_seconds", "Time until the response is encoded.", ({ times }) => times);
     yield metricsBy("user", this.#throttledMs)
       .counter("kaas_throttled_seconds_total", "Throttle time imposed by quotas.", ([, ms]) => ms / 1000);
@@ -68,7 +68,10 @@ export class RequestMetrics implements RequestObserver {
 
 /** Strimzi's exporter dashboard finds its clusters by this series, and is empty without it. */
 export function brokerInfo(id: number, listeners: readonly ListenerInfo[]): Metric {
-  return metricsOver(listeners.slice(0, 1), (one) => ({ id, address: `${one.advertisedHost}:${one.advertisedPort}` }))
+  return metricBuilders(
+    listeners.slice(0, 1),
+    (one) => ({ id, address: `${one.advertisedHost}:${one.advertisedPort}` }),
+  )
     .gauge("kafka_broker_info", "1 for each broker, with its first advertised address.", () => 1);
 }
 
@@ -89,7 +92,7 @@ export function* connectionMetrics(
   }
   yield metricsBy("listener", byListener)
     .untyped("kafka_server_socket_server_metrics_connection_count", "Open connections.", ([, count]) => count);
-  yield metricsOver(bySoftware, ([key]) => {
+  yield metricBuilders(bySoftware, ([key]) => {
     const [software, version = OTHER] = key.split(" ");
     return { software, version };
   }).gauge("kaas_client_connections", "Open connections by client library (KIP-511).", ([, count]) => count);

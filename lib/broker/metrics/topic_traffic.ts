@@ -1,10 +1,10 @@
 /** Counts the traffic of each topic on this broker. The handlers add to plain fields. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { Labels, type Metric, metricsOver } from "../../base/observability/metric.ts";
+import { Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
 
 /** Weight of the latest measurement in the rates. */
-const LATEST_SHARE = 0.5;
+const LATEST_WEIGHT = 0.5;
 /** A rate that has decayed below this is 0. */
 const LEAST_RATE = 0.01;
 
@@ -70,7 +70,7 @@ class Traffic {
     if (isIdle && perSecond.bytesIn + perSecond.bytesOut + perSecond.messagesIn === 0) return;
     for (const name of RATED) {
       const latest = (this[name] - this.#measured[name]) / seconds;
-      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * perSecond[name];
+      const rate = LATEST_WEIGHT * latest + (1 - LATEST_WEIGHT) * perSecond[name];
       perSecond[name] = rate < LEAST_RATE ? 0 : rate;
       this.#measured[name] = this[name];
     }
@@ -116,7 +116,10 @@ export class TopicTraffic {
 
   /** As in Kafka, the series without a topic is the total. */
   *metrics(maxTopics: number): Iterable<Metric> {
-    const { counter } = metricsOver([this.#deleted, ...this.#topics.values().take(maxTopics)], ({ labels }) => labels);
+    const { counter } = metricBuilders(
+      [this.#deleted, ...this.#topics.values().take(maxTopics)],
+      ({ labels }) => labels,
+    );
     for (const name of COUNTERS) {
       const total = this.#topics.values().reduce((sum, traffic) => sum + traffic[name], this.#deleted[name]);
       yield counter(

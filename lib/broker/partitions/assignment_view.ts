@@ -3,7 +3,7 @@
 import {
   type AssignedTopic,
   type Assignment,
-  avoids,
+  avoidsBroker,
   type PartitionAssignment,
 } from "../../cluster/membership/assignment.ts";
 import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
@@ -84,7 +84,7 @@ export class AssignmentView {
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;
     const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred) &&
-      !avoids(entry, preferred);
+      !avoidsBroker(entry, preferred);
     const target = moveTo ?? (isWanted ? preferred : undefined);
     return {
       nodeId: nodeIdOf(broker),

@@ -17,7 +17,7 @@ import { MAX_UNPACKED_BYTES } from "../../protocol/records/compression.ts";
 import { payloadsOf } from "../../protocol/records/dead_letter.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { downConvert, type LegacyMagic } from "../../protocol/records/legacy.ts";
-import { type Preparation, prepareBatch } from "../../protocol/records/prepare_batch.ts";
+import { prepareBatch, type PrepareBatchParams } from "../../protocol/records/prepare_batch.ts";
 import { summarizeRecords } from "../../protocol/records/summary.ts";
 import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
@@ -29,8 +29,8 @@ const IDLE_MS = 60_000;
 
 /** The operations. Each takes the maximum decompressed size of a batch. */
 const kinds = {
-  prepare: (maxBytes: number, records: Uint8Array | null, preparation: Preparation) =>
-    prepareBatch(records, preparation, maxBytes),
+  prepare: (maxBytes: number, records: Uint8Array | null, prepareParams: PrepareBatchParams) =>
+    prepareBatch(records, prepareParams, maxBytes),
   downConvert: (maxBytes: number, batch: Uint8Array, to: LegacyMagic, fromOffset: number) =>
     downConvert(batch, to, fromOffset, maxBytes),
   payloads: (maxBytes: number, batch: Uint8Array, offsets: readonly number[], limitBytes: number) =>

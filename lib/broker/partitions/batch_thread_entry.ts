@@ -1,7 +1,7 @@
 /** The thread of `batch_thread.ts`. */
 
 import { type FromThread, textOfFailure } from "../../base/async/thread.ts";
-import { collectIfGrown } from "../../base/observability/garbage.ts";
+import { collectGarbageIfGrown } from "../../base/observability/garbage.ts";
 import { answerBatchCall, type BatchCall } from "./batch_thread.ts";
 
 /** The thread's global scope. */
@@ -13,7 +13,7 @@ declare const self: {
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveBatchWork(): void {
   self.onmessage = ({ data }) => {
-    collectIfGrown();
+    collectGarbageIfGrown();
     try {
       self.postMessage({ id: data.id, value: answerBatchCall(data) });
     } catch (error) {

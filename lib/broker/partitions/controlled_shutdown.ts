@@ -13,7 +13,7 @@ import type { AssignmentView } from "./assignment_view.ts";
 export interface ControlledShutdownOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly guard?: GuardedDisk;
+  readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
@@ -35,7 +35,7 @@ export class ControlledShutdown {
 
   /** Hands everything over to the other brokers, if there are any. Resolves when done, or after `timeoutMs`. */
   async handOver(timeoutMs: number): Promise<void> {
-    const { clock, logger, guard, membership, assignment } = this.options;
+    const { clock, logger, guardedDisk, membership, assignment } = this.options;
     const total = assignment.duties().length;
     const others = () => this.successors();
     if (others().length === 0 || total === 0 || !await membership.confirm()) return;
@@ -47,7 +47,7 @@ export class ControlledShutdown {
       clock.monotonicMs() < deadline
     ) {
       // Partitions move one at a time, so a hung one would hold up the rest.
-      if (guard?.hang) break;
+      if (guardedDisk?.hang) break;
       await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
     }
     const left = assignment.duties();

@@ -10,9 +10,8 @@ import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { defaultLogConfig, type LogConfig } from "../../storage/log/log_config.ts";
+import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources } from "../../storage/log/resources.ts";
-import { logConfigOf } from "../../storage/log_config_of_topic.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
@@ -27,7 +26,7 @@ export interface CreatePartitionsOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
   readonly folders?: DataFolders;
-  readonly guard?: GuardedDisk;
+  readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
   readonly store: FolderTopicStore;
   readonly topics: Topics;
@@ -43,9 +42,10 @@ export async function createPartitions(
   { disk, clock, logger }: Platform,
   options: CreatePartitionsOptions,
 ): Promise<Partitions> {
-  const { config, dataFolder, folders, guard, membership, store, topics, resources, states, moves, suspects } = options;
+  const { config, dataFolder, folders, guardedDisk, membership, store, topics, resources, states, moves, suspects } =
+    options;
   const stalls = new StallBackoff(clock, membership);
-  if (guard) guard.descriptors.cache = resources.handles;
+  if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
   return new Partitions({
     backup: config.get("backup.url") === null
       ? undefined
@@ -56,7 +56,7 @@ export async function createPartitions(
     clock,
     logger,
     resources,
-    guard,
+    guardedDisk,
     logConfigOf: logConfigLookup(topics, config),
     firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     isPresent: (name, topicId) => store.isPresent({ name, topicId }),

@@ -23,7 +23,7 @@ export interface FolderMovesOptions {
   readonly folders: DataFolders;
   readonly partitions: Partitions;
   readonly session: Session;
-  readonly guard?:
+  readonly guardedDisk?:
     | { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(directory: string): boolean }
     | undefined;
   /** Returns whether the topic of this name still has this id. @throws {DiskError} */
@@ -129,13 +129,13 @@ export class FolderMoves {
   }
 
   async #move(move: RequestedMove): Promise<void> {
-    const { disk, clock, logger, config, folders, guard, partitions, session } = this.options;
+    const { disk, clock, logger, config, folders, guardedDisk, partitions, session } = this.options;
     const { topic, index, target } = move;
     const partition = partitions.get(topic, index);
     if (partition?.topicId == null) return;
     const { topicId, folder, leaderEpoch } = partition;
     const directories = [folder, directoryBelow(target, folder, topicId)];
-    const isHung = () => partition.isHung || directories.some((directory) => guard?.isHung(directory));
+    const isHung = () => partition.isHung || directories.some((directory) => guardedDisk?.isHung(directory));
     let closing = null as Promise<void> | null;
     // Stops a hung move that resumes after it was abandoned.
     let isOver = false;
@@ -175,7 +175,7 @@ export class FolderMoves {
           }),
         paced: (bytes) => {
           // Like records, the copy must leave the target's reserve alone.
-          const refusal = guard?.spaceAt(target).admit(bytes);
+          const refusal = guardedDisk?.spaceAt(target).admit(bytes);
           if (refusal) throw new MoveAbandoned(refusal);
           return this.#pace(bytes);
         },
@@ -197,7 +197,7 @@ export class FolderMoves {
 
   /** Yields to requests, and throttles to `replica.alter.log.dirs.io.max.bytes.per.second`. */
   async #pace(bytes: number): Promise<void> {
-    const perSecond = this.options.config.shareOf("replica.alter.log.dirs.io.max.bytes.per.second");
+    const perSecond = this.options.config.perWorker("replica.alter.log.dirs.io.max.bytes.per.second");
     await sleep(this.options.clock, Math.min(60_000, bytes / Math.max(1, perSecond) * 1000), this.#stopping.signal)
       .catch(() => {});
   }

@@ -12,11 +12,11 @@ import type { Clock } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import {
   type Assignment,
-  hasChoice,
+  hasManualReplicas,
   leadershipKey,
   type PartitionAssignment,
 } from "../../cluster/membership/assignment.ts";
-import { isOfOtherTopic, type PartitionAt } from "../../cluster/membership/broker_record.ts";
+import { isOfOtherTopic, type PartitionAtEpoch } from "../../cluster/membership/broker_record.ts";
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
 import { PartitionMap } from "../../cluster/membership/partition_map.ts";
@@ -179,7 +179,7 @@ export class Leadership implements TopicListener, MembershipListener {
       const acted = { version: assignment.assignmentVersion, changesSeen };
       membership.assigned(acted, (released) => this.#isSettled(released), (choice) => {
         const entry = this.options.assignment.entryOf(choice.topic, choice.partition);
-        const isGranted = entry !== undefined && hasChoice(entry, choice.replicas ?? [choice.broker]);
+        const isGranted = entry !== undefined && hasManualReplicas(entry, choice.replicas ?? [choice.broker]);
         return isGranted || topics.get(choice.topic) === undefined;
       });
       // The broker that changed a topic waits for this, and so do the moves to a broker that is starting.
@@ -189,7 +189,7 @@ export class Leadership implements TopicListener, MembershipListener {
     this.options.assignment.notify();
   }
 
-  #isSettled(released: PartitionAt): boolean {
+  #isSettled(released: PartitionAtEpoch): boolean {
     const { assignment } = this.options;
     const entry = assignment.entryOf(released.topic, released.partition);
     return entry === undefined || entry.epoch > released.epoch ||

@@ -21,7 +21,7 @@ import { DueTimes } from "../../storage/due_times.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { fromRandomStart, verifyLog } from "./log_verification.ts";
+import { rotateRandomly, verifyLog } from "./log_verification.ts";
 import type { Partition, Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {
@@ -140,7 +140,7 @@ export class LogMaintenance {
   /** Verifies the sealed segments of all partitions once. */
   async verify(): Promise<void> {
     const { disk, logger, random, config, partitions } = this.#options;
-    const bytesPerSecond = () => config.shareOf("log.verification.io.max.bytes.per.second");
+    const bytesPerSecond = () => config.perWorker("log.verification.io.max.bytes.per.second");
     const paced = async (bytes: number) => {
       partitions.verifiedBytes += bytes;
       // A rate of 0 pauses the round until the setting is raised.
@@ -148,7 +148,7 @@ export class LogMaintenance {
         throw new Error("stopped");
       }
     };
-    for (const partition of fromRandomStart([...partitions.all()], random)) {
+    for (const partition of rotateRandomly([...partitions.all()], random)) {
       if (!this.#mayWork() || bytesPerSecond() === 0) return;
       if (partition.state === "closed") continue;
       await this.#guarded(

@@ -26,7 +26,7 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
   for (const path of damagedSegments) {
     if (!segments.some(({ logPath }) => logPath === path)) damagedSegments.delete(path);
   }
-  for (const segment of fromRandomStart(segments, random)) {
+  for (const segment of rotateRandomly(segments, random)) {
     const file = segment.logPath;
     let damage: OffsetRange & { readonly error?: string } | null;
     try {
@@ -48,7 +48,7 @@ export async function verifyLog(partition: Partition, options: VerificationOptio
 }
 
 /** Rotates a list, so that a broker that restarts more often than a pass takes still reaches every item. */
-export function fromRandomStart<T>(items: readonly T[], random: Random): T[] {
+export function rotateRandomly<T>(items: readonly T[], random: Random): T[] {
   const first = Math.floor(random.next() * items.length);
   return [...items.slice(first), ...items.slice(0, first)];
 }

@@ -9,7 +9,7 @@ const MEASURE_INTERVAL_MS = 10_000;
 /** Lower rates are not published. */
 const LEAST_BYTES_PER_SECOND = 1024;
 /** Weight of the latest measurement in the moving average. */
-const LATEST_SHARE = 0.5;
+const LATEST_WEIGHT = 0.5;
 
 export interface PartitionLoadOptions {
   readonly disk: Disk;
@@ -73,7 +73,7 @@ export class PartitionLoad {
       if (latest === 0 && this.#loads.size === 0) continue;
       const key = `${partition.topic}/${partition.index}`;
       const before = this.#loads.get(key) ?? (bytesBefore === undefined ? latest : 0);
-      const rate = LATEST_SHARE * latest + (1 - LATEST_SHARE) * before;
+      const rate = LATEST_WEIGHT * latest + (1 - LATEST_WEIGHT) * before;
       if (rate >= LEAST_BYTES_PER_SECOND) loads.set(key, Math.round(rate));
     }
     return this.#loads = loads;

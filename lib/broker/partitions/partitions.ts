@@ -54,7 +54,7 @@ export interface PartitionsOptions {
   /** Resource limits shared by all logs. */
   readonly resources?: FolderResources;
   /** Knows which partitions are hung and which data folders are full. */
-  readonly guard?: Pick<GuardedDisk, "isHung" | "spaceAt">;
+  readonly guardedDisk?: Pick<GuardedDisk, "isHung" | "spaceAt">;
   /** The data folders, if there may be more than one. */
   readonly folders?: DataFolders | undefined;
   /** Returns a topic's current log settings. */
@@ -258,7 +258,7 @@ export class Partition implements ReadablePartition {
 
   /** Whether an operation on its files has not returned for the session timeout. */
   get isHung(): boolean {
-    return this.options.guard?.isHung(this.#directory ?? this.folder) === true;
+    return this.options.guardedDisk?.isHung(this.#directory ?? this.folder) === true;
   }
 
   /** Waits for `work`. Resolves to false if the partition is hung, so that the caller can continue with others. */
@@ -403,7 +403,7 @@ export class Partition implements ReadablePartition {
       this.#log = log;
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
-      this.space = this.options.guard?.spaceAt(directory) ?? null;
+      this.space = this.options.guardedDisk?.spaceAt(directory) ?? null;
       log.markDamaged(this.damagedSegments);
       const { scannedBytes, damages } = log.report;
       for (const { durable, segment } of damages) if (durable) this.damagedSegments.add(`${directory}/${segment}.log`);

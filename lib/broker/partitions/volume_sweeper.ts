@@ -7,7 +7,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { fromRandomStart } from "./log_verification.ts";
+import { rotateRandomly } from "./log_verification.ts";
 
 const SWEEP_INTERVAL_MS = 300_000;
 /** A sweep checks the files of so many topics, so that its cost does not grow with the cluster. */
@@ -29,7 +29,7 @@ export function volumeSweeper(
         hasSwept = true;
         await store.sweep();
         await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
-        for (const { name } of fromRandomStart([...topics.all()], random).slice(0, TOPICS_PER_SWEEP)) {
+        for (const { name } of rotateRandomly([...topics.all()], random).slice(0, TOPICS_PER_SWEEP)) {
           if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);
         }
       });

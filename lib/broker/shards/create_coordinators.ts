@@ -16,13 +16,13 @@ import { GroupCoordinators } from "./group_coordinators.ts";
 import type { OwnedShardsOptions } from "./owned_shards.ts";
 import { ProducerIds } from "./producer_ids.ts";
 import { TransactionCoordinators } from "./transaction_coordinators.ts";
-import { TransactionGuards } from "./transaction_guards.ts";
 import { writeMarkers } from "./transaction_markers.ts";
+import { VerificationGuards } from "./verification_guards.ts";
 
 export interface CreateCoordinatorsOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
-  readonly guard?: GuardedDisk;
+  readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
   readonly cluster: Cluster;
   readonly links: BrokerLinks;
@@ -40,7 +40,7 @@ export interface Coordinators {
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
   readonly producerIds: ProducerIds;
-  readonly guards: TransactionGuards;
+  readonly verificationGuards: VerificationGuards;
 }
 
 /** Creates coordinators that own no shard yet. */
@@ -48,12 +48,12 @@ export function createCoordinators(
   { disk, clock, random, logger }: Platform,
   options: CreateCoordinatorsOptions,
 ): Coordinators {
-  const { config, dataFolder, guard, membership: session, cluster, links } = options;
+  const { config, dataFolder, guardedDisk, membership: session, cluster, links } = options;
   const { topics, deleted, partitions, authorizer, memory, lostFiles } = options;
   const { nodeId } = session;
   const shardOptions = (kind: string): OwnedShardsOptions => ({
     disk,
-    guard,
+    guardedDisk,
     clock,
     logger,
     session,
@@ -72,7 +72,7 @@ export function createCoordinators(
     authorizer,
   });
   const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
-  const guards = new TransactionGuards();
+  const verificationGuards = new VerificationGuards();
   const transactions = new TransactionCoordinators({
     shards: shardOptions(TRANSACTION_SHARDS),
     config,
@@ -81,10 +81,10 @@ export function createCoordinators(
     deleted,
     writeMarkers: (participants, marker) =>
       writeMarkers(
-        { partitions, topics, groups, guards, clock, session, cluster, nodeId, links },
+        { partitions, topics, groups, verificationGuards, clock, session, cluster, nodeId, links },
         participants,
         marker,
       ),
   });
-  return { groups, transactions, producerIds, guards };
+  return { groups, transactions, producerIds, verificationGuards };
 }

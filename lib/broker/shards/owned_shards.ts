@@ -28,7 +28,7 @@ export interface OwnedShardsOptions {
   readonly logger: Logger;
   readonly session: Session;
   readonly memory?: MemoryPool;
-  readonly guard?: { isHung(directory: string): boolean } | undefined;
+  readonly guardedDisk?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
   folderOf(shard: number): string;
   witnessOf?(shard: number): Witness;
@@ -77,7 +77,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
 
   /** Returns whether an operation on a shard's files has not returned for the session timeout. */
   isHung(shard: number): boolean {
-    return this.options.guard?.isHung(this.options.folderOf(shard)) === true;
+    return this.options.guardedDisk?.isHung(this.options.folderOf(shard)) === true;
   }
 
   /** NONE if {@link list} is complete. */

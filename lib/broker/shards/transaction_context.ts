@@ -8,7 +8,7 @@ import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Partitions } from "../partitions/partitions.ts";
 import type { GroupCoordinators } from "./group_coordinators.ts";
 import type { TransactionCoordinators } from "./transaction_coordinators.ts";
-import type { TransactionGuards } from "./transaction_guards.ts";
+import type { VerificationGuards } from "./verification_guards.ts";
 
 /** The dependencies of transaction verification and marker writing. */
 export interface TransactionContext {
@@ -21,5 +21,5 @@ export interface TransactionContext {
   readonly partitions: Partitions;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
-  readonly guards: TransactionGuards;
+  readonly verificationGuards: VerificationGuards;
 }

@@ -15,16 +15,16 @@ import { buildEndTransactionMarker, markerRefusal, type SentMarker } from "../..
 import type { TransactionContext } from "./transaction_context.ts";
 
 /** The parts of the broker needed to end a transaction locally. */
-export type EndingBroker = Pick<
+export type MarkerContext = Pick<
   TransactionContext,
-  "partitions" | "topics" | "groups" | "guards" | "clock" | "session"
+  "partitions" | "topics" | "groups" | "verificationGuards" | "clock" | "session"
 >;
 
 const WRITE_MARKERS_VERSION = 2;
 
 /** Ends a transaction in local and remote participants. Resolves with one code each: NONE once durable. */
 export async function writeMarkers(
-  broker: EndingBroker & Pick<TransactionContext, "cluster" | "links" | "nodeId">,
+  broker: MarkerContext & Pick<TransactionContext, "cluster" | "links" | "nodeId">,
   participants: readonly TopicPartition[],
   marker: SentMarker,
 ): Promise<ErrorCode[]> {
@@ -34,7 +34,7 @@ export async function writeMarkers(
   participants.forEach((participant, at) => {
     const nodeId = ownerOf(broker, participant);
     if (nodeId === broker.nodeId) {
-      ending.push(endLocally(broker, participant, marker).then((code) => void (codes[at] = code)));
+      ending.push(writeLocalMarker(broker, participant, marker).then((code) => void (codes[at] = code)));
     } else if (nodeId !== null) {
       const there = elsewhere.get(nodeId);
       if (there === undefined) elsewhere.set(nodeId, [at]);
@@ -54,16 +54,16 @@ export async function writeMarkers(
 }
 
 /** Ends a transaction in a local partition or group shard. Resolves with NONE once durable. */
-export async function endLocally(
-  broker: EndingBroker,
+export async function writeLocalMarker(
+  broker: MarkerContext,
   participant: TopicPartition,
   marker: SentMarker,
 ): Promise<ErrorCode> {
   if (participant.topic !== GROUP_SHARDS) return await writeMarker(broker, participant, marker);
-  const { groups, guards, clock } = broker;
+  const { groups, verificationGuards, clock } = broker;
   const isHung = () => groups.isHung(participant.partition);
   if (isHung()) return ErrorCode.COORDINATOR_NOT_AVAILABLE;
-  guards.trip(participant, marker.producerId);
+  verificationGuards.trip(participant, marker.producerId);
   const applying = groups.ofShard(participant.partition).applyMarker(marker);
   return await unlessHung(clock, isHung, applying) ? await applying : ErrorCode.COORDINATOR_NOT_AVAILABLE;
 }
@@ -86,7 +86,7 @@ function isDeleted(
 }
 
 async function writeMarker(
-  { partitions, topics, guards, clock, session }: EndingBroker,
+  { partitions, topics, verificationGuards, clock, session }: MarkerContext,
   participant: TopicPartition,
   marker: SentMarker,
 ): Promise<ErrorCode> {
@@ -105,7 +105,7 @@ async function writeMarker(
   const outcome = log.append(batch, nowMs);
   if (outcome.kind === "refused") return outcome.errorCode;
   partition.appendedBytes += batch.length;
-  guards.trip(participant, marker.producerId);
+  verificationGuards.trip(participant, marker.producerId);
   // Sync regardless of `flush.*`: the coordinator forgets the partition next, so a lost marker is never resent.
   const syncing = log.durable(outcome.ticket)
     .then((errorCode) => errorCode === ErrorCode.NONE && log.durableOffset < outcome.ticket ? log.flush() : errorCode);

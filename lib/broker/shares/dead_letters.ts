@@ -5,7 +5,7 @@
 
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError } from "../../base/errors.ts";
-import { preparationFor } from "../../cluster/topics/batch_rules.ts";
+import { prepareParamsFor } from "../../cluster/topics/batch_rules.ts";
 import { planTopic } from "../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../cluster/topics/topic_registry.ts";
 import { produceRequest } from "../../protocol/messages/produce.ts";
@@ -19,7 +19,7 @@ import { PartitionLog } from "../../storage/partition_log.ts";
 import { Partition } from "../partitions/partitions.ts";
 import { partitionRefusal, type ShareContext, writablePartition } from "./share_context.ts";
 import type { ShareRules } from "./share_rules.ts";
-import type { Run, Span } from "./share_window.ts";
+import type { OffsetRun, OffsetSpan } from "./share_window.ts";
 
 /** The partition that the records are from. */
 interface Source {
@@ -43,7 +43,7 @@ export class DeadLetters {
   constructor(private readonly context: ShareContext) {}
 
   /** Writes one batch with the first of these offsets. Resolves to those, once they are durable. @throws {KafkaError} */
-  async write(source: Source, groupId: string, runs: readonly Run[], rules: ShareRules): Promise<Span[]> {
+  async write(source: Source, groupId: string, runs: readonly OffsetRun[], rules: ShareRules): Promise<OffsetSpan[]> {
     const { nodeId, cluster, links } = this.context;
     const { name, topicId, partitionCount, settings } = await this.#topic(rules.deadLetterTopic);
     return await this.#sources.run(`${source.partition.topic}/${source.partition.index}`, async () => {
@@ -88,11 +88,11 @@ export class DeadLetters {
   ): Promise<{ errorCode: ErrorCode; message?: string }> {
     const { clock, batchThread } = this.context;
     const { topic, partition, log } = await writablePartition(this.context, request);
-    const preparation = preparationFor(topic, partition.index, {
+    const prepareParams = prepareParamsFor(topic, partition.index, {
       apiVersion: produceRequest.maxVersion,
       nowMs: clock.wallMs(),
     });
-    const prepared = await batchThread.run("prepare", [request.batch, preparation]);
+    const prepared = await batchThread.run("prepare", [request.batch, prepareParams]);
     if (prepared.kind === "refused") return prepared;
     const noRoom = partition.space?.admit(prepared.batch.length);
     if (noRoom) return { errorCode: ErrorCode.KAFKA_STORAGE_ERROR, message: noRoom };
@@ -162,7 +162,7 @@ export class DeadLetters {
   }
 }
 
-function* offsetsOf(run: Run): Generator<{ offset: number; run: Run }, undefined> {
+function* offsetsOf(run: OffsetRun): Generator<{ offset: number; run: OffsetRun }, undefined> {
   for (let offset = run.first; offset < run.end; offset++) yield { offset, run };
 }
 
@@ -170,7 +170,7 @@ function headersOf(
   { partition: { topic, index } }: Source,
   group: string,
   offset: number,
-  { state, deliveryCount }: Run,
+  { state, deliveryCount }: OffsetRun,
 ) {
   const message = state === "rejected" ? MESSAGES.rejected : MESSAGES.exhausted;
   const values: Record<string, unknown> = { topic, partition: index, offset, group, deliveryCount, message };

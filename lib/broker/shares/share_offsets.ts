@@ -34,7 +34,7 @@ export function partitionsOfTopics(
  * Kafka when the share coordinator is.
  * @param resets whether to set the start offsets first; durable where there is no error
  */
-export async function askLeaders(
+export async function fetchShareStatuses(
   shares: SharePartitions,
   groupId: string,
   positions: readonly Position[],
@@ -86,7 +86,7 @@ export async function removeShareState(
   groupId: string,
   topics: Iterable<string>,
 ): Promise<ErrorCode> {
-  const statuses = await askLeaders(shares, groupId, partitionsOfTopics(shares, topics), { resets: true });
+  const statuses = await fetchShareStatuses(shares, groupId, partitionsOfTopics(shares, topics), { resets: true });
   return statuses.find(({ errorCode }) => errorCode !== ErrorCode.NONE)?.errorCode as ErrorCode ?? ErrorCode.NONE;
 }
 

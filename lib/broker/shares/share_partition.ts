@@ -5,7 +5,7 @@
  * Nothing is rolled back: a failed save stalls the log, and the next leader starts from the volume.
  */
 
-import { Coalesced } from "../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
@@ -29,20 +29,20 @@ import { DeadLetters } from "./dead_letters.ts";
 import type { ShareRules } from "./share_rules.ts";
 import {
   type Acknowledgement,
-  type Demand,
-  isDead,
-  isSuspect,
-  type Run,
+  type AcquireRequest,
+  awaitsDeadLetter,
+  type FetchedRange,
+  isNearDeliveryLimit,
+  type OffsetRun,
+  type OffsetSpan,
   ShareWindow,
-  type Span,
-  type Stretch,
 } from "./share_window.ts";
 
 /** Records since the broker's start, by what became of their delivery. */
 export type DeliveryCounts = Record<keyof typeof AcknowledgeType | "expire", number>;
 
 /** What the groups of one partition have in common. */
-export interface ShareHome {
+export interface SharePartitionContext {
   readonly partition: Partition;
   readonly log: PartitionLog;
   readonly clock: Clock;
@@ -54,7 +54,7 @@ export interface ShareHome {
 }
 
 /** What a member asks for, and the limits of its read. */
-export interface ShareRead extends Demand {
+export interface ShareRead extends AcquireRequest {
   readonly maxBytes: number;
   /** Checked after the read: a member that has gone must not be given locks. */
   isWanted(): boolean;
@@ -62,10 +62,10 @@ export interface ShareRead extends Demand {
 
 /** Locked runs, and whole batches that include them. `records` must not be used after `release`. */
 export interface Delivery {
-  readonly runs: readonly Run[];
+  readonly runs: readonly OffsetRun[];
   readonly records: Uint8Array;
   /** Whether the records have failed so often that no others may go with them. */
-  readonly isSuspect: boolean;
+  readonly isNearDeliveryLimit: boolean;
   release(): void;
 }
 
@@ -77,7 +77,7 @@ export interface ShareWaiter {
 
 const TYPE_NAMES = Object.keys(AcknowledgeType) as (keyof typeof AcknowledgeType)[];
 /** Approximate memory, with the stored copies. */
-export const SHARE_BYTES = 2048;
+export const SHARE_PARTITION_BYTES = 2048;
 const RUN_BYTES = 256;
 const MIN_READ_BYTES = 16 * 1024;
 const REMOTE_WAIT_MS = 500;
@@ -86,7 +86,7 @@ export class SharePartition {
   /** The waiting fetches, in order of arrival. Only one is woken at a time, and passes on what it leaves. */
   readonly waiters = new Set<ShareWaiter>();
   readonly #reads = new Mutex();
-  readonly #saves = new Coalesced(() => this.#write());
+  readonly #saves = new CoalescedTask(() => this.#write());
   #saving = Promise.resolve();
   #timer: Timer | null = null;
   #timerDueMs = Infinity;
@@ -96,9 +96,13 @@ export class SharePartition {
   #bytesPerOffset = 0;
   #batchBytes = 0;
   /** Offsets in which a read has found nothing, and which must not wake a waiter again. */
-  #emptyRange: Span | null = null;
+  #emptyRange: OffsetSpan | null = null;
 
-  constructor(readonly groupId: string, private readonly window: ShareWindow, private readonly context: ShareHome) {
+  constructor(
+    readonly groupId: string,
+    private readonly window: ShareWindow,
+    private readonly context: SharePartitionContext,
+  ) {
     this.#changed();
   }
 
@@ -204,14 +208,14 @@ export class SharePartition {
     });
     // Retention has overtaken the read. The next one follows the log's start.
     if (read.kind === "refused") return read.errorCode === ErrorCode.OFFSET_OUT_OF_RANGE ? null : read.errorCode;
-    let runs: Run[] = [];
+    let runs: OffsetRun[] = [];
     if (read.bytes.length === 0) {
       if (request.isFirst && !isRemote) this.#emptyRange = { first: offset, end: limit };
     } else if (!this.isClosed && request.isWanted()) {
-      const stretch = stretchOf(offset, read.bytes, read.abortedTransactions);
-      this.#bytesPerOffset = read.bytes.length / (stretch.end - baseOffset(read.bytes));
+      const fetched = stretchOf(offset, read.bytes, read.abortedTransactions);
+      this.#bytesPerOffset = read.bytes.length / (fetched.end - baseOffset(read.bytes));
       this.#batchBytes = sizeInBytes(read.bytes);
-      runs = this.window.acquire(stretch, request, this.#rules(), clock.monotonicMs());
+      runs = this.window.acquire(fetched, request, this.#rules(), clock.monotonicMs());
       this.#changed();
     }
     if (runs.length === 0) {
@@ -220,12 +224,14 @@ export class SharePartition {
     }
     const records = batchesAround(read.bytes, runs[0].first, runs.at(-1)!.end);
     this.context.partition.fetchedBytes += records.length;
-    const hasFailed = runs.some(({ deliveryCount }) => isSuspect(deliveryCount - 1, this.#rules().deliveryLimit));
-    return { runs, records, isSuspect: hasFailed, release: read.release };
+    const hasFailed = runs.some(({ deliveryCount }) =>
+      isNearDeliveryLimit(deliveryCount - 1, this.#rules().deliveryLimit)
+    );
+    return { runs, records, isNearDeliveryLimit: hasFailed, release: read.release };
   }
 
   /** Returns the offsets to read next; null if there are none. */
-  #ready(maxRecords: number): Span | null {
+  #ready(maxRecords: number): OffsetSpan | null {
     const wanted = this.window.wanted(maxRecords, this.#rules());
     const limit = this.#limit();
     if (wanted === null || wanted.first >= limit) return null;
@@ -256,9 +262,9 @@ export class SharePartition {
       this.#saving = this.#saves.run("");
       this.#saving.catch(() => this.close());
     }
-    memory.set(this, SHARE_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
+    memory.set(this, SHARE_PARTITION_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
     this.#arm();
-    if (!this.#isWritingDeadLetters && window.runs.some(isDead)) void this.#writeDeadLetters();
+    if (!this.#isWritingDeadLetters && window.runs.some(awaitsDeadLetter)) void this.#writeDeadLetters();
     this.wake();
   }
 
@@ -286,7 +292,7 @@ export class SharePartition {
     const backoff = new Backoff({ minMs: 100, maxMs: 5000 });
     let reported = "";
     this.#isWritingDeadLetters = true;
-    for (let dead; !this.isClosed && (dead = window.runs.filter(isDead)).length > 0;) {
+    for (let dead; !this.isClosed && (dead = window.runs.filter(awaitsDeadLetter)).length > 0;) {
       try {
         // Otherwise a record could be delivered again after its dead letter.
         await this.#saving;
@@ -311,10 +317,10 @@ export class SharePartition {
 }
 
 /** Lists the batches of a read from `first`, without those of aborted transactions and their markers. */
-function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRange[]): Stretch {
+function stretchOf(first: number, bytes: Uint8Array, aborted: readonly AbortedRange[]): FetchedRange {
   const coming = aborted.toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
-  const batches: Span[] = [];
+  const batches: OffsetSpan[] = [];
   let end = first;
   for (let at = 0; at < bytes.length; at += sizeInBytes(bytes, at)) {
     end = nextOffset(bytes, at);

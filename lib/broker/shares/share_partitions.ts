@@ -5,7 +5,7 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
-import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { NO_CLIENT, runAsClient } from "../../base/client.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { counter, gauge, type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
@@ -22,7 +22,12 @@ import { PartitionLog } from "../../storage/partition_log.ts";
 import { Partition } from "../partitions/partitions.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
-import { type DeliveryCounts, SHARE_BYTES, type ShareHome, SharePartition } from "./share_partition.ts";
+import {
+  type DeliveryCounts,
+  SHARE_PARTITION_BYTES,
+  SharePartition,
+  type SharePartitionContext,
+} from "./share_partition.ts";
 import { type ShareRules, shareRulesOf } from "./share_rules.ts";
 import { ShareSessions } from "./share_sessions.ts";
 import { ShareWindow } from "./share_window.ts";
@@ -32,7 +37,7 @@ export type ShareStateRequest = ValueOf<typeof shareStateRequest>;
 export type ShareStatus = ValueOf<typeof shareStateResponse>["results"][number];
 
 /** The groups of one open log. */
-interface Loaded extends ShareHome {
+interface LoadedPartition extends SharePartitionContext {
   readonly groups: Map<string, SharePartition>;
   /** Serializes the creation and replacement of each group's state. */
   readonly changes: KeyedMutex;
@@ -51,7 +56,7 @@ export class SharePartitions {
   readonly deadLetters: DeadLetters;
   readonly #counts: DeliveryCounts = { gap: 0, accept: 0, release: 0, reject: 0, renew: 0, expire: 0 };
   readonly #memory: StateMemory;
-  readonly #loaded = new WeakMap<PartitionLog, Loaded>();
+  readonly #loaded = new WeakMap<PartitionLog, LoadedPartition>();
 
   constructor(readonly context: ShareContext) {
     const { config, memory } = context;
@@ -92,7 +97,7 @@ export class SharePartitions {
         await home.changes.run(groupId, () => {
           // Only the present coordinator knows that the group has no members.
           if (coordinatorId !== this.#coordinatorOf(groupId)) throw new KafkaError(ErrorCode.NOT_COORDINATOR);
-          return actingFor(new TextDecoder().decode(client), () => {
+          return runAsClient(new TextDecoder().decode(client), () => {
             if (at.startOffset >= 0 && !home.groups.has(groupId)) this.#admit(undefined);
             return this.#reset(home, groupId, at.startOffset);
           });
@@ -120,11 +125,11 @@ export class SharePartitions {
   }
 
   #admit(present: SharePartition | undefined): void {
-    if (this.#memory.admits(present, SHARE_BYTES)) return;
+    if (this.#memory.admits(present, SHARE_PARTITION_BYTES)) return;
     throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
   }
 
-  async #load(at: TopicIdPartition): Promise<Loaded> {
+  async #load(at: TopicIdPartition): Promise<LoadedPartition> {
     const { partition, log } = await writablePartition(this.context, at);
     const stored = this.#loaded.has(log) ? [] : await log.shares.all();
     if (log.refusal !== null) throw new KafkaError(log.refusal);
@@ -136,14 +141,14 @@ export class SharePartitions {
       const { maxBackoffMs } = this.rulesOf(share.groupId);
       const dueMsOf = (wallMs: number) => clock.monotonicMs() + Math.min(wallMs - clock.wallMs(), maxBackoffMs);
       const window = ShareWindow.restored(share, dueMsOf);
-      fresh.groups.set(share.groupId, actingFor(NO_CLIENT, () => new SharePartition(share.groupId, window, fresh)));
+      fresh.groups.set(share.groupId, runAsClient(NO_CLIENT, () => new SharePartition(share.groupId, window, fresh)));
     }
     return fresh;
   }
 
-  #newHome(partition: Partition, log: PartitionLog): Loaded {
+  #newHome(partition: Partition, log: PartitionLog): LoadedPartition {
     const { context: { clock, logger }, rulesOf, deadLetters } = this;
-    const home: Loaded = {
+    const home: LoadedPartition = {
       partition,
       log,
       clock,
@@ -166,7 +171,7 @@ export class SharePartitions {
   }
 
   /** Forgets all deliveries, and starts at an offset. A negative one leaves no state. */
-  async #reset(home: Loaded, groupId: string, startOffset: number): Promise<void> {
+  async #reset(home: LoadedPartition, groupId: string, startOffset: number): Promise<void> {
     const { groups, log } = home;
     const former = groups.get(groupId);
     if (former === undefined && startOffset < 0) return;

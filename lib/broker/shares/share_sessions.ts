@@ -5,7 +5,7 @@
 
 import { currentClient } from "../../base/client.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { Holding, MemoryPool } from "../../base/memory_budget.ts";
+import { MemoryPool, MemoryReservation } from "../../base/memory_budget.ts";
 import { ShareSessionEpoch } from "../../protocol/messages/share_fetch.ts";
 import type { TopicIdPartition } from "./share_context.ts";
 import { SharePartition } from "./share_partition.ts";
@@ -35,7 +35,7 @@ export interface ShareSession {
   readonly partitions: Map<string, SessionPartition>;
   /** That of the next request. */
   epoch: number;
-  readonly memory: Holding;
+  readonly memory: MemoryReservation;
   /** Stops watching the connection. */
   detach(): void;
 }
@@ -59,7 +59,15 @@ export class ShareSessions {
     if (this.size >= this.maxCount()) this.#evictFor(client);
     const close = () => void this.close(session);
     const detach = () => signal.removeEventListener("abort", close);
-    const session = { key, memberId, client, partitions: new Map(), epoch: 1, memory: new Holding(this.pool), detach };
+    const session = {
+      key,
+      memberId,
+      client,
+      partitions: new Map(),
+      epoch: 1,
+      memory: new MemoryReservation(this.pool),
+      detach,
+    };
     if (signal.aborted) throw new KafkaError(ErrorCode.SHARE_SESSION_NOT_FOUND, "The connection is closing.");
     signal.addEventListener("abort", close);
     this.#sessions.set(key, session);

@@ -18,13 +18,13 @@ const STATES = ["available", "delayed", "done", "rejected", "exhausted", "acquir
 type State = (typeof STATES)[number];
 
 /** The offsets from `first` up to, but without, `end`. */
-export interface Span {
+export interface OffsetSpan {
   readonly first: number;
   readonly end: number;
 }
 
 /** Offsets that share all their state. */
-export interface Run extends Span {
+export interface OffsetRun extends OffsetSpan {
   readonly state: State;
   readonly deliveryCount: number;
   /** Who holds the lock; otherwise empty. */
@@ -32,7 +32,7 @@ export interface Run extends Span {
   /** When the lock or the delay ends; otherwise Infinity. */
   readonly dueMs: number;
   /** The offsets that entered the window together with these. */
-  readonly origin: Span;
+  readonly origin: OffsetSpan;
 }
 
 /** The settings of a group that decide about deliveries. */
@@ -48,7 +48,7 @@ export interface DeliveryRules {
 }
 
 /** What a member asks for. */
-export interface Demand {
+export interface AcquireRequest {
   readonly memberId: string;
   readonly maxRecords: number;
   /** Whether `maxRecords` also holds inside a batch. */
@@ -60,11 +60,11 @@ export interface Demand {
 }
 
 /** A range of the log, and its batches that may be delivered. Its other offsets are compacted away or aborted. */
-export interface Stretch extends Span {
-  readonly batches: readonly Span[];
+export interface FetchedRange extends OffsetSpan {
+  readonly batches: readonly OffsetSpan[];
 }
 
-export interface Acknowledgement extends Span {
+export interface Acknowledgement extends OffsetSpan {
   /** An {@link AcknowledgeType}. */
   readonly type: number;
 }
@@ -77,7 +77,7 @@ const NOT_ACQUIRED = refuse(ErrorCode.INVALID_RECORD_STATE, "The member does not
 export class ShareWindow {
   /** Whether what {@link stored} returns has changed in a way that is worth a write. */
   isDirty = false;
-  #runs: Run[] = [];
+  #runs: OffsetRun[] = [];
   #startOffset: number;
 
   constructor(startOffset: number) {
@@ -105,7 +105,7 @@ export class ShareWindow {
     return { groupId, startOffset: this.#startOffset, runs };
   }
 
-  get runs(): readonly Run[] {
+  get runs(): readonly OffsetRun[] {
     return this.#runs;
   }
 
@@ -130,7 +130,7 @@ export class ShareWindow {
   }
 
   /** Returns the part of the log that has the next `maxRecords` offsets to deliver; null if the window is full. */
-  wanted(maxRecords: number, rules: DeliveryRules): Span | null {
+  wanted(maxRecords: number, rules: DeliveryRules): OffsetSpan | null {
     let first = Infinity;
     let end = 0;
     let left = maxRecords;
@@ -150,15 +150,15 @@ export class ShareWindow {
   }
 
   /** Locks records of a fetched range for a member, oldest first, and returns their runs. */
-  acquire(stretch: Stretch, demand: Demand, rules: DeliveryRules, nowMs: number): Run[] {
-    if (stretch.first < this.endOffset) this.#skip(holesOf(stretch));
-    const { spans, left } = this.#redeliveries(stretch, demand, rules);
-    const fresh = this.#extend(stretch, demand, Math.min(left, this.#room(rules)));
-    const acquired: Run[] = [];
-    const { memberId } = demand;
+  acquire(fetched: FetchedRange, request: AcquireRequest, rules: DeliveryRules, nowMs: number): OffsetRun[] {
+    if (fetched.first < this.endOffset) this.#skip(holesOf(fetched));
+    const { spans, left } = this.#redeliveries(fetched, request, rules);
+    const fresh = this.#extend(fetched, request, Math.min(left, this.#room(rules)));
+    const acquired: OffsetRun[] = [];
+    const { memberId } = request;
     const dueMs = nowMs + rules.lockMs;
     this.#rewrite([...spans, ...fresh], (run) => {
-      const locked: Run = { ...run, state: "acquired", deliveryCount: run.deliveryCount + 1, memberId, dueMs };
+      const locked: OffsetRun = { ...run, state: "acquired", deliveryCount: run.deliveryCount + 1, memberId, dueMs };
       acquired.push(locked);
       return locked;
     });
@@ -201,7 +201,7 @@ export class ShareWindow {
   }
 
   /** Records that the dead letters of these offsets are durable. */
-  archive(spans: readonly Span[]): void {
+  archive(spans: readonly OffsetSpan[]): void {
     this.#change(spans, (run) => unlocked(run, "done"));
   }
 
@@ -211,22 +211,26 @@ export class ShareWindow {
   }
 
   /** Chooses among the available runs. `left` is the number of new records that may go with them. */
-  #redeliveries(stretch: Span, { maxRecords, isStrict, isFirst }: Demand, { deliveryLimit }: DeliveryRules) {
-    const spans: Span[] = [];
+  #redeliveries(
+    fetched: OffsetSpan,
+    { maxRecords, isStrict, isFirst }: AcquireRequest,
+    { deliveryLimit }: DeliveryRules,
+  ) {
+    const spans: OffsetSpan[] = [];
     let left = maxRecords;
     const available = this.#runs.filter((run) =>
-      run.state === "available" && run.end > stretch.first && run.first < stretch.end
+      run.state === "available" && run.end > fetched.first && run.first < fetched.end
     );
     for (const runs of Map.groupBy(available, ({ origin }) => origin).values()) {
-      const goesAlone = runs.some((run) => isSuspect(run.deliveryCount, deliveryLimit));
+      const goesAlone = runs.some((run) => isNearDeliveryLimit(run.deliveryCount, deliveryLimit));
       if (left <= 0 || (goesAlone && (!isFirst || spans.length > 0))) return { spans, left: 0 };
       let most = isStrict ? left : Infinity;
       let taken = 0;
       for (const run of runs) {
         most = Math.min(most, suspectLimit(run, deliveryLimit));
         if (taken >= most) break;
-        const first = Math.max(run.first, stretch.first);
-        const end = Math.min(run.end, stretch.end, first + most - taken);
+        const first = Math.max(run.first, fetched.first);
+        const end = Math.min(run.end, fetched.end, first + most - taken);
         spans.push({ first, end });
         taken += end - first;
       }
@@ -236,9 +240,9 @@ export class ShareWindow {
   }
 
   /** Adds the batches with the next `wanted` records to the window, and returns what to deliver of them. */
-  #extend(stretch: Stretch, { isStrict, batchSize }: Demand, wanted: number): Span[] {
-    const fresh: Span[] = [];
-    if (wanted <= 0 || this.endOffset < stretch.first) return fresh;
+  #extend(fetched: FetchedRange, { isStrict, batchSize }: AcquireRequest, wanted: number): OffsetSpan[] {
+    const fresh: OffsetSpan[] = [];
+    if (wanted <= 0 || this.endOffset < fetched.first) return fresh;
     let first = this.endOffset;
     let end = this.endOffset;
     let count = 0;
@@ -253,7 +257,7 @@ export class ShareWindow {
       }
       first = end = Math.max(end, next);
     };
-    for (const batch of stretch.batches) {
+    for (const batch of fetched.batches) {
       if (batch.end <= end) continue;
       if (count >= wanted) break;
       if (batch.first > end || (!isStrict && end - first >= batchSize)) closeRun(batch.first);
@@ -261,7 +265,7 @@ export class ShareWindow {
       end += taken;
       count += taken;
     }
-    closeRun(count < wanted ? stretch.end : end);
+    closeRun(count < wanted ? fetched.end : end);
     return fresh;
   }
 
@@ -283,12 +287,12 @@ export class ShareWindow {
   }
 
   /** Ends the waiting offsets among these, which have no record. */
-  #skip(spans: readonly Span[]): void {
+  #skip(spans: readonly OffsetSpan[]): void {
     this.#change(spans, (run) => run.state === "available" || run.state === "delayed" ? unlocked(run, "done") : run);
   }
 
   /** Like {@link #rewrite}, for changes that are to be stored. */
-  #change(spans: readonly Span[], change: (run: Run) => Run): void {
+  #change(spans: readonly OffsetSpan[], change: (run: OffsetRun) => OffsetRun): void {
     if (spans.length === 0) return;
     this.#rewrite(spans, (run) => {
       const changed = change(run);
@@ -298,9 +302,9 @@ export class ShareWindow {
   }
 
   /** Replaces each part of a run that lies in one of the ascending `spans`, and restores the invariants. */
-  #rewrite<S extends Span>(spans: readonly S[], change: (part: Run, span: S) => Run): void {
-    const runs: Run[] = [];
-    const add = (run: Run) => {
+  #rewrite<S extends OffsetSpan>(spans: readonly S[], change: (part: OffsetRun, span: S) => OffsetRun): void {
+    const runs: OffsetRun[] = [];
+    const add = (run: OffsetRun) => {
       const last = runs.at(-1);
       if (last === undefined && run.state === "done") this.#startOffset = run.end;
       else if (last !== undefined && isAlike(last, run)) runs[runs.length - 1] = { ...last, end: run.end };
@@ -323,24 +327,24 @@ export class ShareWindow {
 }
 
 /** Returns whether a run waits for its dead letters to be written. */
-export function isDead({ state }: Run): boolean {
+export function awaitsDeadLetter({ state }: OffsetRun): boolean {
   return state === "rejected" || state === "exhausted";
 }
 
 /** Returns whether records have used up half of their attempts, and at least two. */
-export function isSuspect(failedDeliveries: number, deliveryLimit: number): boolean {
+export function isNearDeliveryLimit(failedDeliveries: number, deliveryLimit: number): boolean {
   return failedDeliveries >= Math.max(2, deliveryLimit / 2);
 }
 
-function unseen(first: number, end: number): Run {
+function unseen(first: number, end: number): OffsetRun {
   return { first, end, state: "available", deliveryCount: 0, memberId: "", dueMs: Infinity, origin: { first, end } };
 }
 
-function unlocked(run: Run, state: State, dueMs = Infinity): Run {
+function unlocked(run: OffsetRun, state: State, dueMs = Infinity): OffsetRun {
   return { ...run, state, memberId: "", dueMs };
 }
 
-function released(run: Run, rules: DeliveryRules, nowMs: number): Run {
+function released(run: OffsetRun, rules: DeliveryRules, nowMs: number): OffsetRun {
   const { deliveryLimit, deadLetterTopic, backoffMs, maxBackoffMs } = rules;
   if (run.deliveryCount >= deliveryLimit) return unlocked(run, deadLetterTopic === "" ? "done" : "exhausted");
   const delayMs = Math.min(backoffMs * 2 ** (run.deliveryCount - 1), maxBackoffMs);
@@ -351,19 +355,19 @@ function released(run: Run, rules: DeliveryRules, nowMs: number): Run {
  * Returns how many records may be delivered together with this run's first. From half of the attempts on, deliveries
  * halve, and the last has one record, so that a bad record does not take its neighbors along.
  */
-function suspectLimit({ deliveryCount, origin }: Run, deliveryLimit: number): number {
-  if (!isSuspect(deliveryCount, deliveryLimit)) return Infinity;
+function suspectLimit({ deliveryCount, origin }: OffsetRun, deliveryLimit: number): number {
+  if (!isNearDeliveryLimit(deliveryCount, deliveryLimit)) return Infinity;
   const halvings = deliveryCount + 1 - Math.ceil(deliveryLimit / 2);
   return deliveryCount + 1 >= deliveryLimit ? 1 : Math.max(1, (origin.end - origin.first) >> halvings);
 }
 
-function isAlike(a: Run, b: Run): boolean {
+function isAlike(a: OffsetRun, b: OffsetRun): boolean {
   return a.state === b.state && (a.state === "done" ||
     (a.origin === b.origin && a.deliveryCount === b.deliveryCount && a.memberId === b.memberId && a.dueMs === b.dueMs));
 }
 
-function holesOf({ first, end, batches }: Stretch): Span[] {
-  const holes: Span[] = [];
+function holesOf({ first, end, batches }: FetchedRange): OffsetSpan[] {
+  const holes: OffsetSpan[] = [];
   for (const batch of [...batches, { first: end, end }]) {
     if (batch.first > first) holes.push({ first, end: batch.first });
     first = batch.end;

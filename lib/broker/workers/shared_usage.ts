@@ -1,7 +1,7 @@
 /** What the workers of a broker use together: quotas, connections and file descriptors. */
 
 import type { Random } from "../../base/clock.ts";
-import { type BucketTerms, TokenBucket } from "../../security/quotas/token_bucket.ts";
+import { type BucketLimits, TokenBucket } from "../../security/quotas/token_bucket.ts";
 import { type TableMemory, tableMemory, updateRow } from "./shared_table.ts";
 
 export interface UsageMemory {
@@ -39,14 +39,14 @@ class SharedBucket extends TokenBucket {
     super(0);
   }
 
-  protected override change(taken: number, terms: BucketTerms, nowMs: number): number {
+  protected override change(taken: number, limits: BucketLimits, nowMs: number): number {
     return updateRow(this.table, this.key, (row) => {
       this.tokens = row[FULL_AT_MS] === 0 ? Infinity : row[TOKENS];
       this.filledAtMs = row[FILLED_AT_MS];
       // Workers' clocks differ a little. If time could go back, the same interval would refill the bucket twice.
       row[FILLED_AT_MS] = Math.max(this.filledAtMs, nowMs + this.offsetMs);
-      row[TOKENS] = super.change(taken, terms, row[FILLED_AT_MS]);
-      row[FULL_AT_MS] = row[FILLED_AT_MS] + (terms.burstSeconds - row[TOKENS] / terms.rate) * 1000;
+      row[TOKENS] = super.change(taken, limits, row[FILLED_AT_MS]);
+      row[FULL_AT_MS] = row[FILLED_AT_MS] + (limits.burstSeconds - row[TOKENS] / limits.rate) * 1000;
       return row[TOKENS];
     });
   }

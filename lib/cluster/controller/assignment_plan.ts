@@ -16,8 +16,8 @@
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import {
   type Assignment,
-  avoids,
-  hasChoice,
+  avoidsBroker,
+  hasManualReplicas,
   leadershipKey,
   type PartitionAssignment,
 } from "../membership/assignment.ts";
@@ -25,7 +25,7 @@ import type { BalancePolicy } from "../membership/balance_policy.ts";
 import type { BrokerRegistration } from "../membership/broker_record.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
-import { hasList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
+import { hasReplicaList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
 import { Vacancies } from "./vacancies.ts";
 
 /** A broker as the planner needs it. */
@@ -218,7 +218,7 @@ class Plan {
     const lists = new ReplicaLists(entries, this.input.brokers, this.#eligible);
     // Keep a manually chosen list unchanged: its broker repeats the request until the assignment shows that list.
     return entries.map((one) =>
-      !hasList(one) || this.input.wanted(one.topic, one.partition) ? one : lists.update(one, added.has(one))
+      !hasReplicaList(one) || this.input.wanted(one.topic, one.partition) ? one : lists.update(one, added.has(one))
     );
   }
 
@@ -302,7 +302,7 @@ class Plan {
 
   #next(before: PartitionAssignment): PartitionAssignment {
     const wanted = this.input.wanted(before.topic, before.partition);
-    const isKnown = wanted === undefined || hasChoice(before, wanted);
+    const isKnown = wanted === undefined || hasManualReplicas(before, wanted);
     const entry = isKnown ? withoutOldStalls(before, this.input.wallMs) : this.#preferring(before, wanted);
     const { broker, moveTo } = entry;
     const owner = this.#brokers.get(broker);
@@ -336,7 +336,7 @@ class Plan {
 
   /** Returns the entry with a stall on its leader. Once all brokers have been tried, the others get another chance. */
   #withStall(entry: PartitionAssignment): PartitionAssignment {
-    const isAnyLeft = this.#eligible.some((id) => id !== entry.broker && !avoids(entry, id));
+    const isAnyLeft = this.#eligible.some((id) => id !== entry.broker && !avoidsBroker(entry, id));
     const on = new Set(isAnyLeft ? entry.stalled?.on : []).add(entry.broker);
     return { ...entry, stalled: { on: [...on], atMs: this.input.wallMs } };
   }
@@ -367,7 +367,7 @@ class Plan {
   /** Returns the broker that a partition returns to, if it can lead. Balancing by load overrules a list's order. */
   #home(entry: PartitionAssignment): string | undefined {
     const home = this.#usable(entry.preferred ?? (this.byLoad ? undefined : entry.replicas?.[0]));
-    if (home === undefined || avoids(entry, home)) return undefined;
+    if (home === undefined || avoidsBroker(entry, home)) return undefined;
     return home !== entry.broker && this.#brokers.get(home)!.isStarting ? undefined : home;
   }
 
@@ -379,7 +379,9 @@ class Plan {
     const listed = entry.replicas?.filter((id) => this.#eligible.includes(id));
     const all = listed?.length ? listed : this.#eligible;
     if (entry.stalled === undefined) return all;
-    return [all, this.#eligible].map((ids) => ids.filter((id) => !avoids(entry, id))).find(({ length }) => length) ??
+    return [all, this.#eligible].map((ids) => ids.filter((id) => !avoidsBroker(entry, id))).find(({ length }) =>
+      length
+    ) ??
       all;
   }
 

@@ -15,12 +15,12 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { DamagedFileError, JsonFile, type Replacer } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
 import { FencedError } from "../../volume/fence.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
-import { HeldLease, LeaseHeldError, type LeaseOptions, type Sighting, sightLease } from "../lease/lease.ts";
+import { HeldLease, LeaseHeldError, type LeaseOptions, type ObservedLease, observeLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
-import { type Assignment, isLater } from "../membership/assignment.ts";
+import { type Assignment, isNewerAssignment } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
 import type { PartitionLoads } from "../membership/broker_load.ts";
 import { brokerName, type BrokerRecord, isOfOtherTopic, nodeIdOf } from "../membership/broker_record.ts";
@@ -103,7 +103,7 @@ const LISTED_AT_ONCE = 64;
 /** Campaigns for the controller lease, and maintains the assignment while it holds it. */
 export class Controller {
   #lease: HeldLease | null = null;
-  #sighting: Sighting | undefined;
+  #observed: ObservedLease | undefined;
   #stopped = false;
   #running: Promise<void> | null = null;
   #woken = Promise.withResolvers<void>();
@@ -132,7 +132,7 @@ export class Controller {
   }
 
   /** Guards the files in `DATA/__cluster` that only the controller writes. @throws {FencedError} between terms */
-  get fence(): Replacer {
+  get fence(): FileReplacer {
     if (this.#lease === null) throw new FencedError(this.options.folder);
     return this.#lease.fence;
   }
@@ -167,7 +167,9 @@ export class Controller {
       if (shouldYield?.() === true || shouldCampaign?.() === false) {
         this.#woken = Promise.withResolvers();
         // A silent preferred controller may be dead. Its presence and its lease then expire in the same timeout.
-        if (shouldCampaign?.()) this.#sighting = await sightLease(this.#leaseFile).catch(ignoreDiskError) ?? undefined;
+        if (shouldCampaign?.()) {
+          this.#observed = await observeLease(this.#leaseFile).catch(ignoreDiskError) ?? undefined;
+        }
         await this.#sleepUntilWoken(Math.min(pauseMs, LEASE_POLL_MS));
         continue;
       }
@@ -191,7 +193,7 @@ export class Controller {
 
   get #leaseFile() {
     const { disk, clock, folder } = this.options;
-    return { disk, clock, path: `${folder}/controller.lease`, sighting: this.#sighting };
+    return { disk, clock, path: `${folder}/controller.lease`, observed: this.#observed };
   }
 
   async #acquire(): Promise<HeldLease | "held" | null> {
@@ -282,9 +284,9 @@ export class Controller {
     let verified = known;
     await this.#watch.ifChanged(async () => {
       const { value: found } = await this.#file.read();
-      if (found === undefined || isLater(known, found)) {
+      if (found === undefined || isNewerAssignment(known, found)) {
         verified = await this.#write({ ...known, assignmentVersion: known.assignmentVersion + 1 }, lease);
-      } else if (isLater(found, known)) verified = found;
+      } else if (isNewerAssignment(found, known)) verified = found;
     });
     // Opening for writing recalls the NFS delegation of a program that has read the file, while its machine still lives.
     await this.options.disk.open(this.#file.path, "write").then((file) => file.close(), ignoreDiskError);

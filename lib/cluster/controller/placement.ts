@@ -30,13 +30,13 @@ export interface Move {
 }
 
 /** A broker's partitions and traffic, before and after a rebalance. */
-export interface Share {
+export interface BrokerLoadChange {
   readonly broker: string;
   readonly partitions: readonly [before: number, after: number];
   readonly bytesPerSecond: readonly [before: number, after: number];
 }
 
-export interface DrainOrder {
+export interface DrainParams {
   readonly nodeId: number;
   readonly action: "start" | "cancel" | "status";
   readonly partitionTimeoutMs?: number;
@@ -53,7 +53,7 @@ export interface DrainState {
   readonly moving: readonly string[];
 }
 
-export interface BalanceOrder {
+export interface BalanceParams {
   /** By default, the policy stays. */
   readonly by?: BalancePolicy["by"];
   /** Whether to forget manually chosen leaders. */
@@ -66,28 +66,32 @@ export interface BalancePlan {
   /** The moves in progress, and those yet to start. */
   readonly moves: readonly Move[];
   /** The key is part of the output of `--json`. */
-  readonly shares: readonly Share[];
+  readonly shares: readonly BrokerLoadChange[];
   /** Whether the controller already follows the policy. */
   readonly isObeyed: boolean;
 }
 
 /** The methods throw `CommandFailure` if an order makes no sense, and the errors of the volume or the connection. */
 export interface Placement {
-  drain(order: DrainOrder): Promise<DrainState>;
-  rebalance(order: BalanceOrder): Promise<BalancePlan>;
+  drain(params: DrainParams): Promise<DrainState>;
+  rebalance(params: BalanceParams): Promise<BalancePlan>;
 }
 
 /** What is known of a cluster: by a broker from memory, by a command from the data folder. */
-export interface ClusterKnowledge {
+export interface ClusterStateSource {
   assignment(): Assignment | null | Promise<Assignment | null>;
   observations(): readonly ObservedBroker[] | Promise<readonly ObservedBroker[]>;
 }
 
 /** Writes orders to the volume. */
 export class StoredPlacement implements Placement {
-  constructor(private readonly disk: Disk, private readonly folder: string, private readonly known: ClusterKnowledge) {}
+  constructor(
+    private readonly disk: Disk,
+    private readonly folder: string,
+    private readonly known: ClusterStateSource,
+  ) {}
 
-  async drain({ nodeId, action, partitionTimeoutMs }: DrainOrder): Promise<DrainState> {
+  async drain({ nodeId, action, partitionTimeoutMs }: DrainParams): Promise<DrainState> {
     const { disk, folder } = this;
     if (action === "start") checkDrainable(await this.brokers(), nodeId);
     const wasOrdered = (await readDrainRequests(disk, folder)).has(nodeId);
@@ -102,7 +106,7 @@ export class StoredPlacement implements Placement {
     return { wasOrdered, names: duties.map(partitionKey), partitionCount: partitions.length, moving };
   }
 
-  async rebalance({ by, release, dryRun }: BalanceOrder): Promise<BalancePlan> {
+  async rebalance({ by, release, dryRun }: BalanceParams): Promise<BalancePlan> {
     const { disk, folder } = this;
     const brokers = await this.brokers();
     const assignment = await this.known.assignment();
@@ -192,7 +196,7 @@ function brokerLoadsOf(
   before: Assignment,
   after: Assignment,
   loads: PartitionLoads,
-): Share[] {
+): BrokerLoadChange[] {
   const bytesOf = (entries: readonly PartitionAssignment[]) =>
     entries.reduce((sum, entry) => sum + (loads.get(partitionKey(entry)) ?? 0), 0);
   return brokerRows(brokers).filter(({ state }) => state === "up").map(({ nodeId }) => {

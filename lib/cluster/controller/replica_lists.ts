@@ -18,7 +18,7 @@ export interface ListedBroker {
 }
 
 /** Returns whether a partition has a list, or is to get one. */
-export function hasList({ replicas, factor }: PartitionAssignment): boolean {
+export function hasReplicaList({ replicas, factor }: PartitionAssignment): boolean {
   return replicas !== undefined || factor !== undefined;
 }
 
@@ -41,7 +41,7 @@ export class ReplicaLists {
   ) {
     for (const { id } of brokers) if (workerOf(nodeIdOf(id)) > 0) this.#brokers.set(id, brokerName(brokerIdByName(id)));
     this.#racks = new Map(brokers.filter(({ gone }) => !gone).map(({ id, rack }) => [id, rack]));
-    const listed = entries.filter(hasList);
+    const listed = entries.filter(hasReplicaList);
     for (const { replicas, factor } of listed) if (replicas && factor === undefined) this.#count(replicas, 1);
     this.#fairFirsts = Math.floor(listed.length / eligible.length);
   }

@@ -13,7 +13,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { ClusterSecret } from "../../security/authentication/cluster_secret.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { Replacer } from "../../volume/disk/json_file.ts";
+import type { FileReplacer } from "../../volume/disk/json_file.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { accessVolume } from "../../volume/isolation/volume_access.ts";
@@ -42,7 +42,7 @@ export interface ActiveController {
   readonly topics: Topics;
   readonly brokers: LeaseWatch<BrokerRecord>;
   /** Returns the fence of the current term. @throws {DiskError} between terms */
-  fence(): Replacer;
+  fence(): FileReplacer;
   /** Returns the latest assignment that this controller wrote, or null. */
   assignment(): Assignment | null;
   /** Must be checked before each action that only the active controller may take. */

@@ -93,7 +93,7 @@ export interface LeaseOptions {
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
   /** An earlier look at the lease. If the lease is unchanged since, the wait for its expiry counts from then. */
-  readonly sighting?: Sighting | undefined;
+  readonly observed?: ObservedLease | undefined;
   /** Whether the session only ends its predecessor. It is written as released, so no observer takes it for alive. */
   readonly isTombstone?: boolean;
   /** Called once if the lease is lost. Not called on release. */
@@ -101,22 +101,22 @@ export interface LeaseOptions {
 }
 
 /** A lease, and when this process first saw its latest renewal, in monotonic ms. */
-export interface Sighting {
+export interface ObservedLease {
   readonly lease: LeaseRecord;
   readonly sinceMs: number;
 }
 
 /** Reads a lease without competing for it. Returns undefined if the file is missing or damaged. @throws {DiskError} */
-export async function sightLease(
-  options: Pick<LeaseOptions, "disk" | "clock" | "path" | "sighting">,
-): Promise<Sighting | undefined> {
+export async function observeLease(
+  options: Pick<LeaseOptions, "disk" | "clock" | "path" | "observed">,
+): Promise<ObservedLease | undefined> {
   const { value: lease } = await fileOf(options).read();
   return lease && { lease, sinceMs: unchangedSinceMs(options, lease) };
 }
 
-function unchangedSinceMs({ clock, sighting }: Pick<LeaseOptions, "clock" | "sighting">, now: LeaseRecord): number {
-  const isSame = sighting?.lease.incarnation === now.incarnation && sighting.lease.renewals === now.renewals;
-  return isSame ? sighting.sinceMs : clock.monotonicMs();
+function unchangedSinceMs({ clock, observed }: Pick<LeaseOptions, "clock" | "observed">, now: LeaseRecord): number {
+  const isSame = observed?.lease.incarnation === now.incarnation && observed.lease.renewals === now.renewals;
+  return isSame ? observed.sinceMs : clock.monotonicMs();
 }
 
 /** A held lease, renewed in the background until `release`. */

@@ -100,14 +100,14 @@ export function parsePartitions(json: unknown): PartitionAssignment[] {
 }
 
 /** Returns whether a partition avoids a broker, because it has stalled there. */
-export function avoids({ stalled }: PartitionAssignment, broker: string): boolean {
+export function avoidsBroker({ stalled }: PartitionAssignment, broker: string): boolean {
   return stalled?.on.includes(broker) === true;
 }
 
 /** Returns whether an entry records a manually chosen replica list, whose first broker is to lead. */
-export function hasChoice(entry: PartitionAssignment, wanted: readonly string[]): boolean {
+export function hasManualReplicas(entry: PartitionAssignment, wanted: readonly string[]): boolean {
   return wanted[0] === entry.preferred && wanted.join() === (entry.replicas?.join() ?? entry.preferred) &&
-    !avoids(entry, wanted[0]);
+    !avoidsBroker(entry, wanted[0]);
 }
 
 /** Returns `topic/partition@epoch`. */
@@ -116,7 +116,7 @@ export function leadershipKey(entry: Pick<PartitionAssignment, "topic" | "partit
 }
 
 /** Returns whether `a` supersedes `b`. */
-export function isLater(a: Assignment, b: Assignment): boolean {
+export function isNewerAssignment(a: Assignment, b: Assignment): boolean {
   return a.controllerEpoch > b.controllerEpoch ||
     (a.controllerEpoch === b.controllerEpoch && a.assignmentVersion > b.assignmentVersion);
 }

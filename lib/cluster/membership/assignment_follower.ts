@@ -9,7 +9,7 @@ import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
 import { parseLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS } from "../lease/lease_watch.ts";
-import { type Assignment, isLater } from "./assignment.ts";
+import { type Assignment, isNewerAssignment } from "./assignment.ts";
 import { AssignmentFile } from "./assignment_file.ts";
 import { movesOf } from "./partition_index.ts";
 
@@ -73,7 +73,7 @@ export class AssignmentFollower {
 
   /** Delivers a durable assignment of the controller, unless a later one has been delivered. */
   accept(assignment: Assignment): void {
-    if (this.#latest !== null && !isLater(assignment, this.#latest)) return;
+    if (this.#latest !== null && !isNewerAssignment(assignment, this.#latest)) return;
     this.#latest = assignment;
     this.#isMoving = movesOf(assignment).length > 0;
     if (!this.#stopped) this.options.onAssignment(assignment);

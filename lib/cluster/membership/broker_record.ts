@@ -65,7 +65,7 @@ const recordSchema = z.looseObject({
 });
 
 /** A partition at a specific leader epoch. */
-export type PartitionAt = z.infer<typeof partitionAt>;
+export type PartitionAtEpoch = z.infer<typeof partitionAt>;
 
 /** The broker-specific keys of the lease. */
 export type BrokerRegistration = z.infer<typeof recordSchema>;
@@ -106,6 +106,9 @@ export function listenerForBrokers(
 }
 
 /** Returns whether a release refers to a deleted topic with the same name as `assigned`. */
-export function isOfOtherTopic({ topicId }: PartitionAt, assigned: { readonly topicId: string } | undefined): boolean {
+export function isOfOtherTopic(
+  { topicId }: PartitionAtEpoch,
+  assigned: { readonly topicId: string } | undefined,
+): boolean {
   return topicId != null && assigned !== undefined && assigned.topicId !== topicId;
 }

@@ -19,7 +19,7 @@ import {
   brokerName,
   type BrokerRecord,
   type BrokerRegistration,
-  type PartitionAt,
+  type PartitionAtEpoch,
   registrationOf,
 } from "./broker_record.ts";
 import type { Session } from "./session.ts";
@@ -201,13 +201,16 @@ export class Membership implements Session {
   }
 
   /** Reports partitions as closed or stalled under these leader epochs. See {@link publish}. */
-  async release(partitions: readonly PartitionAt[], why: BrokerRegistration["given"][number]["why"]): Promise<void> {
+  async release(
+    partitions: readonly PartitionAtEpoch[],
+    why: BrokerRegistration["given"][number]["why"],
+  ): Promise<void> {
     this.#released = [...this.#released, ...partitions.map((partition) => ({ ...partition, why }))];
     await this.publish();
   }
 
   /** The partitions that were released, until an assignment shows their next epoch. */
-  get released(): readonly PartitionAt[] {
+  get released(): readonly PartitionAtEpoch[] {
     return this.#released;
   }
 
@@ -217,7 +220,7 @@ export class Membership implements Session {
    */
   assigned(
     { version, changesSeen }: { version: number; changesSeen: number },
-    isSettled: (given: PartitionAt) => boolean,
+    isSettled: (given: PartitionAtEpoch) => boolean,
     isGranted: (choice: BrokerRegistration["leaderChoices"][number]) => boolean,
   ): void {
     this.#revision++;

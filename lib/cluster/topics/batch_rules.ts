@@ -2,7 +2,7 @@
 import { unreachable } from "../../base/errors.ts";
 import type { TopicSettingValues } from "../../config/topic_settings.ts";
 import { Compression } from "../../protocol/records/batch.ts";
-import type { Preparation } from "../../protocol/records/prepare_batch.ts";
+import type { PrepareBatchParams } from "../../protocol/records/prepare_batch.ts";
 import type { ProduceRules } from "../../protocol/records/validate.ts";
 import type { Topic } from "./topic_registry.ts";
 
@@ -38,11 +38,11 @@ function levelOf(settings: TopicSettingValues, codec: Compression): number | und
 }
 
 /** Returns the validation and recompression rules for one partition of a Produce request. */
-export function preparationFor(
+export function prepareParamsFor(
   topic: Topic,
   partition: number,
   request: { readonly apiVersion: number; readonly nowMs: number },
-): Preparation {
+): PrepareBatchParams {
   const codec = storedCodec(topic.settings);
   return {
     rules: rulesOf(topic, partition, request),

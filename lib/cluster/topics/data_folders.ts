@@ -25,10 +25,10 @@ import { parseSegmentFileName } from "../../partition_state.ts";
 import type { StorageLogger } from "../../storage/log/log_state.ts";
 import { type Disk, DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { DamagedFileError, JsonFile, type Replacer, unfenced } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, type FileReplacer, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { type Candidate, Fence } from "../../volume/fence.ts";
+import { Fence, type FenceCandidate } from "../../volume/fence.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
@@ -240,7 +240,7 @@ export class DataFolders {
    */
   async acquire(
     homeDirectory: string,
-    leader: Candidate & { readonly topicId: string },
+    leader: FenceCandidate & { readonly topicId: string },
     onLocated: (directory: string) => void = () => {},
   ): Promise<Fence> {
     const { disk, logger } = this.options;
@@ -267,7 +267,7 @@ export class DataFolders {
   }
 
   /** Writes a partition's location record durably. @throws {DiskError} */
-  record(fence: Replacer, homeDirectory: string, location: Location): Promise<void> {
+  record(fence: FileReplacer, homeDirectory: string, location: Location): Promise<void> {
     return this.#recordFile(homeDirectory).write(fence, location);
   }
 

@@ -64,7 +64,7 @@ export class DeletedTopics {
   }
 
   folderOf(topic: TopicIdentity): string {
-    return `${this.options.dataFolder}/${DELETED_FOLDER}/${asideName(topic)}`;
+    return `${this.options.dataFolder}/${DELETED_FOLDER}/${deletedFolderName(topic)}`;
   }
 
   /** Writes the record into the folder of a topic that is about to be deleted. */
@@ -151,7 +151,7 @@ export class DeletedTopics {
 }
 
 /** Returns a topic's folder name in `.deleted`: as much of its name as fits, plus its id. */
-export function asideName({ name, topicId }: TopicIdentity): string {
+export function deletedFolderName({ name, topicId }: TopicIdentity): string {
   // A leading dot could make the name look like that of a staging folder.
   return `${name.replace(/^\./, "_").slice(0, MAX_NAME_BYTES - 1 - topicId.length)}-${topicId}`;
 }

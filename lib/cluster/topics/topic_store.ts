@@ -19,7 +19,7 @@
 
 import * as z from "zod";
 import { Barrier } from "../../base/async/barrier.ts";
-import { Coalesced } from "../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Random } from "../../base/clock.ts";
@@ -37,7 +37,7 @@ import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
 import { type DataFolders, LOCATION } from "./data_folders.ts";
-import { asideName, DeletedTopics, type DeletedTopicsOptions, type TopicDefinition } from "./deleted_topics.ts";
+import { deletedFolderName, DeletedTopics, type DeletedTopicsOptions, type TopicDefinition } from "./deleted_topics.ts";
 import { collisionKey, isInternalTopic } from "./topic_name.ts";
 
 /** A topic's overrides in their JSON form. */
@@ -115,11 +115,11 @@ export class FolderTopicStore {
   readonly deleted: DeletedTopics;
   readonly #options: TopicStoreOptions;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
-  readonly #syncs = new Coalesced((folder) => this.#options.disk.syncFolder(folder));
-  readonly #listings = new Coalesced((folder) => this.#options.disk.list(folder));
-  readonly #refreshes = new Coalesced((folder) => this.#options.disk.refresh(folder));
-  readonly #stats = new Coalesced((folder) => this.#options.disk.stat(folder));
-  readonly #ids = new Coalesced((folder) => idFile(this.#options.disk, folder).read());
+  readonly #syncs = new CoalescedTask((folder) => this.#options.disk.syncFolder(folder));
+  readonly #listings = new CoalescedTask((folder) => this.#options.disk.list(folder));
+  readonly #refreshes = new CoalescedTask((folder) => this.#options.disk.refresh(folder));
+  readonly #stats = new CoalescedTask((folder) => this.#options.disk.stat(folder));
+  readonly #ids = new CoalescedTask((folder) => idFile(this.#options.disk, folder).read());
   /** Topics that are prepared together take the lock together. */
   readonly #staged: Barrier;
   /** The folders in `.deleted` in which no leader can acquire a fence any more. A name may have been deleted many times. */
@@ -188,7 +188,9 @@ export class FolderTopicStore {
     const { disk, dataFolder } = this.#options;
     const deleted = `${dataFolder}/${DELETED_FOLDER}`;
     for (const { name: aside } of await this.#listings.run(deleted)) {
-      if (aside.toLowerCase() !== asideName({ name, topicId: aside.slice(-UUID_LENGTH) }).toLowerCase()) continue;
+      if (aside.toLowerCase() !== deletedFolderName({ name, topicId: aside.slice(-UUID_LENGTH) }).toLowerCase()) {
+        continue;
+      }
       if (this.#deposed.has(aside)) continue;
       const folder = `${deleted}/${aside}`;
       // Without the id, a broker whose cached name still leads here cannot acquire another fence.
@@ -338,7 +340,7 @@ export class FolderTopicStore {
           if (!(error instanceof DiskError && error.kind === "no-space")) throw error;
         });
       }
-      await fence.rename(folder, aside, asideName(topic));
+      await fence.rename(folder, aside, deletedFolderName(topic));
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
       return;

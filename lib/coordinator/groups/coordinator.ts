@@ -13,7 +13,7 @@ import { MemoryPool } from "../../base/memory_budget.ts";
 import { CONSUMER_PROTOCOL_TYPE } from "../../protocol/messages/consumer_protocol.ts";
 import type { ProducerStatus, SentMarker } from "../../protocol/records/control.ts";
 import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
-import { bytesIn, type ClassicGroup } from "./classic/classic_group.ts";
+import { assignmentBytes, type ClassicGroup } from "./classic/classic_group.ts";
 import { memoryOfClassic } from "./classic/classic_members.ts";
 import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
@@ -24,7 +24,7 @@ import {
   describeConsumer,
   type GroupDescription,
 } from "./group_descriptions.ts";
-import { downgraded, mayDowngrade, mayUpgrade, type MigrationPolicy, upgraded } from "./group_migration.ts";
+import { downgradeGroup, mayDowngrade, mayUpgrade, type MigrationPolicy, upgradeGroup } from "./group_migration.ts";
 import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
 import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
 import { groupRemoval } from "./group_store.ts";
@@ -44,7 +44,7 @@ import {
 } from "./membership/replies.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
-import { inOrder } from "./offset_ledger.ts";
+import { combineChanges } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
 import type { CommittedOffsets } from "./offsets.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
@@ -360,7 +360,7 @@ export class GroupCoordinator {
 
   /** Resolves when the group's commits in flight are visible or have failed. Null if there are none. */
   commitsOf(groupId: string): Promise<unknown> | null {
-    return this.#registry.get(groupId)?.offsets.isWriting ? this.#registry.append(inOrder([])) : null;
+    return this.#registry.get(groupId)?.offsets.isWriting ? this.#registry.append(combineChanges([])) : null;
   }
 
   /** Returns the group's offsets, or undefined for an unknown group. Call only while {@link availability} is NONE. */
@@ -496,7 +496,7 @@ export class GroupCoordinator {
     const rejoins = instanceId !== null &&
       [...classic.members.values()].some(({ metadata }) => metadata.instanceId === instanceId);
     if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull(maxSize);
-    const group = upgraded(classic, fresh, nowMs);
+    const group = upgradeGroup(classic, fresh, nowMs);
     if (group === null) return wrongGroupType(groupId, "consumer");
     entry.group = group;
     this.#registry.saveChanges(entry);
@@ -524,7 +524,7 @@ export class GroupCoordinator {
     if (group.type !== "consumer" || group.isIdle || group.classicCount < group.members.size) return;
     const { maxSize, consumer: { migrationPolicy } } = this.#options.settings();
     if (!mayDowngrade(migrationPolicy) || group.members.size > maxSize) return;
-    const classic = downgraded(group, this.#registry.newClassicGroup(entry), nowMs);
+    const classic = downgradeGroup(group, this.#registry.newClassicGroup(entry), nowMs);
     entry.group = classic;
     // If a static member only changed its protocol, every member keeps its assignment.
     classic.begin(group.phase !== "Stable" || group.isRaised, nowMs, wallMs);
@@ -549,5 +549,5 @@ function growthByJoin(group: GroupEntry["group"] | undefined, { memberId, metada
 /** Like {@link growthByJoin}, for a SyncGroup. */
 function growthBySync(group: GroupEntry["group"] | undefined, { assignments }: SyncRequest): number {
   if (group?.type !== "classic" || assignments.length === 0) return 0;
-  return 2 * (bytesIn(assignments) - bytesIn([...group.members.values()]));
+  return 2 * (assignmentBytes(assignments) - assignmentBytes([...group.members.values()]));
 }

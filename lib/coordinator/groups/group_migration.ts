@@ -16,7 +16,7 @@ import {
 } from "../../protocol/messages/consumer_protocol.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupMember } from "./classic/group_member.ts";
-import { namedOf, partitionsOf } from "./consumer/classic_protocol_adapter.ts";
+import { partitionsOf, toNamedPartitions } from "./consumer/classic_protocol_adapter.ts";
 import type { ConsumerGroup } from "./consumer/consumer_group.ts";
 import type { ConsumerMember, ConsumerMetadata } from "./consumer/consumer_member.ts";
 import { Member } from "./membership/member.ts";
@@ -44,7 +44,7 @@ export function mayDowngrade(policy: MigrationPolicy): boolean {
  * Fills the new `group` from `classic`. Returns null if the members are not consumers, their metadata cannot be parsed,
  * or their assignor needs user data. On success, `classic` fails its pending requests and must no longer be used.
  */
-export function upgraded(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): ConsumerGroup | null {
+export function upgradeGroup(classic: ClassicGroup, group: ConsumerGroup, nowMs: number): ConsumerGroup | null {
   if (classic.protocolType !== CONSUMER_PROTOCOL_TYPE) return null;
   const { topics } = group;
   group.epoch = group.targetEpoch = Math.max(classic.generationId, 1);
@@ -115,7 +115,7 @@ function asConsumer(member: GroupMember, protocolName: string | null, topics: To
  * Fills the new `classic` from a group that has only classic members. The caller must then call {@link
  * ClassicGroup.begin}.
  */
-export function downgraded(group: ConsumerGroup, classic: ClassicGroup, nowMs: number): ClassicGroup {
+export function downgradeGroup(group: ConsumerGroup, classic: ClassicGroup, nowMs: number): ClassicGroup {
   // Use a generation that members are in, so that they see a normal rebalance and keep their partitions.
   classic.generationId = group.members.values().reduce((highest, { current }) => Math.max(highest, current.epoch), 1);
   classic.protocolType = CONSUMER_PROTOCOL_TYPE;
@@ -129,7 +129,7 @@ export function downgraded(group: ConsumerGroup, classic: ClassicGroup, nowMs: n
       memberId,
       { instanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs, protocols },
       // Include all partitions it may own, in case the group is upgraded again before it rejoins.
-      writeAssignment(version, namedOf(union(current.assigned, current.revoking), group.topics)),
+      writeAssignment(version, toNamedPartitions(union(current.assigned, current.revoking), group.topics)),
       nowMs,
     );
   }

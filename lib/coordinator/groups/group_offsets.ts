@@ -10,7 +10,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
-import { inOrder, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
+import { combineChanges, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
 
@@ -127,7 +127,7 @@ export class GroupOffsets {
     registry.pendingIn.delete(producerId);
     // The epochs come last: if a crash kept them and the pending offsets, the repeated marker would look stale.
     const entries = registry.producers.record(producerId, producerEpoch, coordinatorEpoch);
-    return await registry.append(inOrder([...changes, { entries, apply() {} }]));
+    return await registry.append(combineChanges([...changes, { entries, apply() {} }]));
   }
 
   #save(entries: readonly JournalEntry[]): Promise<ErrorCode> {

@@ -12,7 +12,7 @@
  *   upgrade removes the classic entry last, and a downgrade writes it first.
  */
 
-import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { NO_CLIENT, runAsClient } from "../../base/client.ts";
 import type { Clock, Random, Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
@@ -34,7 +34,7 @@ import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
 import { GroupMembership } from "./membership/group_membership.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
-import { inOrder, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
+import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
@@ -144,7 +144,7 @@ export class GroupRegistry {
       for (const stored of memberships.values()) this.#restoreMembership(stored, nowMs);
       this.#refusal = ErrorCode.NONE;
       for (const entry of this.#groups.values()) {
-        actingFor(NO_CLIENT, () => this.#measure(entry));
+        runAsClient(NO_CLIENT, () => this.#measure(entry));
         this.#arm(entry);
       }
     } catch (error) {
@@ -293,7 +293,7 @@ export class GroupRegistry {
       this.#groups.delete(entry.groupId);
       this.memory.set(entry, 0);
     };
-    return this.append(inOrder([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
+    return this.append(combineChanges([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
   }
 
   /** Saves the changes that the group has accumulated. */

@@ -11,9 +11,9 @@ import type { ManagedGroup, ManagedType } from "./group_types.ts";
 import type { GroupChanges } from "./membership/group_membership.ts";
 import {
   type ClientMetadata,
-  type Current,
+  type CurrentAssignment,
+  INITIAL_ASSIGNMENT,
   Member,
-  NOTHING_YET,
   type ReconciliationState,
 } from "./membership/member.ts";
 import { listPartitions, NO_PARTITIONS, type TopicPartitions } from "./membership/topic_partitions.ts";
@@ -62,7 +62,7 @@ export type MembershipEntry =
     | { readonly part: "group"; readonly group: object }
     | { readonly part: "metadata"; readonly memberId: string; readonly metadata: ClientMetadata }
     | { readonly part: "target"; readonly memberId: string; readonly target: TopicPartitions }
-    | { readonly part: "current"; readonly memberId: string; readonly current: Current }
+    | { readonly part: "current"; readonly memberId: string; readonly current: CurrentAssignment }
   );
 
 /** Returns the entries for the changes. Removed members come first, because their partitions may have new owners. */
@@ -146,7 +146,7 @@ export class StoredMembership {
   group: object | null = null;
   readonly #metadata = new Map<string, ClientMetadata>();
   readonly #targets = new Map<string, TopicPartitions>();
-  readonly #currents = new Map<string, Current>();
+  readonly #currents = new Map<string, CurrentAssignment>();
 
   constructor(readonly type: ManagedType, readonly groupId: string) {}
 
@@ -161,7 +161,7 @@ export class StoredMembership {
     return Array.from(this.#metadata, ([memberId, metadata]) => {
       const member = new Member(memberId, metadata);
       member.target = this.#targets.get(memberId) ?? NO_PARTITIONS;
-      member.current = this.#currents.get(memberId) ?? NOTHING_YET;
+      member.current = this.#currents.get(memberId) ?? INITIAL_ASSIGNMENT;
       return member;
     });
   }

@@ -114,13 +114,13 @@ export class OffsetLedger {
       return latest === undefined || !isOlder(one, latest);
     });
     // The tombstones come last, so that a repeated marker can finish what a crash interrupted.
-    return inOrder([this.commit(winners), this.#close(producerId, held)]);
+    return combineChanges([this.commit(winners), this.#close(producerId, held)]);
   }
 
   /** Deletes the selected offsets from all stages. */
   delete(select: OffsetSelector): OffsetChange {
     const closed = Array.from(this.#pending, ([producerId, offsets]) => this.#close(producerId, select(offsets)));
-    return inOrder([...closed, this.remove([...select(this.visible), ...select(this.#writing)])]);
+    return combineChanges([...closed, this.remove([...select(this.visible), ...select(this.#writing)])]);
   }
 
   /** Removes offsets. They must include the latest of each of their partitions. */
@@ -156,7 +156,7 @@ export class OffsetLedger {
 }
 
 /** Combines changes into one. */
-export function inOrder(changes: readonly OffsetChange[]): OffsetChange {
+export function combineChanges(changes: readonly OffsetChange[]): OffsetChange {
   return {
     entries: changes.values().flatMap(({ entries }) => entries),
     apply: () => changes.forEach((change) => change.apply()),

@@ -13,7 +13,7 @@ import type { AnyGroup } from "./group_types.ts";
 import type { PartitionOffset } from "./offsets.ts";
 
 /** Topic names, or "all" if they cannot be known. */
-export type Subscribed = ReadonlySet<string> | "all";
+export type SubscribedTopicNames = ReadonlySet<string> | "all";
 
 /** Stands for the group as a whole. No topic has this name. */
 export const WHOLE_GROUP = "";
@@ -38,7 +38,7 @@ export class Departures {
   }
 
   /** Notes that a member has left the group, or these topics. */
-  record(topics: Subscribed): void {
+  record(topics: SubscribedTopicNames): void {
     if (topics === "all" || this.#recent === "all") this.#recent = "all";
     else {
       this.#recent ??= new Set();
@@ -79,13 +79,13 @@ export function hasMembers(group: AnyGroup): boolean {
 }
 
 /** Returns the topics that the group's members subscribe to. */
-export function subscriptionsOf(group: AnyGroup): Subscribed {
+export function subscriptionsOf(group: AnyGroup): SubscribedTopicNames {
   if (group.type !== "classic") return group.consumedTopics();
   return topicsIn(group.protocolType, [...group.members.values()].flatMap(({ metadata }) => metadata.protocols));
 }
 
 /** Returns the topics that classic members subscribe to with these protocols. */
-export function topicsIn(protocolType: string | null, protocols: readonly MemberProtocol[]): Subscribed {
+export function topicsIn(protocolType: string | null, protocols: readonly MemberProtocol[]): SubscribedTopicNames {
   const topics = new Set<string>();
   for (const { metadata } of protocols) {
     const named = protocolType === CONSUMER_PROTOCOL_TYPE ? subscribedTopics(metadata) : null;
@@ -96,6 +96,6 @@ export function topicsIn(protocolType: string | null, protocols: readonly Member
 }
 
 /** Whether `whole` has all topics of `part`. */
-export function covers(whole: Subscribed, part: Subscribed): boolean {
+export function covers(whole: SubscribedTopicNames, part: SubscribedTopicNames): boolean {
   return whole === "all" || (part !== "all" && part.isSubsetOf(whole));
 }

@@ -18,7 +18,7 @@
  */
 
 import { Backoff } from "../../base/async/retry.ts";
-import { actingFor, NO_CLIENT } from "../../base/client.ts";
+import { NO_CLIENT, runAsClient } from "../../base/client.ts";
 import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
@@ -428,7 +428,7 @@ export class TransactionCoordinator {
       const journal = await Journal.open(options);
       for (const entry of journal.entries()) {
         const transaction = this.#read(entry);
-        if (transaction !== null) actingFor(NO_CLIENT, () => this.#measure(this.#register(transaction)));
+        if (transaction !== null) runAsClient(NO_CLIENT, () => this.#measure(this.#register(transaction)));
       }
       this.#journal = journal;
       // Confirm the session before sending markers: if it has ended, a successor may have loaded a different state.

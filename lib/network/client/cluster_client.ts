@@ -13,9 +13,9 @@ import { formatAddress, type HostAndPort } from "../../base/ip_address.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/messages/find_coordinator.ts";
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
+import { BrokerRefusal } from "./broker_refusal.ts";
 import { type Connect, Connection, ConnectionFailure } from "./connection.ts";
 import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
-import { Refused } from "./refused.ts";
 import { connectTcp } from "./transport.ts";
 
 export type Metadata = ValueOf<typeof metadataResponse>;
@@ -141,11 +141,11 @@ export class ClusterClient {
         coordinatorKeys: [key],
       });
       const { errorCode, errorMessage, host, port } = found.coordinators[0] ?? found;
-      if (errorCode !== ErrorCode.NONE) throw new Refused(`coordinator of ${of} ${key}`, errorCode, errorMessage);
+      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`coordinator of ${of} ${key}`, errorCode, errorMessage);
       const connection = await this.#connect({ host, port });
       const reply = await connection.call(request, response, value, this.options);
       const code = codeOf(reply);
-      if (isMoving(code)) throw new Refused(`${of} ${key}`, code);
+      if (isMoving(code)) throw new BrokerRefusal(`${of} ${key}`, code);
       return reply;
     });
   }
@@ -195,7 +195,7 @@ export class ClusterClient {
     const deadlineMs = systemClock.monotonicMs() + this.timeoutMs;
     const mayRetry = (error: unknown, attempts: number) => {
       if (systemClock.monotonicMs() >= deadlineMs) return false;
-      if (error instanceof Refused) return isMoving(error.code);
+      if (error instanceof BrokerRefusal) return isMoving(error.code);
       return error instanceof ConnectionFailure && (this.#metadata !== null || attempts < 2);
     };
     return retry(systemClock, run, { backoff: CLIENT_BACKOFF, isRetriable: mayRetry });

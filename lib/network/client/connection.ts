@@ -49,7 +49,7 @@ export interface ConnectionOptions {
 /** Highest versions that identify topics by name. Later versions use topic ids. */
 const byName: Readonly<Record<number, number>> = { [offsetCommitRequest.apiKey]: 9, [offsetFetchRequest.apiKey]: 9 };
 /** The fraction of its lifetime after which a session is renewed (KIP-368). */
-const RENEWAL_SHARE = 0.8;
+const RENEWAL_FRACTION = 0.8;
 /** A larger response size means that the peer is not a Kafka broker. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
@@ -168,7 +168,7 @@ export class Connection {
       const lifetimeMs = await this.#transport!.logIn?.(async (request, response, value) =>
         await this.#responseTo(await this.#send(request, value), response)
       );
-      this.#renewalMs = lifetimeMs ? this.options.clock.monotonicMs() + lifetimeMs * RENEWAL_SHARE : Infinity;
+      this.#renewalMs = lifetimeMs ? this.options.clock.monotonicMs() + lifetimeMs * RENEWAL_FRACTION : Infinity;
     } catch (error) {
       if (error instanceof ConnectionFailure) throw this.#fail(error);
       throw this.#fail(new CommandFailure(`cannot log in at ${this.address}: ${reason(error)}`));

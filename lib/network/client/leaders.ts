@@ -6,7 +6,7 @@ import { ErrorCode, isRetriable, KafkaError } from "../../base/errors.ts";
 import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
 import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
-import { Refused } from "./refused.ts";
+import { BrokerRefusal } from "./broker_refusal.ts";
 
 /** A way to reach the brokers of a cluster. Requests carry both topic names and ids, so any recent version will do. */
 export interface Brokers {
@@ -23,14 +23,14 @@ export interface Brokers {
 }
 
 /** The partitions of one topic that a broker leads, by index. */
-export interface LedTopic<Key> {
+export interface LeaderPartitions<Key> {
   readonly name: string;
   readonly topicId: string;
   readonly keys: ReadonlyMap<number, Key>;
 }
 
 /** A broker's verdict on one partition. */
-export interface Answer<Key> {
+export interface PartitionResponse<Key> {
   readonly key: Key;
   readonly errorCode: number;
   readonly errorMessage?: string | null;
@@ -50,7 +50,11 @@ export const CLIENT_BACKOFF = { minMs: 50, maxMs: 200 };
 const MAX_AGE_MS = 30_000;
 
 /** Returns the keys of the topic that a response names, by name or by id. */
-export function keysOf<Key>(led: readonly LedTopic<Key>[], name: string, topicId?: string): ReadonlyMap<number, Key> {
+export function keysOf<Key>(
+  led: readonly LeaderPartitions<Key>[],
+  name: string,
+  topicId?: string,
+): ReadonlyMap<number, Key> {
   return led.find((topic) => name ? topic.name === name : topic.topicId === topicId)!.keys;
 }
 
@@ -75,7 +79,7 @@ export class Leaders {
    */
   async ask<Key extends TopicPartition>(
     keys: readonly Key[],
-    ask: (nodeId: number, led: readonly LedTopic<Key>[]) => Promise<readonly Answer<Key>[]>,
+    ask: (nodeId: number, led: readonly LeaderPartitions<Key>[]) => Promise<readonly PartitionResponse<Key>[]>,
   ): Promise<void> {
     const names = [...new Set(keys.map(({ topic }) => topic))];
     if (keys.some(({ topic, partition }) => !this.#topics.get(topic)?.leaders.has(partition))) {
@@ -87,10 +91,10 @@ export class Leaders {
       const failures = new Map<Key, unknown>();
       await Promise.all(Array.from(Map.groupBy(left, (key) => this.#leaderOf(key)), async ([nodeId, led]) => {
         try {
-          if (nodeId < 0) throw new Refused(partitionKey(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
+          if (nodeId < 0) throw new BrokerRefusal(partitionKey(led[0]), ErrorCode.LEADER_NOT_AVAILABLE);
           for (const { key, errorCode, errorMessage } of await ask(nodeId, this.#byTopic(led))) {
             if (errorCode !== ErrorCode.NONE) {
-              failures.set(key, new Refused(partitionKey(key), errorCode, errorMessage));
+              failures.set(key, new BrokerRefusal(partitionKey(key), errorCode, errorMessage));
             }
           }
         } catch (error) {
@@ -115,7 +119,7 @@ export class Leaders {
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${topic} has no partition ${partition}`);
   }
 
-  #byTopic<Key extends TopicPartition>(keys: readonly Key[]): LedTopic<Key>[] {
+  #byTopic<Key extends TopicPartition>(keys: readonly Key[]): LeaderPartitions<Key>[] {
     return Array.from(Map.groupBy(keys, ({ topic }) => topic), ([name, keys]) => ({
       name,
       topicId: this.#topics.get(name)!.topicId,
@@ -135,7 +139,7 @@ export class Leaders {
       if (errorCode === ErrorCode.UNKNOWN_TOPIC_OR_PARTITION) {
         throw new KafkaError(errorCode, `there is no topic ${name}`);
       }
-      if (errorCode !== ErrorCode.NONE) throw new Refused(`topic ${name}`, errorCode);
+      if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal(`topic ${name}`, errorCode);
       // Offsets and sequence numbers mean nothing in another topic of the same name.
       if ((this.#topics.get(name!)?.topicId ?? topicId) !== topicId) {
         throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_ID, `topic ${name} was deleted and created again`);
@@ -148,5 +152,5 @@ export class Leaders {
 
 /** Whether a retry may help. Any other KafkaError than a refusal says that the topic or partition does not exist. */
 function isTransient(error: unknown): boolean {
-  return error instanceof Refused ? isRetriable(error.code) : !(error instanceof KafkaError);
+  return error instanceof BrokerRefusal ? isRetriable(error.code) : !(error instanceof KafkaError);
 }

@@ -24,9 +24,9 @@ import { readEndTransactionMarker } from "../../protocol/records/control.ts";
 import { RecordsFault } from "../../protocol/records/fault.ts";
 import { type BatchRecord, openRecords } from "../../protocol/records/record.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
+import { BrokerRefusal } from "./broker_refusal.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "./offsets.ts";
-import { Refused } from "./refused.ts";
 
 /** A position in a partition. `last` counts offsets back from the end, `timeMs` is in ms since 1970. */
 export type Position =
@@ -153,7 +153,7 @@ export class RecordReader {
         })),
         forgottenTopicsData: [],
       });
-      if (reply.errorCode) throw new Refused(`broker ${nodeId}`, reply.errorCode);
+      if (reply.errorCode) throw new BrokerRefusal(`broker ${nodeId}`, reply.errorCode);
       return reply.responses.flatMap(({ topic, topicId, partitions }) =>
         partitions.flatMap((one) => {
           const key = keysOf(led, topic, topicId).get(one.partitionIndex)!;
@@ -176,7 +176,7 @@ export class RecordReader {
 
   async #skipDeleted(ranges: readonly Range[]): Promise<void> {
     for (const [at, start] of (await this.#offsetsAt(ranges, EARLIEST)).entries()) {
-      if (start <= ranges[at].offset) throw new Refused(partitionKey(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
+      if (start <= ranges[at].offset) throw new BrokerRefusal(partitionKey(ranges[at]), ErrorCode.OFFSET_OUT_OF_RANGE);
       ranges[at].offset = start;
     }
   }
@@ -195,7 +195,7 @@ export function* recordsIn(
   const bytes = records!;
   const { topic, partition, endOffset } = range;
   const damage = (why: string) =>
-    new Refused(`${partitionKey(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
+    new BrokerRefusal(`${partitionKey(range)} at offset ${range.offset}`, ErrorCode.CORRUPT_MESSAGE, why);
   const upcoming = (abortedTransactions ?? []).toSorted((a, b) => b.firstOffset - a.firstOffset);
   const aborting = new Set<number>();
   for (let at = 0; range.offset < endOffset; at += sizeInBytes(bytes, at)) {

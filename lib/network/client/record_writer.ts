@@ -9,7 +9,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../protocol/messages/init_producer_id.ts";
 import { produceRequest, produceResponse } from "../../protocol/messages/produce.ts";
 import { Compression, incrementSequence, recordsCount } from "../../protocol/records/batch.ts";
-import { batchAround, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
+import { type RecordInput, RecordsWriter, wrapInBatch } from "../../protocol/records/record.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 import { partitionOfKey } from "./partitioner.ts";
 
@@ -20,7 +20,7 @@ export interface NewRecord extends Omit<RecordInput, "offsetDelta"> {
 }
 
 /** Where a record was stored. */
-export interface Written {
+export interface RecordMetadata {
   readonly partition: number;
   readonly offset: number;
 }
@@ -57,7 +57,7 @@ export class RecordWriter {
   ) {}
 
   /** Returns where each record was stored. @throws what {@link Leaders.ask} throws; some may have been written */
-  async write(records: readonly NewRecord[]): Promise<Written[]> {
+  async write(records: readonly NewRecord[]): Promise<RecordMetadata[]> {
     const { topic } = this;
     const partitions = await this.leaders.partitionsOf(topic);
     const keyless = Math.floor(this.random.next() * partitions.length);
@@ -65,7 +65,7 @@ export class RecordWriter {
       const { partition, key = null } = records[at];
       return partition ?? (key === null ? keyless : partitionOfKey(key, partitions.length));
     });
-    const written = new Array<Written>(records.length);
+    const written = new Array<RecordMetadata>(records.length);
     while (queues.size > 0) {
       const producer = this.#producer ?? await this.#register({ topic, partition: [...queues.keys()][0] });
       // After a failure the sequence numbers are unknown, and the next write needs a new producer id.
@@ -105,7 +105,7 @@ export class RecordWriter {
       writer.add(record, record.timestamp ?? nowMs);
       if (writer.written().length >= this.#batchBytes) break;
     }
-    return batchAround(writer, { ...identity, compression: this.compression, baseSequence: sequences[partition] ?? 0 });
+    return wrapInBatch(writer, { ...identity, compression: this.compression, baseSequence: sequences[partition] ?? 0 });
   }
 
   /** Calls `stored` for each batch, except for batches that have to be split. */

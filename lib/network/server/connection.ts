@@ -29,7 +29,7 @@ import { ConnectionWaits } from "./connection_waits.ts";
 import type { Dispatcher, Exchange, ExchangeOwner } from "./dispatcher.ts";
 import { FrameBuffers } from "./frame_buffers.ts";
 import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "./frame_reader.ts";
-import { CONNECTION_ENDS, type ConnectionState, type ListenerInfo } from "./handler.ts";
+import { CONNECTION_CLOSING, type ConnectionState, type ListenerInfo } from "./handler.ts";
 import type { Login, TlsHandshake } from "./login.ts";
 import { dispose, MAX_UNWRITTEN_BYTES, ReplyBatches, ReplyQueue } from "./reply_queue.ts";
 
@@ -169,7 +169,7 @@ export class Connection implements ExchangeOwner {
     if (this.#abort === null) {
       this.#abort = new AbortController();
       if (this.#phase === "ended" || this.#phase === "closed") this.#abort.abort();
-      else if (this.#phase === "finishing") this.#abort.abort(CONNECTION_ENDS);
+      else if (this.#phase === "finishing") this.#abort.abort(CONNECTION_CLOSING);
     }
     return this.#abort.signal;
   }
@@ -320,7 +320,7 @@ export class Connection implements ExchangeOwner {
 
   #beginFinishing(withinMs: number): void {
     this.#phase = "finishing";
-    this.#abort?.abort(CONNECTION_ENDS);
+    this.#abort?.abort(CONNECTION_CLOSING);
     if (this.#parked !== null) this.#reader.done();
     this.#parked = null;
     this.#closeIn(withinMs);

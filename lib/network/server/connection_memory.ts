@@ -1,7 +1,7 @@
 /** What one connection holds of the memory budget, and for how long it may. */
 
 import type { Clock } from "../../base/clock.ts";
-import { Holding, type MemoryBudget } from "../../base/memory_budget.ts";
+import { type MemoryBudget, MemoryReservation } from "../../base/memory_budget.ts";
 import type { FrameAdmission } from "./frame_reader.ts";
 
 /** How long a client may take to send a large request. Clients themselves give up after 30 s by default. */
@@ -19,17 +19,17 @@ interface Owner {
 }
 
 export class ConnectionMemory implements FrameAdmission {
-  readonly #buffer: Holding;
-  readonly #frame: Holding;
-  readonly #unwritten: Holding;
+  readonly #buffer: MemoryReservation;
+  readonly #frame: MemoryReservation;
+  readonly #unwritten: MemoryReservation;
   /** In monotonic ms. */
   #frameSinceMs = 0;
   #unwrittenSinceMs = 0;
 
   constructor(private readonly budget: MemoryBudget, private readonly clock: Clock, private readonly owner: Owner) {
-    this.#buffer = new Holding(budget.connections);
-    this.#frame = new Holding(budget.requests);
-    this.#unwritten = new Holding(budget.responses);
+    this.#buffer = new MemoryReservation(budget.connections);
+    this.#frame = new MemoryReservation(budget.requests);
+    this.#unwritten = new MemoryReservation(budget.responses);
   }
 
   /** Whether a frame waits for room. */

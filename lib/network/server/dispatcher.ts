@@ -17,10 +17,10 @@
  */
 
 import { Yielder } from "../../base/async/yielding.ts";
-import { actingFor, clientOf } from "../../base/client.ts";
+import { clientOf, runAsClient } from "../../base/client.ts";
 import { afterMicrotasks, type Clock, systemClock } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { Holding, type MemoryBudget, memoryBudget } from "../../base/memory_budget.ts";
+import { type MemoryBudget, memoryBudget, MemoryReservation } from "../../base/memory_budget.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Principal } from "../../base/principal.ts";
 import { decodeAt, encode, MalformedFrame } from "../../protocol/codec.ts";
@@ -41,11 +41,11 @@ import {
   type AnyHandler,
   CloseConnection,
   type ConnectionState,
-  Later,
-  later,
+  DeferredReply,
+  deferReply,
   type ListenerInfo,
-  Releasing,
   type Reply,
+  ReplyWithRelease,
   type RequestContext,
 } from "./handler.ts";
 import type { SaslReply } from "./login.ts";
@@ -121,7 +121,7 @@ export class Exchange implements RequestContext {
   /** Who is charged; see `lib/base/client.ts`. */
   readonly client: string;
   /** The memory of the decoded request, until the response is encoded. Null if it is too little to count. */
-  memory: Holding | null = null;
+  memory: MemoryReservation | null = null;
   /** Whose time the request takes. Large requests queue apart, so that the small ones of their client can pass. */
   lane: string;
   /** Whether request and response are SASL tokens without a header. */
@@ -291,12 +291,12 @@ export class Dispatcher {
     const isCounted = bytes > UNCOUNTED_BYTES;
     if (!isCounted && !exchange.handler.largeReplies) return true;
     if (bytes > this.memory.responses.roomFor(exchange.client)) return false;
-    if (isCounted) (exchange.memory = new Holding(this.memory.responses)).resize(bytes, exchange.client);
+    if (isCounted) (exchange.memory = new MemoryReservation(this.memory.responses)).resize(bytes, exchange.client);
     return true;
   }
 
   #handle(exchange: Exchange, request: unknown): Reply<unknown> | Promise<Reply<unknown>> {
-    return actingFor(exchange.client, () => exchange.handler.handle(request, exchange));
+    return runAsClient(exchange.client, () => exchange.handler.handle(request, exchange));
   }
 
   /**
@@ -315,7 +315,7 @@ export class Dispatcher {
       });
     }
     if (request === null && !waits.isClosed) {
-      const memory = exchange.memory = new Holding(this.memory.responses);
+      const memory = exchange.memory = new MemoryReservation(this.memory.responses);
       const room = Promise.withResolvers<void>();
       const wanted = bytes + (handler.largeReplies ? RESPONSE_BYTES : 0);
       if (!memory.reserve(wanted, client, room.resolve)) await waits.until(room.promise);
@@ -329,14 +329,16 @@ export class Dispatcher {
       return outcome;
     });
     // A long poll must not keep what was reserved for its response.
-    if (reply instanceof Later) exchange.memory?.resize(bytes, client);
+    if (reply instanceof DeferredReply) exchange.memory?.resize(bytes, client);
     return this.#encodedInTurn(exchange, reply);
   }
 
   #encodedInTurn(exchange: Exchange, reply: Reply<unknown>): Reply<unknown> {
-    if (reply instanceof Later) return later(reply.reply.then((settled) => this.#encodedInTurn(exchange, settled)));
+    if (reply instanceof DeferredReply) {
+      return deferReply(reply.reply.then((settled) => this.#encodedInTurn(exchange, settled)));
+    }
     const turn = reply === null ? null : this.yielder.beforeNext(exchange.lane);
-    return turn === null ? reply : later(turn.then(() => reply));
+    return turn === null ? reply : deferReply(turn.then(() => reply));
   }
 
   /** Runs a step when it is the request's turn. Resolves to null instead if the connection has closed. */
@@ -404,12 +406,12 @@ export class Dispatcher {
   }
 
   #take(exchange: Exchange, reply: Reply<unknown>): void {
-    if (reply instanceof Later) return this.#await(exchange, reply.reply);
+    if (reply instanceof DeferredReply) return this.#await(exchange, reply.reply);
     if (reply === null) {
       exchange.state = "silent";
       exchange.memory?.release();
       this.observer?.answered(exchange);
-    } else if (reply instanceof Releasing) {
+    } else if (reply instanceof ReplyWithRelease) {
       exchange.release = reply.release;
       exchange.response = reply.response;
       exchange.state = "ready";

@@ -5,7 +5,7 @@
  * The contract between a handler and its connection:
  * - Requests of one connection are handled in order. The next one starts when `handle` has returned or, if it returned
  *   a plain promise, when that has settled. A handler that has done its order-sensitive work but has no response yet
- *   returns {@link later}, which lets the next request start.
+ *   returns {@link deferReply}, which lets the next request start.
  * - The frame, and so every `records` field, is valid only until then. A handler must copy any bytes that it keeps.
  * - Responses are sent in request order, regardless of when they become ready.
  */
@@ -50,7 +50,7 @@ export interface RequestContext {
   readonly connectionState: ConnectionState;
   /**
    * Aborted when the handler should stop waiting. Either the client has disconnected, or the reason is {@link
-   * CONNECTION_ENDS} and a prompt response is still delivered.
+   * CONNECTION_CLOSING} and a prompt response is still delivered.
    */
   readonly signal: AbortSignal;
   /**
@@ -61,7 +61,7 @@ export interface RequestContext {
 }
 
 /** The abort reason when the broker will close the connection after writing the pending responses. */
-export const CONNECTION_ENDS = "the connection ends";
+export const CONNECTION_CLOSING = "the connection ends";
 
 /** Handles one API. `Req` is the decoded request, `Res` the response to encode. */
 export interface Handler<Req, Res> {
@@ -92,26 +92,26 @@ export interface Handler<Req, Res> {
 export type AnyHandler = Handler<any, any>;
 
 /** A handler's result: a response, null for none, a deferred result, or a response with a release callback. */
-export type Reply<Res> = Res | null | Later<Res> | Releasing<Res>;
+export type Reply<Res> = Res | null | DeferredReply<Res> | ReplyWithRelease<Res>;
 
-/** A deferred result. Further requests of the connection are handled meanwhile. Created by {@link later}. */
-export class Later<Res> {
+/** A deferred result. Further requests of the connection are handled meanwhile. Created by {@link deferReply}. */
+export class DeferredReply<Res> {
   constructor(readonly reply: Promise<Reply<Res>>) {}
 }
 
 /** A response that holds a resource until it is written. Created by {@link withRelease}. */
-export class Releasing<Res> {
+export class ReplyWithRelease<Res> {
   constructor(readonly response: Res, readonly release: () => void) {}
 }
 
 /** Releases the request's frame, lets the next request start, and responds when `reply` settles. */
-export function later<Res>(reply: Promise<Reply<Res>>): Later<Res> {
-  return new Later(reply);
+export function deferReply<Res>(reply: Promise<Reply<Res>>): DeferredReply<Res> {
+  return new DeferredReply(reply);
 }
 
 /** Calls `release` once, after `response` was written to the socket or the connection was closed. */
-export function withRelease<Res>(response: Res, release: () => void): Releasing<Res> {
-  return new Releasing(response, release);
+export function withRelease<Res>(response: Res, release: () => void): ReplyWithRelease<Res> {
+  return new ReplyWithRelease(response, release);
 }
 
 /** Thrown by a handler to close the connection without a response. Earlier requests still get theirs. */

@@ -7,7 +7,7 @@
 import { array, bool, int16, int32, int8, message, string, struct, uuid } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 const assignment = () =>
   struct({
@@ -47,7 +47,7 @@ export const consumerGroupDescribeResponse = message(
         targetAssignment: assignment(),
         memberType: int8().since(1).default(-1),
       })),
-      authorizedOperations: int32().default(OPERATIONS_NOT_ASKED),
+      authorizedOperations: int32().default(AUTHORIZED_OPERATIONS_OMITTED),
     })),
   },
 );

@@ -7,7 +7,7 @@
  * newer version is decoded as the highest known one and trailing bytes are ignored. No version is flexible.
  */
 
-import { decodeFront, encodePrefixed, MalformedFrame } from "../codec.ts";
+import { decodeIgnoringTrailing, encodePrefixed, MalformedFrame } from "../codec.ts";
 import { array, bytes, int32, type Message, message, string, struct, type ValueOf } from "../schema.ts";
 
 const topicPartitions = () => array(struct({ topic: string(), partitions: array(int32()) }));
@@ -91,7 +91,7 @@ function readVersioned<Value, Input>(
   const version = bytes.length < 2 ? -1 : new DataView(bytes.buffer, bytes.byteOffset, 2).getInt16(0);
   if (version < 0) return null;
   try {
-    return { ...decodeFront(message, Math.min(version, message.maxVersion), bytes, 2), version };
+    return { ...decodeIgnoringTrailing(message, Math.min(version, message.maxVersion), bytes, 2), version };
   } catch (error) {
     if (error instanceof MalformedFrame) return null;
     throw error;

@@ -7,7 +7,7 @@
 import { array, bool, int16, int32, int8, message, string, struct } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 export const describeClusterRequest = message(
   { name: "DescribeClusterRequest", apiKey: 60, type: "request", versions: "0-2", flexible: "0+" },
@@ -34,6 +34,6 @@ export const describeClusterResponse = message(
       rack: string().nullable().default(null),
       isFenced: bool().since(2),
     })),
-    clusterAuthorizedOperations: int32().default(OPERATIONS_NOT_ASKED),
+    clusterAuthorizedOperations: int32().default(AUTHORIZED_OPERATIONS_OMITTED),
   },
 );

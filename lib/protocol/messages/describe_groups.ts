@@ -8,7 +8,7 @@
 import { array, bool, bytes, int16, int32, message, string, struct } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 export const describeGroupsRequest = message(
   { name: "DescribeGroupsRequest", apiKey: 15, type: "request", versions: "0-6", flexible: "5+" },
@@ -37,7 +37,7 @@ export const describeGroupsResponse = message(
         memberMetadata: bytes(),
         memberAssignment: bytes(),
       })),
-      authorizedOperations: int32().since(3).default(OPERATIONS_NOT_ASKED),
+      authorizedOperations: int32().since(3).default(AUTHORIZED_OPERATIONS_OMITTED),
     })),
   },
 );

@@ -3,7 +3,7 @@
 import { array, bool, int16, int32, message, string, struct, uuid } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 /** The start of the next page. */
 const cursor = () => struct({ topicName: string(), partitionIndex: int32() }).nullable().default(null);
@@ -37,7 +37,7 @@ export const describeTopicPartitionsResponse = message(
         lastKnownElr: array(int32()).nullable().default(null),
         offlineReplicas: array(int32()),
       })),
-      topicAuthorizedOperations: int32().default(OPERATIONS_NOT_ASKED),
+      topicAuthorizedOperations: int32().default(AUTHORIZED_OPERATIONS_OMITTED),
     })),
     nextCursor: cursor(),
   },

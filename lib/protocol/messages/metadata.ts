@@ -12,7 +12,7 @@
 import { array, bool, int16, int32, message, string, struct, uuid } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 export const metadataRequest = message(
   { name: "MetadataRequest", apiKey: 3, type: "request", versions: "0-13", flexible: "9+" },
@@ -50,9 +50,9 @@ export const metadataResponse = message(
         isrNodes: array(int32()),
         offlineReplicas: array(int32()).since(5),
       })),
-      topicAuthorizedOperations: int32().since(8).default(OPERATIONS_NOT_ASKED),
+      topicAuthorizedOperations: int32().since(8).default(AUTHORIZED_OPERATIONS_OMITTED),
     })),
-    clusterAuthorizedOperations: int32().since(8).until(10).default(OPERATIONS_NOT_ASKED),
+    clusterAuthorizedOperations: int32().since(8).until(10).default(AUTHORIZED_OPERATIONS_OMITTED),
     errorCode: int16().since(13),
   },
 );

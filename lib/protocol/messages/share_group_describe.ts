@@ -3,7 +3,7 @@
 import { array, bool, int16, int32, message, string, struct, uuid } from "../schema.ts";
 
 /** The value of an authorized operations field that was not requested. */
-const OPERATIONS_NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 const assignment = () =>
   struct({
@@ -39,7 +39,7 @@ export const shareGroupDescribeResponse = message(
         subscribedTopicNames: array(string()),
         assignment: assignment(),
       })),
-      authorizedOperations: int32().default(OPERATIONS_NOT_ASKED),
+      authorizedOperations: int32().default(AUTHORIZED_OPERATIONS_OMITTED),
     })),
   },
 );

@@ -16,7 +16,7 @@ import { snappyCompress, snappyDecompress } from "./codecs/snappy.ts";
 import { zstdFrames } from "./codecs/zstd_frames.ts";
 import { concatenate } from "./concatenate.ts";
 import { type CompressionName, malformed, RecordsFault, tooLarge } from "./fault.ts";
-import type { Scratch } from "./scratch.ts";
+import type { ScratchBuffer } from "./scratch_buffer.ts";
 
 /** Default limit on the decompressed size of one batch: 128 MiB. */
 export const MAX_UNPACKED_BYTES = 128 * 1024 * 1024;
@@ -40,7 +40,7 @@ export interface CompressionOptions {
   /** Level for gzip (1–9) and zstd (−131072–22). Defaults to the library's level. The lz4 encoder has only one. */
   level?: number;
   /** Scratch memory that may back the result. */
-  scratch?: Scratch | undefined;
+  scratch?: ScratchBuffer | undefined;
   /** Called by {@link decompress} for input that it reads, but that the Java consumer or librdkafka does not. */
   onUnportable?: () => void;
 }
@@ -118,7 +118,7 @@ function decodeAll(
   create: (options: object) => unknown,
   bytes: Uint8Array,
   limits: object,
-  scratch?: Scratch,
+  scratch?: ScratchBuffer,
 ): Uint8Array {
   const engine = create({ ...limits, chunkSize: scratch ? constants.Z_MIN_CHUNK : CHUNK_BYTES }) as ZlibEngine;
   if (scratch !== undefined) {
@@ -155,7 +155,7 @@ function isOneGzipMember(bytes: Uint8Array, unpackedBytes: number): boolean {
   return true;
 }
 
-function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: Scratch): Uint8Array | RecordsFault {
+function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: ScratchBuffer): Uint8Array | RecordsFault {
   const frames = zstdFrames(bytes);
   if (frames instanceof RecordsFault) return frames;
   if (frames.length > MAX_ZSTD_FRAMES) return malformed("zstd", `more than ${MAX_ZSTD_FRAMES} frames`);

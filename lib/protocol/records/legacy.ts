@@ -31,7 +31,7 @@ import {
 import { compress, decompress, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { concatenate } from "./concatenate.ts";
 import { RecordsFault, tooLarge } from "./fault.ts";
-import { batchAround, openRecords, RecordsWriter } from "./record.ts";
+import { openRecords, RecordsWriter, wrapInBatch } from "./record.ts";
 import {
   type ProducedOutcome,
   type ProduceRules,
@@ -84,7 +84,7 @@ export function upConvert(
   if (set.records.count === 0) {
     return refused(ErrorCode.CORRUPT_MESSAGE, `No complete message in the append to ${rules.partition}`);
   }
-  return validateProduced(batchAround(set.records, { compression: set.compression }), rules, maxUnpackedBytes);
+  return validateProduced(wrapInBatch(set.records, { compression: set.compression }), rules, maxUnpackedBytes);
 }
 
 function corrupt(what: string): RecordsFault {

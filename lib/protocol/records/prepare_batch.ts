@@ -18,7 +18,7 @@ import {
 } from "./validate.ts";
 
 /** Parameters of {@link prepareBatch}. Plain data, so they can be sent to a helper thread. */
-export interface Preparation {
+export interface PrepareBatchParams {
   readonly rules: ProduceRules;
   /** Null where the topic keeps the producer's codec. */
   readonly recompression: Recompression | null;
@@ -27,7 +27,7 @@ export interface Preparation {
 /** Returns the batch to append, or a refusal. `maxUnpackedBytes` applies if records must be decompressed. */
 export function prepareBatch(
   records: Uint8Array | null,
-  { rules, recompression }: Preparation,
+  { rules, recompression }: PrepareBatchParams,
   maxUnpackedBytes: number = MAX_UNPACKED_BYTES,
 ): ProducedOutcome {
   const outcome = rules.apiVersion < RECORD_BATCHES_SINCE

@@ -33,7 +33,7 @@ import {
 } from "./batch.ts";
 import { compress, decompress, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault } from "./fault.ts";
-import type { Scratch } from "./scratch.ts";
+import type { ScratchBuffer } from "./scratch_buffer.ts";
 import { VarintReader, varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
 /** A header of a record; its value may be null. */
@@ -97,7 +97,7 @@ export class RecordCursor {
   #headersStart = 0;
 
   /** @param scratch memory to decompress into, cleared for each batch */
-  constructor(readonly scratch?: Scratch) {}
+  constructor(readonly scratch?: ScratchBuffer) {}
 
   /**
    * Positions the cursor before the first record of the batch at `start`, decompressing at most `maxBytes`. The header
@@ -310,11 +310,11 @@ export function buildBatch(input: BatchInput): Uint8Array {
   const { records, timestamp = NO_TIMESTAMP } = input;
   const writer = new RecordsWriter(input.baseTimestamp);
   for (const record of records) writer.add(record, record.timestamp ?? timestamp);
-  return batchAround(writer, input);
+  return wrapInBatch(writer, input);
 }
 
 /** Wraps encoded records in a batch. `input` supplies the remaining header fields. */
-export function batchAround(records: RecordsWriter, input: Omit<BatchInput, "records"> = {}): Uint8Array {
+export function wrapInBatch(records: RecordsWriter, input: Omit<BatchInput, "records"> = {}): Uint8Array {
   const compression = input.compression ?? Compression.none;
   const payload = compress(compression, records.written());
   const batch = new Uint8Array(HEADER_BYTES + payload.length);

@@ -26,7 +26,7 @@ import {
 import { compress, decompress, isKnownCompression, MAX_UNPACKED_BYTES } from "./compression.ts";
 import { RecordsFault, tooLarge } from "./fault.ts";
 import { openRecords, type RecordCursor } from "./record.ts";
-import { bytesFrom } from "./scratch.ts";
+import { bytesFrom } from "./scratch_buffer.ts";
 import { varintSize, varlongSize, writeVarint, writeVarlong } from "./varint.ts";
 
 /** Returns the time (ms) from which compaction may drop the batch's tombstones (KIP-534), or null if not set. */

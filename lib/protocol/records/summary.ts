@@ -4,7 +4,7 @@ import { lastOffsetDelta, NO_TIMESTAMP } from "./batch.ts";
 import { MAX_UNPACKED_BYTES } from "./compression.ts";
 import type { RecordsFault } from "./fault.ts";
 import { RecordCursor } from "./record.ts";
-import { Scratch } from "./scratch.ts";
+import { ScratchBuffer } from "./scratch_buffer.ts";
 
 /** Facts about the records of a well-formed batch. */
 export interface RecordsSummary {
@@ -17,7 +17,7 @@ export interface RecordsSummary {
 }
 
 /** Shared by all calls, which are synchronous. */
-const cursor = new RecordCursor(new Scratch());
+const cursor = new RecordCursor(new ScratchBuffer());
 
 /**
  * Summarizes a batch whose header and length have been checked. Returns a fault if its records are malformed, or

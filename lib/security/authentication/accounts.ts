@@ -23,7 +23,7 @@ import type { TokenStore } from "./token_store.ts";
 import type { UserStore } from "./user_store.ts";
 
 /** What a client has proved. */
-export interface Proof {
+export interface LoginProof {
   readonly principal: Principal;
   /** Wall-clock time at which the client's token expires. */
   readonly expiresMs?: number;
@@ -76,7 +76,7 @@ export class Accounts {
   }
 
   /** Returns the account of a user. */
-  user(mechanism: ScramMechanism, given: string): ScramAccount<Proof> {
+  user(mechanism: ScramMechanism, given: string): ScramAccount<LoginProof> {
     const prepared = saslPrep(given);
     const name = this.credential(given, mechanism) === null ? prepared : given;
     const madeUp = this.#madeUp(mechanism, prepared);
@@ -87,7 +87,7 @@ export class Accounts {
   }
 
   /** Returns the account of a delegation token. @throws {LoginFailure} */
-  async token(mechanism: ScramMechanism, id: string, applicant: LoginAttempt): Promise<ScramAccount<Proof>> {
+  async token(mechanism: ScramMechanism, id: string, applicant: LoginAttempt): Promise<ScramAccount<LoginProof>> {
     const { tokens, clock } = this.options;
     const token = tokens?.get(id);
     // Tokens get their own fake salts. If users shared them, a comparison would reveal which users exist.
@@ -112,7 +112,7 @@ export class Accounts {
     configured: readonly string[],
     applicant: LoginAttempt,
     only?: ScramMechanism,
-  ): Promise<Proof> {
+  ): Promise<LoginProof> {
     if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
     const hashed = (text: string) => digest("SCRAM-SHA-256", text);
     if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {

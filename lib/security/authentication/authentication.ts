@@ -21,7 +21,7 @@ import {
   scramExchange,
 } from "../sasl/server.ts";
 import type { ListenerTls } from "../tls/listener_tls.ts";
-import { Accounts, type LoginAttempt, type Proof } from "./accounts.ts";
+import { Accounts, type LoginAttempt, type LoginProof } from "./accounts.ts";
 import { BROKER_MECHANISM, BROKER_SCRAM, type ClusterSecret, principalOfBrokerLogin } from "./cluster_secret.ts";
 import { ConnectionLogin, type ListenerLogins } from "./connection_login.ts";
 import { FailedLogins } from "./failed_logins.ts";
@@ -132,7 +132,7 @@ export class Authentication {
   }
 
   /** Like {@link httpPrincipal}. The proof also says how long a session may last. Only these listeners count. */
-  async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<Proof | null> {
+  async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<LoginProof | null> {
     const { audit, clock, config } = this.options;
     try {
       return await this.#httpProof(authorization, clientHost, listeners);
@@ -148,7 +148,11 @@ export class Authentication {
     }
   }
 
-  async #httpProof(authorization: string, clientHost: string, listeners: readonly ListenerSecurity[]): Promise<Proof> {
+  async #httpProof(
+    authorization: string,
+    clientHost: string,
+    listeners: readonly ListenerSecurity[],
+  ): Promise<LoginProof> {
     const [, scheme = "", value] = /^(basic|bearer) +([\w.~+/-]+=*)$/i.exec(authorization) ?? [];
     if (scheme.toLowerCase() === "bearer") {
       const validators = [...this.#oauth].filter(([own]) => listeners.some(({ name }) => name === own.name));
@@ -209,7 +213,7 @@ export class Authentication {
     };
   }
 
-  #certify(security: ListenerSecurity, chain: readonly Uint8Array[]): Proof {
+  #certify(security: ListenerSecurity, chain: readonly Uint8Array[]): LoginProof {
     const { name, certificate: { subject, commonName }, isValid } = this.tlsOf(security.name)!.verify(chain);
     // With SASL, the certificate does not name the user.
     if (security.hasSasl) return { principal: ANONYMOUS_PRINCIPAL, isValid };
@@ -225,7 +229,7 @@ export class Authentication {
     first: string,
     serverCertificate: Uint8Array | null,
     applicant: LoginAttempt,
-  ): SaslExchange<Proof> {
+  ): SaslExchange<LoginProof> {
     const { accounts } = this;
     if (mechanism === BROKER_MECHANISM) {
       return yield* scramExchange(BROKER_SCRAM, first, async (name) => ({

@@ -31,7 +31,7 @@ function connectionKey(brokersKey: Uint8Array, serverCertificate: Uint8Array | n
 }
 
 /** Returns a log-in with the secret that has only the rights of a user at an address. The console uses it. */
-export function credentialsOnBehalf(
+export function impersonationCredentials(
   user: string,
   clientHost: string,
   brokersKey: Uint8Array,

@@ -20,7 +20,7 @@ import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
 import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
-import type { LoginAttempt, Proof } from "./accounts.ts";
+import type { LoginAttempt, LoginProof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
 import type { PendingLogins } from "./pending_logins.ts";
@@ -42,18 +42,18 @@ export interface ListenerLogins {
   /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
   /** Validates a client's certificates. @throws {Error} */
-  certify(chain: readonly Uint8Array[]): Proof;
+  certify(chain: readonly Uint8Array[]): LoginProof;
   /** Begins an exchange of an enabled mechanism. */
   exchange(
     mechanism: string,
     first: string,
     serverCertificate: Uint8Array | null,
     applicant: LoginAttempt,
-  ): SaslExchange<Proof>;
+  ): SaslExchange<LoginProof>;
 }
 
 interface Session {
-  readonly proof: Proof;
+  readonly proof: LoginProof;
   /** Null without SASL. */
   readonly mechanism: string | null;
   /** Monotonic time after which the client must have authenticated again. */
@@ -65,8 +65,8 @@ const ANONYMOUS_SESSION: Session = { proof: { principal: ANONYMOUS_PRINCIPAL }, 
 export class ConnectionLogin implements Login {
   #session: Session | null = null;
   /** The SASL exchange in progress. */
-  #attempt: { readonly mechanism: string; readonly isBare: boolean; steps?: SaslExchange<Proof> } | null = null;
-  #certificate: Proof | null = null;
+  #attempt: { readonly mechanism: string; readonly isBare: boolean; steps?: SaslExchange<LoginProof> } | null = null;
+  #certificate: LoginProof | null = null;
   #serverCertificate: Uint8Array | null = null;
   /** Set if the client has come without a required certificate. */
   #mustBeBroker = false;
@@ -228,7 +228,7 @@ export class ConnectionLogin implements Login {
   }
 
   /** Starts a SASL session. Returns its lifetime in ms, or 0 for none. @throws {LoginFailure} */
-  #accept(mechanism: string, proof: Proof): number {
+  #accept(mechanism: string, proof: LoginProof): number {
     const { security, clock } = this.shared;
     const before = this.#session;
     if (before?.mechanism && (before.mechanism !== mechanism || before.proof.principal.id !== proof.principal.id)) {

@@ -12,7 +12,7 @@ import { userPrincipal } from "../../base/principal.ts";
 import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { LoginFailure } from "../sasl/server.ts";
 import type { TlsEnvironment } from "../tls/listener_tls.ts";
-import type { Proof } from "./accounts.ts";
+import type { LoginProof } from "./accounts.ts";
 
 const FETCH_TIMEOUT_MS = 10_000;
 /** How long keys stay in use after their renewal was due. */
@@ -48,7 +48,7 @@ export class OAuthValidator {
   }
 
   /** @throws {LoginFailure} */
-  async validate(token: string): Promise<Proof> {
+  async validate(token: string): Promise<LoginProof> {
     const { security } = this;
     const audience = security.get("sasl.oauthbearer.expected.audience", MECHANISM);
     const mayBeAny = (claim: "audience" | "issuer") =>

@@ -60,7 +60,7 @@ export function operationBits(...operations: AclOperation[]): number {
 }
 
 /** Returns the name in a table of codes that `text` spells, ignoring case, `_` and `-`. */
-export function spelled<Name extends string>(codes: Record<Name, number>, text: string): Name | undefined {
+export function parseCodeName<Name extends string>(codes: Record<Name, number>, text: string): Name | undefined {
   const plain = text.replace(/[_-]/g, "").toLowerCase();
   return (Object.keys(codes) as Name[]).find((name) => name.toLowerCase() === plain);
 }
@@ -76,7 +76,7 @@ export function aclProblem({ type, name, principal, host }: Acl): string | null 
 }
 
 /** Returns whether the filter selects the ACL. */
-export function selects(filter: AclFilter, acl: Acl): boolean {
+export function matchesAclFilter(filter: AclFilter, acl: Acl): boolean {
   const { name, patternType } = filter;
   const isNamed = patternType === "match"
     ? name === undefined || covers(acl, name)

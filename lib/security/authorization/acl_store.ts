@@ -16,10 +16,10 @@ import {
   CLUSTER,
   EVERY_USER,
   operationCodes,
+  parseCodeName,
   patternCodes,
   permissionCodes,
   resourceCodes,
-  spelled,
   WILDCARD,
 } from "./acl.ts";
 
@@ -112,10 +112,10 @@ function entriesOf(acls: readonly Acl[]): StoredAcl[] {
 }
 
 function aclOf({ resource, ...entry }: StoredAcl, operationName: string): Acl | null {
-  const type = spelled(resourceCodes, resource.type);
-  const patternType = spelled(patternCodes, (resource.patternType || "literal").replace(/^prefixed$/i, "prefix"));
-  const operation = spelled(operationCodes, operationName);
-  const permission = spelled(permissionCodes, entry.permission);
+  const type = parseCodeName(resourceCodes, resource.type);
+  const patternType = parseCodeName(patternCodes, (resource.patternType || "literal").replace(/^prefixed$/i, "prefix"));
+  const operation = parseCodeName(operationCodes, operationName);
+  const permission = parseCodeName(permissionCodes, entry.permission);
   const name = type === "cluster" ? CLUSTER : resource.name;
   if (!type || !patternType || !operation || !permission || !name) return null;
   const principal = entry.principal.includes(":") ? entry.principal : `User:${entry.principal}`;
@@ -132,5 +132,5 @@ function foreignPart(entry: StoredAcl): StoredAcl[] {
 }
 
 function isSafe(entry: StoredAcl): boolean {
-  return spelled(permissionCodes, entry.permission) === "Allow" || foreignPart(entry).length === 0;
+  return parseCodeName(permissionCodes, entry.permission) === "Allow" || foreignPart(entry).length === 0;
 }

@@ -11,7 +11,7 @@ import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Principal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { AppliedQuota, QuotaKind, QuotaTable } from "./quota_table.ts";
-import { type BucketTerms, TokenBucket, waitMs } from "./token_bucket.ts";
+import { type BucketLimits, TokenBucket, waitMs } from "./token_bucket.ts";
 
 /** Minimum number of buckets that triggers a sweep of the full buckets. */
 const SWEEP_FROM = 1000;
@@ -45,7 +45,7 @@ export const unlimited: MutationQuota = { take: () => null, throttleMs: 0 };
 /** Measures client usage and computes throttle times. */
 export class ClientQuotas {
   readonly #options: ClientQuotasOptions;
-  readonly #buckets = new Map<string, { readonly bucket: TokenBucket; terms: BucketTerms }>();
+  readonly #buckets = new Map<string, { readonly bucket: TokenBucket; limits: BucketLimits }>();
   #sweepAt = SWEEP_FROM;
 
   constructor(options: ClientQuotasOptions) {
@@ -94,12 +94,12 @@ export class ClientQuotas {
   fetching(subject: QuotaSubject, bytes: number): number {
     const quota = this.#find("consumer_byte_rate", subject);
     if (quota === null || bytes === 0) return 0;
-    const { bucket, terms } = this.#bucketOf("consumer_byte_rate", quota);
+    const { bucket, limits } = this.#bucketOf("consumer_byte_rate", quota);
     const nowMs = this.#options.clock.monotonicMs();
-    const wanted = Math.min(bytes, terms.rate * terms.burstSeconds);
-    const missing = wanted - bucket.level(terms, nowMs);
-    if (missing > 0) return Math.max(1, waitMs(missing, terms.rate));
-    bucket.take(bytes, terms, nowMs);
+    const wanted = Math.min(bytes, limits.rate * limits.burstSeconds);
+    const missing = wanted - bucket.level(limits, nowMs);
+    if (missing > 0) return Math.max(1, waitMs(missing, limits.rate));
+    bucket.take(bytes, limits, nowMs);
     return 0;
   }
 
@@ -113,15 +113,15 @@ export class ClientQuotas {
     const take = (partitions: number) => {
       const quota = this.#find("controller_mutation_rate", subject);
       if (quota === null) return null;
-      const { bucket, terms } = this.#bucketOf("controller_mutation_rate", quota);
+      const { bucket, limits } = this.#bucketOf("controller_mutation_rate", quota);
       const nowMs = this.#options.clock.monotonicMs();
       if (mode === "permissive") {
-        throttleMs = Math.max(throttleMs, bucket.take(partitions, terms, nowMs));
+        throttleMs = Math.max(throttleMs, bucket.take(partitions, limits, nowMs));
         return null;
       }
-      const debtMs = bucket.debtMs(terms, nowMs);
+      const debtMs = bucket.debtMs(limits, nowMs);
       if (debtMs === 0) {
-        bucket.take(partitions, terms, nowMs);
+        bucket.take(partitions, limits, nowMs);
         return null;
       }
       throttleMs = Math.max(throttleMs, debtMs);
@@ -139,10 +139,10 @@ export class ClientQuotas {
   connecting(ip: string): number | null {
     const quota = this.#options.table().findForAddress(ip);
     if (quota === null) return null;
-    const { bucket, terms } = this.#bucketOf("connection_creation_rate", quota);
+    const { bucket, limits } = this.#bucketOf("connection_creation_rate", quota);
     const nowMs = this.#options.clock.monotonicMs();
-    if (bucket.level(terms, nowMs) < 1) return quota.rate;
-    bucket.take(1, terms, nowMs);
+    if (bucket.level(limits, nowMs) < 1) return quota.rate;
+    bucket.take(1, limits, nowMs);
     return null;
   }
 
@@ -150,31 +150,31 @@ export class ClientQuotas {
   accepted(): number {
     // At a rate of 0, an administrator could never connect to raise it.
     const rate = Math.max(1, this.#options.config.get("max.connection.creation.rate"));
-    const { bucket, terms } = this.#bucketOf("connection_creation_rate", { rate, scope: "broker" });
-    return bucket.take(1, terms, this.#options.clock.monotonicMs());
+    const { bucket, limits } = this.#bucketOf("connection_creation_rate", { rate, scope: "broker" });
+    return bucket.take(1, limits, this.#options.clock.monotonicMs());
   }
 
   #take(kind: QuotaKind, subject: QuotaSubject, count: number): number {
     const quota = this.#find(kind, subject);
     if (quota === null) return 0;
-    const { bucket, terms } = this.#bucketOf(kind, quota);
-    return bucket.take(count, terms, this.#options.clock.monotonicMs());
+    const { bucket, limits } = this.#bucketOf(kind, quota);
+    return bucket.take(count, limits, this.#options.clock.monotonicMs());
   }
 
   #find(kind: QuotaKind, { principal, clientId }: QuotaSubject): AppliedQuota | null {
     return principal.isBroker ? null : this.#options.table().find(kind, principal.name, clientId ?? "");
   }
 
-  #bucketOf(kind: QuotaKind, { rate, scope }: AppliedQuota): { bucket: TokenBucket; terms: BucketTerms } {
+  #bucketOf(kind: QuotaKind, { rate, scope }: AppliedQuota): { bucket: TokenBucket; limits: BucketLimits } {
     const key = `${kind}\0${scope}`;
-    const terms = { rate, burstSeconds: this.#burstSeconds(kind) };
-    if (this.#options.sharedBucket) return { bucket: this.#options.sharedBucket(key), terms };
+    const limits = { rate, burstSeconds: this.#burstSeconds(kind) };
+    if (this.#options.sharedBucket) return { bucket: this.#options.sharedBucket(key), limits };
     let held = this.#buckets.get(key);
     if (held === undefined) {
       this.#sweep();
-      this.#buckets.set(key, held = { bucket: new TokenBucket(this.#options.clock.monotonicMs()), terms });
+      this.#buckets.set(key, held = { bucket: new TokenBucket(this.#options.clock.monotonicMs()), limits });
     }
-    held.terms = terms;
+    held.limits = limits;
     return held;
   }
 
@@ -189,7 +189,7 @@ export class ClientQuotas {
   #sweep(): void {
     if (this.#buckets.size < this.#sweepAt) return;
     const nowMs = this.#options.clock.monotonicMs();
-    for (const [key, { bucket, terms }] of this.#buckets) if (bucket.isFull(terms, nowMs)) this.#buckets.delete(key);
+    for (const [key, { bucket, limits }] of this.#buckets) if (bucket.isFull(limits, nowMs)) this.#buckets.delete(key);
     this.#sweepAt = Math.max(SWEEP_FROM, 2 * this.#buckets.size);
   }
 }

@@ -4,7 +4,7 @@
  */
 
 /** A bucket's refill rate and capacity. */
-export interface BucketTerms {
+export interface BucketLimits {
   /** Tokens added per second; positive. */
   readonly rate: number;
   /** Capacity, in seconds of refill; positive. */
@@ -22,30 +22,30 @@ export class TokenBucket {
   }
 
   /** Refills the bucket and returns the available tokens; negative if it is in debt. */
-  level(terms: BucketTerms, nowMs: number): number {
-    return this.change(0, terms, nowMs);
+  level(limits: BucketLimits, nowMs: number): number {
+    return this.change(0, limits, nowMs);
   }
 
   /** Takes `count` tokens, going into debt if needed. Returns the ms until the debt is paid, or 0. */
-  take(count: number, terms: BucketTerms, nowMs: number): number {
-    return waitMs(-this.change(count, terms, nowMs), terms.rate);
+  take(count: number, limits: BucketLimits, nowMs: number): number {
+    return waitMs(-this.change(count, limits, nowMs), limits.rate);
   }
 
   /** Returns the ms until the debt is paid, or 0 if there is none. */
-  debtMs(terms: BucketTerms, nowMs: number): number {
-    return waitMs(-this.level(terms, nowMs), terms.rate);
+  debtMs(limits: BucketLimits, nowMs: number): number {
+    return waitMs(-this.level(limits, nowMs), limits.rate);
   }
 
   /** Returns whether the bucket is at capacity, like a new one. */
-  isFull(terms: BucketTerms, nowMs: number): boolean {
-    return this.level(terms, nowMs) >= terms.rate * terms.burstSeconds;
+  isFull(limits: BucketLimits, nowMs: number): boolean {
+    return this.level(limits, nowMs) >= limits.rate * limits.burstSeconds;
   }
 
   /** Refills the bucket, takes tokens, and returns its level. */
-  protected change(taken: number, terms: BucketTerms, nowMs: number): number {
-    const gained = Math.max(0, nowMs - this.filledAtMs) / 1000 * terms.rate;
+  protected change(taken: number, limits: BucketLimits, nowMs: number): number {
+    const gained = Math.max(0, nowMs - this.filledAtMs) / 1000 * limits.rate;
     this.filledAtMs = nowMs;
-    return this.tokens = Math.min(terms.rate * terms.burstSeconds, this.tokens + gained) - taken;
+    return this.tokens = Math.min(limits.rate * limits.burstSeconds, this.tokens + gained) - taken;
   }
 }
 

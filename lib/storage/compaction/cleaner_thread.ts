@@ -25,7 +25,7 @@ const SERVING_MS = 50;
 const IDLE_MS = 60_000;
 
 /** Messages to the thread. Only calls get a response. */
-export type ToCleaner =
+export type CleanerMessage =
   /** `throttle` is the shared memory of a {@link CleanerThrottle}. */
   | { readonly kind: "begin"; readonly plan: CleaningPlan; readonly throttle: SharedArrayBuffer }
   | { readonly kind: "call"; readonly id: number; readonly method: keyof CleaningTask; readonly parameters: unknown[] };
@@ -66,7 +66,7 @@ export interface CleanerThreadOptions {
 /** Runs cleaning tasks on the helper thread, which starts with the first pass. */
 export class CleanerThread implements CleaningExecutor {
   readonly #options: CleanerThreadOptions;
-  readonly #thread: Thread<ToCleaner, Failure>;
+  readonly #thread: Thread<CleanerMessage, Failure>;
   /** When the thread was last called, monotonic ms. */
   #usedMs = -Infinity;
   /** The throttle of the current pass. */

@@ -6,7 +6,7 @@ import type { FileHandle } from "../../volume/disk/disk.ts";
 import { lowerThreadPriority, sleepThread } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { CleaningInterrupted } from "./cleaner_pace.ts";
-import { type Failure, failureOf, type ToCleaner } from "./cleaner_thread.ts";
+import { type CleanerMessage, type Failure, failureOf } from "./cleaner_thread.ts";
 import { CleanerPace } from "./cleaner_thread_pace.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
 import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
@@ -22,7 +22,7 @@ const PAUSE_MS = 0.6;
 
 /** The thread's global scope. */
 declare const self: {
-  onmessage: (event: MessageEvent<ToCleaner>) => void;
+  onmessage: (event: MessageEvent<CleanerMessage>) => void;
   postMessage(message: FromThread<Failure>): void;
 };
 

@@ -16,8 +16,8 @@ import { KeyCollector } from "./cleaner_keys.ts";
 import { CleaningInterrupted, type Pace } from "./cleaner_pace.ts";
 import { readBatches } from "./cleaner_reader.ts";
 import { CleanedTransactions } from "./cleaner_transactions.ts";
-import { KeyOffsets } from "./key_offsets.ts";
 import { LastRecords } from "./last_records.ts";
+import { OffsetMap } from "./offset_map.ts";
 
 /** Parameters of a pass. */
 export interface CleaningPlan {
@@ -97,7 +97,7 @@ export function inlineCleaner(pace: Pace): CleaningExecutor {
 export class InlineCleaningTask implements CleaningTask {
   readonly #plan: CleaningPlan;
   readonly #parts: CleaningParts & { readonly pace: Pace };
-  readonly #keys: KeyOffsets;
+  readonly #keys: OffsetMap;
   readonly #last: LastRecords;
   readonly #collector: KeyCollector;
   #cleaner: BatchCleaner | null = null;
@@ -116,7 +116,7 @@ export class InlineCleaningTask implements CleaningTask {
     const { dedupeBytes: maxBytes, loadFactor, secret, cleanedUpTo, aborted } = plan;
     // Two double-size read buffers and two write buffers, plus headroom for rounding up to powers of two.
     this.#buffers = new BufferPool(16 * plan.ioBufferBytes);
-    this.#keys = new KeyOffsets({ maxBytes, loadFactor, secret });
+    this.#keys = new OffsetMap({ maxBytes, loadFactor, secret });
     this.#last = new LastRecords(cleanedUpTo, maxBytes / 8);
     this.#collector = new KeyCollector({
       keys: this.#keys,

@@ -33,7 +33,7 @@ import { isTiered } from "../log/log_config.ts";
 import { type LogState, stallKindOf } from "../log/log_state.ts";
 import { deleteRecords } from "../log/log_trim.ts";
 import type { SegmentChangeParts } from "../log/tiering.ts";
-import { blocksOf, concatenated, type Extent, hasBlocks, holds, lengthOf } from "../remote/extent.ts";
+import { blocksOf, concatenated, type Extent, hasBlocks, lengthOf, matchesExtent } from "../remote/extent.ts";
 import { type Stub, stubFile } from "../remote/stub.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
@@ -59,7 +59,7 @@ export interface HealingOptions {
   /** Whether a person has decided to give up the records that no backup has; see `salvage.ts`. */
   readonly acceptsLosses?: boolean;
   /** Returns whether the volume can spare so many bytes. */
-  hasRoom(bytes: number): Promise<boolean>;
+  hasFreeSpace(bytes: number): Promise<boolean>;
 }
 
 /** The offsets of a sealed segment, or those in front of the first segment, and what the volume has of them. */
@@ -199,7 +199,7 @@ class Healing {
   }
 
   /** Carries the plan out. Resolves to the paths of the segments that have got records from the backup. */
-  async apply({ hasRoom }: HealingOptions): Promise<string[]> {
+  async apply({ hasFreeSpace }: HealingOptions): Promise<string[]> {
     const { damage, logger, fence, folder } = this.#state;
     for (const range of difference(this.#beyondRepair, damage.beyondRepair)) {
       logger.error("damaged records are not in the backup", { folder, ...range });
@@ -209,7 +209,7 @@ class Healing {
     const temporaries = new Map<HealedSegment, TemporaryPath>();
     try {
       for (const healed of this.#healed.filter(({ stub }) => stub === undefined)) {
-        if (!await hasRoom(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
+        if (!await hasFreeSpace(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
         const temporary = fence.temporaryFor(`${healed.stemPath}.log`);
         temporaries.set(healed, temporary);
         await healed.write(temporary);
@@ -309,7 +309,7 @@ class Healing {
       if (state.refusal() !== null) throw new DiskError("closed", "heal", state.folder);
       const local = new Uint8Array(block.length);
       if (hasName) await pastBadSectors(region.file).read(block.start, local);
-      if (holds(block, local) || lostBlocks.has(block)) return local;
+      if (matchesExtent(block, local) || lostBlocks.has(block)) return local;
       const remote = await backup.extent(block);
       if (remote !== undefined) return remote;
       if (isChecked) throw new DiskError("io", "download", block.key);

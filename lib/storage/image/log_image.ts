@@ -80,7 +80,7 @@ export const EMPTY_IMAGE: LogImage = {
 export type PlaceFile = (segment: SegmentImage, name: string, path: string) => Promise<void>;
 
 /** How a log ends that no transaction coordinator knows. See `lib/backup/generation.ts`. */
-export interface Detachment {
+export interface DetachOptions {
   /** The producers whose open transactions commit. All others abort. */
   readonly committing: { has(producerId: number): boolean };
   /** Returns the leader epoch with which the log goes on, given that of its image. */
@@ -104,7 +104,7 @@ export async function writeLog(
   disk: Disk,
   folder: string,
   image: LogImage,
-  { place, detachment }: { readonly place: PlaceFile; readonly detachment?: Detachment | undefined },
+  { place, detachment }: { readonly place: PlaceFile; readonly detachment?: DetachOptions | undefined },
 ): Promise<string[]> {
   const { segments, logStartOffset, logEndOffset, undecided, cleaner } = image;
   const epoch = detachment?.epochAfter(image.epoch) ?? image.epoch + 1;
@@ -145,7 +145,7 @@ export async function writeLog(
 }
 
 /** Hard-links the files whose paths are `prefix` plus their names. A growing segment is copied instead. */
-export function sharing(disk: Disk, prefix: string): PlaceFile {
+export function linkingFrom(disk: Disk, prefix: string): PlaceFile {
   return (segment, name, path) =>
     segment.isGrowing && name === logNameOf(segment)
       ? copyFile(disk, prefix + name, path, { end: segment.bytes })
@@ -161,7 +161,7 @@ export function isIndexName(name: string): boolean {
   return /\.(time)?index$/.test(name);
 }
 
-function closingBatches(open: readonly ProducerEntry[], { committing, nowMs, lastBatch }: Detachment): Uint8Array[] {
+function closingBatches(open: readonly ProducerEntry[], { committing, nowMs, lastBatch }: DetachOptions): Uint8Array[] {
   const markers = open.map((producer) =>
     buildEndTransactionMarker({ ...producer, result: committing.has(producer.producerId) ? "commit" : "abort" }, nowMs)
   );

@@ -24,7 +24,7 @@ import { buildBatch, recordsOf } from "../../protocol/records/record.ts";
 import type { FoundRecord } from "../log/log_lookup.ts";
 import type { ReadOutcome, ReadRequest } from "../log/log_reader.ts";
 import type { ProducerEntry } from "../side_files/producer_state.ts";
-import { type Detachment, isIndexName, isInTransaction, type LogImage } from "./log_image.ts";
+import { type DetachOptions, isIndexName, isInTransaction, type LogImage } from "./log_image.ts";
 
 /** The image, opened as a log. */
 interface ImagedLog {
@@ -33,7 +33,7 @@ interface ImagedLog {
 }
 
 /** An image, and how its log is to end. */
-export interface DetachedImage extends Pick<Detachment, "committing" | "lastBatch"> {
+export interface DetachedImage extends Pick<DetachOptions, "committing" | "lastBatch"> {
   readonly image: LogImage;
 }
 

@@ -25,16 +25,16 @@ import { Witness } from "../../volume/state/witness.ts";
 import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
 import {
   batchesOf,
-  begin,
+  createJournalFiles,
   directWriter,
   findJournalFiles,
   type JournalLocation,
   type JournalLog,
+  journalMarkOf,
   type JournalWriter,
   type KeyValue,
-  markOf,
   readState,
-  removeOthers,
+  removeObsoleteFiles,
   snapshotOf,
   syncedPath,
   writeJournal,
@@ -123,7 +123,7 @@ export class Journal {
   ) {
     this.#options = options;
     this.#live = live;
-    this.#mark = markOf(options.disk);
+    this.#mark = journalMarkOf(options.disk);
     this.#sequence = sequence;
     this.#log = log;
   }
@@ -158,8 +158,8 @@ export class Journal {
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: ${repairAdviceAt(folder)}`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
-      const log = await begin(writer, options, sequence, snapshotOf(live.snapshot(), epoch));
-      await removeOthers(writer, options, sequence);
+      const log = await createJournalFiles(writer, options, sequence, snapshotOf(live.snapshot(), epoch));
+      await removeObsoleteFiles(writer, options, sequence);
       for (const path of damaged) options.onRepaired?.(path);
       return new Journal(writer, options, live, sequence, log);
     }
@@ -308,12 +308,12 @@ export class Journal {
       return;
     }
     const old = this.#log;
-    this.#log = await begin(this.writer, this.#options, this.#sequence + 1, bytes);
+    this.#log = await createJournalFiles(this.writer, this.#options, this.#sequence + 1, bytes);
     this.#sequence++;
     this.#logBytes = HEADER_BYTES;
     this.#nextTryBytes = 0;
     await old.close();
-    await removeOthers(this.writer, this.#options, this.#sequence);
+    await removeObsoleteFiles(this.writer, this.#options, this.#sequence);
   }
 
   #fail(failure: KafkaError): void {

@@ -147,7 +147,7 @@ export function syncedPath(location: JournalLocation, sequence: number, bytes: n
 }
 
 /** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
-export function markOf({ writerId }: JournalDisk): number {
+export function journalMarkOf({ writerId }: JournalDisk): number {
   return crc32c(new TextEncoder().encode(writerId));
 }
 
@@ -156,14 +156,14 @@ function stemPath({ folder, prefix = "", epoch }: JournalLocation, sequence: num
 }
 
 /** Creates the snapshot and log of a sequence number; see {@link JournalWriter.begin}. */
-export function begin(
+export function createJournalFiles(
   writer: JournalWriter,
   location: JournalLocation,
   sequence: number,
   bytes: Uint8Array,
 ): Promise<JournalLog> {
   const path = stemPath(location, sequence);
-  const empty = buildBatch({ records: [], leaderEpoch: location.epoch, producerId: markOf(location.disk) });
+  const empty = buildBatch({ records: [], leaderEpoch: location.epoch, producerId: journalMarkOf(location.disk) });
   const snapshots = [{ path: `${path}.snapshot`, bytes }, { path: `${path}.copy`, bytes }];
   return writer.begin({ path: `${path}.log`, bytes: empty }, snapshots);
 }
@@ -174,11 +174,11 @@ export async function writeJournal(
   records: readonly JournalRecord[],
 ): Promise<void> {
   const { disk, folder, epoch } = location;
-  await (await begin(directWriter(disk, folder), location, 1, snapshotOf(records, epoch))).close();
+  await (await createJournalFiles(directWriter(disk, folder), location, 1, snapshotOf(records, epoch))).close();
 }
 
 /** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
-export async function removeOthers(
+export async function removeObsoleteFiles(
   writer: JournalWriter,
   { disk, folder, prefix, epoch }: JournalLocation,
   sequence: number,

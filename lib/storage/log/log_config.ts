@@ -3,6 +3,10 @@
  * LogConfig}, and passes a new one when a setting changes. A log never looks up settings itself.
  */
 
+import { BrokerConfig } from "../../config/broker_config.ts";
+import { effectiveSettings } from "../../config/topic_config.ts";
+import type { TopicSettingValues } from "../../config/topic_settings.ts";
+
 /** Settings of one log, resolved. Sizes in bytes, times in ms. */
 export interface LogConfig {
   /** The log rolls before the active segment would exceed this size (`segment.bytes`). */
@@ -19,9 +23,9 @@ export interface LogConfig {
   readonly maxMessageBytes: number;
   /** Whose clock stamps the records (`message.timestamp.type`). */
   readonly messageTimestampType: "CreateTime" | "LogAppendTime";
-  /** `flush.messages`; null when not set: then each acknowledgement waits for the sync. */
+  /** `flush.messages`; null or the largest integer when not set: then each acknowledgement waits for the sync. */
   readonly flushMessages: number | null;
-  /** `flush.ms`; null when not set. */
+  /** `flush.ms`; null or the largest integer when not set. */
   readonly flushMs: number | null;
   /** Producer state expires after this idle time (`producer.id.expiration.ms`). */
   readonly producerIdExpirationMs: number;
@@ -53,31 +57,45 @@ export interface LogConfig {
   readonly checkpointIntervalBytes: number;
 }
 
-/** Kafka's defaults, and kaas's own where Kafka has none. */
-export const defaultLogConfig: LogConfig = {
-  segmentBytes: 1073741824,
-  segmentMs: 604800000,
-  segmentJitterMs: 0,
-  segmentIndexBytes: 10485760,
-  indexIntervalBytes: 4096,
-  maxMessageBytes: 1048588,
-  messageTimestampType: "CreateTime",
-  flushMessages: null,
-  flushMs: null,
-  producerIdExpirationMs: 86400000,
-  deletes: true,
-  compacts: false,
-  retentionMs: 604800000,
-  retentionBytes: -1,
-  tiering: "off",
-  localRetentionMs: -2,
-  localRetentionBytes: -2,
-  deleteRetentionMs: 86400000,
-  minCompactionLagMs: 0,
-  maxCompactionLagMs: Number.MAX_SAFE_INTEGER,
-  minCleanableDirtyRatio: 0.5,
-  checkpointIntervalBytes: 64 * 1024 * 1024,
-};
+/** Returns the log configuration for a topic's effective settings on this broker. */
+export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {
+  // Each record reaches a scheduled snapshot before compaction can remove it, so any moment can be restored.
+  const snapshotLagMs = Math.min(2 * broker.get("snapshot.interval.ms"), settings["max.compaction.lag.ms"]);
+  return {
+    segmentBytes: settings["segment.bytes"],
+    segmentMs: settings["segment.ms"],
+    segmentJitterMs: settings["segment.jitter.ms"],
+    segmentIndexBytes: settings["segment.index.bytes"],
+    indexIntervalBytes: settings["index.interval.bytes"],
+    maxMessageBytes: settings["max.message.bytes"],
+    messageTimestampType: settings["message.timestamp.type"] === "LogAppendTime" ? "LogAppendTime" : "CreateTime",
+    flushMessages: settings["flush.messages"],
+    flushMs: settings["flush.ms"],
+    producerIdExpirationMs: broker.get("producer.id.expiration.ms"),
+    deletes: settings["cleanup.policy"].includes("delete"),
+    compacts: settings["cleanup.policy"].includes("compact"),
+    retentionMs: settings["retention.ms"],
+    retentionBytes: settings["retention.bytes"],
+    tiering: tieringOf(settings),
+    localRetentionMs: settings["local.retention.ms"],
+    localRetentionBytes: settings["local.retention.bytes"],
+    deleteRetentionMs: settings["delete.retention.ms"],
+    minCompactionLagMs: Math.max(settings["min.compaction.lag.ms"], snapshotLagMs),
+    maxCompactionLagMs: settings["max.compaction.lag.ms"],
+    minCleanableDirtyRatio: settings["min.cleanable.dirty.ratio"],
+    checkpointIntervalBytes: 64 * 1024 * 1024,
+  };
+}
+
+function tieringOf(settings: TopicSettingValues): LogConfig["tiering"] {
+  if (!settings["remote.storage.enable"]) return settings["remote.log.delete.on.disable"] ? "discard" : "off";
+  // A change of the brokers' default can make a tiered topic compacted.
+  return settings["remote.log.copy.disable"] || settings["cleanup.policy"].includes("compact") ? "paused" : "on";
+}
+
+const defaultBroker = BrokerConfig.of();
+/** The configuration of a log when nothing is set. */
+export const defaultLogConfig: LogConfig = logConfigOf(effectiveSettings(new Map(), defaultBroker), defaultBroker);
 
 /** Whether tiered segments stay in the object store. */
 export function isTiered({ tiering }: LogConfig): boolean {

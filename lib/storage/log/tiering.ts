@@ -19,8 +19,8 @@ import { Segment } from "../segment/segment.ts";
 import { isTiered } from "./log_config.ts";
 import { LogState } from "./log_state.ts";
 import { LogSync } from "./log_sync.ts";
-import { deleteRecords, type Rolling } from "./log_trim.ts";
-import { timeOf } from "./retention.ts";
+import { deleteRecords, type TrimOperations } from "./log_trim.ts";
+import { retentionTimeOf } from "./retention.ts";
 import { SegmentIndexing } from "./segment_indexing.ts";
 
 /** A partition's segments in the latest backup. Every method throws `DiskError`. */
@@ -38,7 +38,7 @@ export interface TieringOptions {
   /** Null if there is no backup yet. */
   readonly copies: SegmentCopies | null;
   /** Returns whether the volume can spare so many bytes. */
-  hasRoom(bytes: number): Promise<boolean>;
+  hasFreeSpace(bytes: number): Promise<boolean>;
   /** Puts the settings on the volume into effect. Called before records are deleted. */
   confirmSettings(): Promise<void>;
 }
@@ -49,7 +49,7 @@ export interface SegmentChangeParts {
   readonly sync: LogSync;
   readonly indexing: SegmentIndexing;
   /** Serializes `run` with all other changes to the segments. */
-  exclusively<T>(run: (rolling: Rolling) => Promise<T>): Promise<T>;
+  exclusively<T>(run: (rolling: TrimOperations) => Promise<T>): Promise<T>;
   roll(): Promise<void>;
 }
 
@@ -85,7 +85,7 @@ async function retryFailedReads({ segments }: LogState): Promise<void> {
 function changing(
   { state, exclusively }: SegmentChangeParts,
   segment: Segment,
-  change: (rolling: Rolling) => Promise<void>,
+  change: (rolling: TrimOperations) => Promise<void>,
 ) {
   return exclusively(async (rolling) => {
     if (state.refusal() === null && state.segments.includes(segment)) await change(rolling);
@@ -106,7 +106,7 @@ async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies): Pro
     const nowMs = state.clock.wallMs();
     localBytes -= segment.sizeBytes;
     const isDue = (localRetentionBytes >= 0 && localBytes >= localRetentionBytes) ||
-      (localRetentionMs >= 0 && nowMs - (await timeOf(segment, parts, nowMs)).newestMs > localRetentionMs);
+      (localRetentionMs >= 0 && nowMs - (await retentionTimeOf(segment, parts, nowMs)).newestMs > localRetentionMs);
     if (!isDue) return;
     if (segment === state.active) return await parts.roll();
     if (isCopied(segment)) await offload(parts, segment, copies);
@@ -156,12 +156,12 @@ async function adoptCopy(parts: SegmentChangeParts, segment: Segment, copies: Se
 }
 
 /** Downloads the remote segments that belong on the volume, newest first. A lost object holds up only its own segment. */
-async function downloadAll(parts: SegmentChangeParts, { hasRoom }: TieringOptions): Promise<void> {
+async function downloadAll(parts: SegmentChangeParts, { hasFreeSpace }: TieringOptions): Promise<void> {
   const { state } = parts;
   let loss: unknown;
   for (const segment of state.segments.filter(({ isRemote }) => isRemote).reverse()) {
     if (segment.isEnding || (isTiered(state.config) && segment.stub?.tiered)) continue;
-    if (!await hasRoom(segment.sizeBytes)) throw new DiskError("no-space", "download", segment.logPath);
+    if (!await hasFreeSpace(segment.sizeBytes)) throw new DiskError("no-space", "download", segment.logPath);
     if (state.refusal() !== null) return;
     await download(parts, segment).catch((error) => ignoreLost(loss = error));
   }

@@ -46,14 +46,14 @@ export function blocksOf(extents: readonly Extent[]): Block[] {
 }
 
 /** Returns whether `bytes` are the content of an extent. */
-export function holds({ length, crcs }: Extent, bytes: Uint8Array): boolean {
+export function matchesExtent({ length, crcs }: Extent, bytes: Uint8Array): boolean {
   return bytes.length === length && checksumsOf(bytes).every((crc, block) => crc === crcs[block]);
 }
 
 /** Returns an extent's verified bytes. @throws {StoreError} */
 export async function readExtent(store: ObjectStore, extent: Extent): Promise<Uint8Array> {
   const bytes = await store.get(extent.key, extent);
-  if (holds(extent, bytes)) return bytes;
+  if (matchesExtent(extent, bytes)) return bytes;
   throw new StoreError("damaged", `${store.url}/${extent.key}`, "wrong checksum");
 }
 
@@ -87,7 +87,9 @@ export function concatenated<Part extends { readonly length: number }>(
 export async function hasBlocks(file: Pick<FileHandle, "read">, blocks: readonly Block[]): Promise<boolean> {
   const buffer = new Uint8Array(Math.min(BLOCK_BYTES, lengthOf(blocks)));
   for (const block of blocks) {
-    if (!holds(block, buffer.subarray(0, await file.read(block.start, buffer.subarray(0, block.length))))) return false;
+    if (!matchesExtent(block, buffer.subarray(0, await file.read(block.start, buffer.subarray(0, block.length))))) {
+      return false;
+    }
   }
   return true;
 }

@@ -7,13 +7,13 @@ import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { type ByteRange, type Deadline, inTime, type ObjectStore, StoreError } from "./object_store.ts";
+import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
 /** The folder is created with the first object. Its parent never is: a missing parent is a volume that is not mounted. */
 export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectStore {
   const root = fileURLToPath(url).replaceAll("\\", "/");
   const request = <T>(key: string, run: (path: string) => Promise<T>) =>
-    inTime(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
+    withDeadline(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
   const durableFolders = new Set<string>();
 
   async function makeFolders(folder: string): Promise<void> {

@@ -50,7 +50,7 @@ export interface Deadline {
 }
 
 /** Runs a request for `url`, and aborts it at the deadline. @throws {StoreError} for any failure */
-export async function inTime<T>(
+export async function withDeadline<T>(
   { clock, timeoutMs }: Deadline,
   url: string,
   request: (signal: AbortSignal) => Promise<T>,

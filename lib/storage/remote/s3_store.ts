@@ -7,7 +7,7 @@ import { createHash } from "node:crypto";
 import process from "node:process";
 import { AwsV4Signer } from "aws4fetch";
 import { retry } from "../../base/async/retry.ts";
-import { type Deadline, ignoreLost, inTime, type ObjectStore, StoreError } from "./object_store.ts";
+import { type Deadline, ignoreLost, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
 type Environment = Readonly<Record<string, string>>;
 type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
@@ -40,7 +40,7 @@ export async function s3Store(url: string, environment: Environment, deadline: D
       if (response.ok) return bytes;
       throw errorOf(name, response.status, decoder.decode(bytes));
     };
-    return retry(deadline.clock, () => inTime(deadline, name, attempt), {
+    return retry(deadline.clock, () => withDeadline(deadline, name, attempt), {
       backoff: { minMs: 200, maxMs: 2000 },
       timeoutMs: deadline.timeoutMs,
       isRetriable: (error, attempts) => attempts < ATTEMPTS && !(error instanceof RefusedError),

@@ -8,7 +8,7 @@ import type { Int64 } from "../../base/int64.ts";
 import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../protocol/records/batch.ts";
 
 /** The offsets around a batch. */
-export interface Neighbors {
+export interface NeighborOffsets {
   /** The offset after the previous batch, or the segment's base offset. */
   readonly previousEnd: number;
   /** Base offset of the next batch in the file; null if there is none. */
@@ -24,7 +24,7 @@ export interface Neighbors {
 export function verifiedBaseOffset(
   bytes: Uint8Array,
   start: number,
-  { previousEnd, nextBase, endOffset }: Neighbors,
+  { previousEnd, nextBase, endOffset }: NeighborOffsets,
 ): number | null {
   const stored = baseOffset(bytes, start);
   if (stored === previousEnd) return stored;

@@ -1,6 +1,6 @@
 /** The thread of `disk_thread.ts`. */
 
-import { batching, type FromThread } from "../../base/async/thread.ts";
+import { batchingSender, type FromThread } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { fileSystemOf } from "./file_system.ts";
@@ -23,7 +23,7 @@ let taken: BigInt64Array;
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveDisk(): void {
-  const reply = batching<FromThread<DiskFailure>>((messages) => self.postMessage(messages));
+  const reply = batchingSender<FromThread<DiskFailure>>((messages) => self.postMessage(messages));
   const serve = async (data: DiskCall) => {
     const id = BigInt(data.id);
     if (data.method === "start") Atomics.store(taken = data.args[0] as BigInt64Array, 0, id);

@@ -20,12 +20,12 @@ export type Content<T> =
   | { readonly kind: "damaged"; readonly value?: undefined; readonly why: string };
 
 /** Replaces files of one folder durably: a fence, or the result of {@link unfenced}. */
-export interface Replacer {
+export interface FileReplacer {
   replace(files: readonly Replacement[]): Promise<void>;
 }
 
 /** For files that have no owner to depose: those that are not shared yet, and those whose last write may win. */
-export function unfenced(disk: Disk): Replacer {
+export function unfenced(disk: Disk): FileReplacer {
   return { replace: (files) => replaceFiles(disk, files) };
 }
 
@@ -107,7 +107,7 @@ export class JsonFile<T> {
   }
 
   /** Replaces the content; durable when it resolves. Reading that content back returns `value` itself. */
-  async write(fence: Replacer, value: T): Promise<void> {
+  async write(fence: FileReplacer, value: T): Promise<void> {
     const files = this.replacements(value);
     const version = this.#writing = { bytes: files[0].bytes, value };
     await fence.replace(files).finally(() => this.#writing = null);

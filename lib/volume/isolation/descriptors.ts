@@ -23,7 +23,7 @@ export const SETTLE_MS = 1000;
 const EVICT_INTERVAL_MS = 10;
 
 /** The threads that use the same descriptors. */
-export interface DescriptorSharers {
+export interface DescriptorWorkers {
   readonly size: number;
   /** Holds the limit that one of them has found, or 0. */
   readonly limit: Int32Array<SharedArrayBuffer>;
@@ -38,7 +38,7 @@ export class Descriptors {
   /** The client connections, once they are served. */
   clients: { total(): number; limitTo(maxOpen: number): void } | null = null;
   /** The broker's workers, if it has several. They are in one process, and get equal parts of its limit. */
-  workers: DescriptorSharers | null = null;
+  workers: DescriptorWorkers | null = null;
   #limit = 0;
   #opening = 0;
   #openFiles = 0;

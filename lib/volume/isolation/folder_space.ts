@@ -24,15 +24,15 @@ const IDLE_CHECKS = 4;
 /** An attempt to write the ballast may fill the folder for a moment, so failed attempts back off up to this. */
 const MAX_FILL_PAUSE_MS = 16_000;
 /** Space is measured again when this part of the headroom is used, since other brokers use it too. */
-const REMEASURE_SHARE = 1 / 16;
+const REMEASURE_FRACTION = 1 / 16;
 /** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
 const RESUME_MARGIN = 1 / 4;
 /** With less than this part of the volume above the reserve, and less than these bytes, room is made. */
-const SHORT_SHARE = 1 / 8;
+const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
 const MIN_SPARE_BYTES = 16 * 1024;
 /** The ballast takes at most this part of a small volume. */
-const MAX_BALLAST_SHARE = 1 / 32;
+const MAX_BALLAST_FRACTION = 1 / 32;
 
 export interface FolderSpaceOptions {
   readonly disk: Disk;
@@ -124,7 +124,7 @@ export class FolderSpace {
       this.#publish();
       return this.refusal;
     }
-    if (this.#admittedBytes > this.#headroomBytes * REMEASURE_SHARE) void this.#measure();
+    if (this.#admittedBytes > this.#headroomBytes * REMEASURE_FRACTION) void this.#measure();
     this.#admittedBytes += bytes;
     return null;
   }
@@ -158,7 +158,7 @@ export class FolderSpace {
     const size = await ballast.size();
     if (size === 0) this.#isExhausted = true;
     this.#publish();
-    const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_SHARE);
+    const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_FRACTION);
     const wanted = Math.floor(ofBroker / config.workers);
     // Some file systems report a total size that varies.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
@@ -208,7 +208,7 @@ export class FolderSpace {
   }
 
   get #isShort(): boolean {
-    return this.refusal !== null || this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_SHARE);
+    return this.refusal !== null || this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_FRACTION);
   }
 
   #publish(): void {

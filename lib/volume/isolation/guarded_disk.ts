@@ -1,6 +1,6 @@
 /**
  * The {@link Disk} of a broker or controller. It confines a fault to the affected files, by rationing what all file
- * operations compete for: threads (`thread_share.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
+ * operations compete for: threads (`io_queue.ts`), descriptors (`descriptors.ts`) and space (`folder_space.ts`).
  *
  * Leases, the other control files, and each data folder have threads of their own. Files below `__cluster` never wait
  * for a descriptor, and their writes are retried while room is being made.
@@ -16,7 +16,7 @@ import type { DiskPool } from "../disk/disk_thread.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
-import { type Operation, POOL_THREADS, ThreadShare } from "./thread_share.ts";
+import { IoQueue, type Operation, POOL_THREADS } from "./io_queue.ts";
 
 /** Threads of a shared pool for the leases, and as many again for the other control files. */
 const CONTROL_THREADS = 3;
@@ -49,7 +49,7 @@ export interface GuardedDiskOptions {
 
 /** Where a path belongs. */
 interface Route {
-  readonly threads: ThreadShare;
+  readonly threads: IoQueue;
   readonly space: FolderSpace;
   /** The partition, shard or single file. */
   readonly scope: string;
@@ -64,15 +64,15 @@ export class GuardedDisk implements Disk {
   readonly spaces: readonly FolderSpace[];
   /** Longest path first, since one folder may be mounted inside another. */
   readonly #folders: readonly Pick<Route, "threads" | "space">[];
-  readonly #leases: ThreadShare;
-  readonly #control: ThreadShare;
+  readonly #leases: IoQueue;
+  readonly #control: IoQueue;
   readonly #hung = new Set<Operation<unknown>>();
 
   constructor(private readonly options: GuardedDiskOptions) {
     const { disk, clock, logger, config, pools, sparePool } = options;
     const hungMs = config.get("broker.session.timeout.ms");
     const queue = (pool: DiskPool | undefined, threads: number, isQuiet = false) =>
-      new ThreadShare({
+      new IoQueue({
         disk: pool ?? disk,
         threads: pool ? POOL_THREADS : threads,
         clock,
@@ -107,7 +107,7 @@ export class GuardedDisk implements Disk {
   }
 
   /** Returns the statistics of the threads that serve `path`. */
-  threadsAt(path: string): Pick<ThreadShare, "waits" | "times" | "hungCount"> {
+  threadsAt(path: string): Pick<IoQueue, "waits" | "times" | "hungCount"> {
     return this.#routeOf(path).threads;
   }
 

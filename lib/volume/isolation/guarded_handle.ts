@@ -9,7 +9,7 @@
 import { Mutex } from "../../base/async/mutex.ts";
 import { DiskError, type FileHandle, ignoreDiskError, type OpenMode } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
-import type { Operation } from "./thread_share.ts";
+import type { Operation } from "./io_queue.ts";
 
 /** What a handle needs from the disk that opened it. */
 export interface HandleGuard {

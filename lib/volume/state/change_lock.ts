@@ -17,7 +17,7 @@ import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { folderOf, replaceFiles } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone } from "../disk/disk.ts";
-import type { Replacer } from "../disk/json_file.ts";
+import type { FileReplacer } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { OwnerFolder } from "../fence.ts";
 
@@ -48,7 +48,7 @@ export function refusalOfChange(error: unknown): Refusal {
 }
 
 /** The only way in which a change may modify shared state. */
-export interface ChangeFence extends Replacer {
+export interface ChangeFence extends FileReplacer {
   /**
    * Like {@link Disk.rename}, but only while the lock is held. If it is interrupted, `from` may end up in
    * {@link DELETED_FOLDER}, under the unique name `transitName`.

@@ -5,7 +5,7 @@
  * also drops the cached attributes of replaced files. The attributes of the others then come from the cache.
  */
 
-import { Coalesced } from "../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import type { Clock } from "../../base/clock.ts";
 import { folderOf } from "../disk/atomic_replace.ts";
 import { type Disk, type Entry, ignoreNotFound } from "../disk/disk.ts";
@@ -18,15 +18,15 @@ const SETTLE_MS = 1000;
 /** Damage changes no attribute, so files count as changed this often. */
 const DISTRUST_MS = 300_000;
 
-const listings = new WeakMap<Disk, Coalesced<readonly Entry[]>>();
+const listings = new WeakMap<Disk, CoalescedTask<readonly Entry[]>>();
 
 /** Watches some files of one folder. */
 export class FileWatch {
-  readonly #listings: Coalesced<readonly Entry[]>;
+  readonly #listings: CoalescedTask<readonly Entry[]>;
   #seen = { attributes: "", trustedUntilMs: -Infinity };
 
   constructor(private readonly disk: Disk, private readonly clock: Clock, private readonly paths: readonly string[]) {
-    this.#listings = listings.get(disk) ?? new Coalesced((folder) => listIfExists(disk, folder));
+    this.#listings = listings.get(disk) ?? new CoalescedTask((folder) => listIfExists(disk, folder));
     listings.set(disk, this.#listings);
   }
 

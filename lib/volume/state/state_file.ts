@@ -7,7 +7,7 @@
  */
 
 import { repairAdvice } from "../../base/advice.ts";
-import { Coalesced } from "../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
@@ -106,7 +106,7 @@ export class StateFile<T extends object> {
       if (!(error instanceof DiskError)) throw error;
       this.#report("state file cannot be read; keeping the current values", { error: errorText(error) });
     };
-    const polls = new Coalesced(() => file.ifChanged(() => this.load()).catch(unreadable));
+    const polls = new CoalescedTask(() => file.ifChanged(() => this.load()).catch(unreadable));
     const poll = () => polls.run(this.#file.path);
     notifier?.stateListeners.add(poll);
     this.#timers = [

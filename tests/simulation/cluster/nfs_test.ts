@@ -124,13 +124,13 @@ Deno.test("Nothing moves to a broker before it has started", async () => {
   const loaded = Promise.withResolvers<void>();
   const list = disk.list.bind(disk);
   disk.list = (path) => path === "/data" ? loaded.promise.then(() => list(path)) : list(path);
-  const shareOf = () =>
+  const perWorker = () =>
     world.at(0).node!.assignment.latest!.partitions.filter(({ broker }) => broker === "kaas-2").length;
   await world.pass(3000);
-  assert.deepEqual([world.at(0).node!.cluster.nodeIds(), shareOf()], [[0, 1, 2], 0]);
+  assert.deepEqual([world.at(0).node!.cluster.nodeIds(), perWorker()], [[0, 1, 2], 0]);
   loaded.resolve();
   await world.pass(1000);
-  assert.equal(shareOf(), 2);
+  assert.equal(perWorker(), 2);
 });
 
 Deno.test("A recall that blocks the controller ends no session, and stops no partition", async () => {

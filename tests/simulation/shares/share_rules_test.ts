@@ -2,9 +2,9 @@
 
 import assert from "node:assert/strict";
 import { findDamage } from "../../../lib/admin/repair.ts";
-import { actingFor } from "../../../lib/base/client.ts";
+import { runAsClient } from "../../../lib/base/client.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
-import { askLeaders } from "../../../lib/broker/shares/share_offsets.ts";
+import { fetchShareStatuses } from "../../../lib/broker/shares/share_offsets.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
 import { deleteGroupsRequest, deleteGroupsResponse } from "../../../lib/protocol/messages/delete_groups.ts";
 import { AcquireMode, shareFetchRequest, shareFetchResponse } from "../../../lib/protocol/messages/share_fetch.ts";
@@ -307,7 +307,7 @@ shareTest("Lost share state is not taken for a new group, and waits for a repair
 
 Deno.test("Sessions are limited, and one client cannot take them all", async () => {
   const world = await new ShareWorld(1, { "group.share.max.share.sessions": 2 }).start();
-  const open = (client: string, memberId: string) => actingFor(client, () => world.member(memberId).take());
+  const open = (client: string, memberId: string) => runAsClient(client, () => world.member(memberId).take());
   await Promise.all([open("greedy", "a"), open("greedy", "b")]);
   await open("modest", "c");
   const refused = assert.rejects(open("greedy", "d"), { code: ErrorCode.SHARE_SESSION_LIMIT_REACHED });
@@ -317,7 +317,7 @@ Deno.test("Sessions are limited, and one client cannot take them all", async () 
 shareTest("The window is charged to the client that splits it, until the partition closes", {}, async (world) => {
   const held = () => world.server.broker.memory.coordinators.held.get("greedy") ?? 0;
   await world.append(50_000);
-  await actingFor("greedy", async () => {
+  await runAsClient("greedy", async () => {
     const a = world.member();
     assert.equal(await a.take(), "0-19999#1");
     await a.acknowledge([
@@ -393,9 +393,10 @@ shareTest("Partitions take turns, and a record that keeps failing goes alone", {
 shareTest("A leader makes no state for a client that has used its share of memory", {}, async (world) => {
   const { shares, memory: { coordinators } } = world.server.broker;
   coordinators.charge("greedy", coordinators.limitBytes / 2);
-  const reset = () => askLeaders(shares, "other", [{ topic: "t", partition: 0, startOffset: 0 }], { resets: true });
-  assert.equal((await actingFor("greedy", reset))[0].errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-  assert.equal((await actingFor("modest", reset))[0].errorCode, ErrorCode.NONE);
+  const reset = () =>
+    fetchShareStatuses(shares, "other", [{ topic: "t", partition: 0, startOffset: 0 }], { resets: true });
+  assert.equal((await runAsClient("greedy", reset))[0].errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  assert.equal((await runAsClient("modest", reset))[0].errorCode, ErrorCode.NONE);
 });
 
 shareTest("Records that get the offsets of a lost tail are delivered", {}, async (world) => {

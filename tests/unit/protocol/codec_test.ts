@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { toInt64 } from "../../../lib/base/int64.ts";
-import { decode, decodeFront, encode, MalformedFrame } from "../../../lib/protocol/codec.ts";
+import { decode, decodeIgnoringTrailing, encode, MalformedFrame } from "../../../lib/protocol/codec.ts";
 import { MAX_REQUEST_ELEMENTS } from "../../../lib/protocol/compile_decoder.ts";
 import { fetchRequest } from "../../../lib/protocol/messages/fetch.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
@@ -109,7 +109,7 @@ Deno.test("Bytes behind a message are malformed, unless only its front was asked
     const value = randomMessage(message, version, new Seeded(4));
     const bytes = new Uint8Array([...encoded(message, version, value), 0]);
     assert.throws(() => decode(message, version, bytes), MalformedFrame);
-    assert.deepEqual(decodeFront(message, version, bytes), value);
+    assert.deepEqual(decodeIgnoringTrailing(message, version, bytes), value);
   });
 });
 

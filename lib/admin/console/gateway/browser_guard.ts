@@ -15,7 +15,7 @@ export const protectiveHeaders = {
 };
 
 /** Returns why a request is refused, or null. `names` are the console's own host names, in lower case. */
-export function foreignRequest({ method, headers, url }: Request, names: readonly string[]): string | null {
+export function crossOriginProblem({ method, headers, url }: Request, names: readonly string[]): string | null {
   const { host, pathname: path } = URL.parse(url) ?? {};
   if (isForeignHost(url, names)) {
     return "the console does not know this host name; allow it with --console-host";

@@ -3,7 +3,7 @@
 import type { HostAndPort } from "../../../base/ip_address.ts";
 
 /** The broker that serves the console. */
-export interface Home {
+export interface HostBroker {
   readonly isReadOnly: boolean;
   readonly registryUrl: string | null;
   /** This broker's listener for other brokers. */
@@ -29,7 +29,7 @@ export type Task =
     readonly name: string;
     readonly body: string;
     readonly who: Identity;
-    readonly home: Home;
+    readonly home: HostBroker;
   }
   | { readonly kind: "next" | "cancel"; readonly stream: number };
 

@@ -9,14 +9,14 @@ import { Thread } from "../../../base/async/thread.ts";
 import { clientOf } from "../../../base/client.ts";
 import { systemClock, type Timer } from "../../../base/clock.ts";
 import { formatAddress } from "../../../base/ip_address.ts";
-import { Holding } from "../../../base/memory_budget.ts";
+import { MemoryReservation } from "../../../base/memory_budget.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { requireDescriptors } from "../../../volume/disk/machine.ts";
-import { foreignRequest, protectiveHeaders } from "./browser_guard.ts";
-import { type Home, jsonReply, type Reply, type Task } from "./calls.ts";
+import { crossOriginProblem, protectiveHeaders } from "./browser_guard.ts";
+import { type HostBroker, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
 
@@ -46,7 +46,7 @@ export class Gateway {
   /** A small batch can hold a huge message, so a client opens one message at a time. */
   readonly #opening = new KeyedMutex();
   /** The memory of each response that the browser has yet to take. */
-  readonly #streams = new Map<number, Holding>();
+  readonly #streams = new Map<number, MemoryReservation>();
   readonly #hosts: readonly string[];
   /** The HTTP authentication schemes that stand for the listeners' mechanisms. */
   readonly #schemes: readonly string[];
@@ -68,7 +68,7 @@ export class Gateway {
 
   async answer(request: Request, clientHost: string): Promise<Response> {
     const token = request.headers.get("kaas-token") ?? "";
-    const error = foreignRequest(request, this.#hosts);
+    const error = crossOriginProblem(request, this.#hosts);
     const { status, type, body, stream } = error === null
       ? await this.#reply(request, token, clientHost)
       : jsonReply({ error }, 403);
@@ -92,7 +92,7 @@ export class Gateway {
     const client = clientOf({ principal, clientHost });
     return this.#limited(`operations ${client}`, async () => {
       const pool = this.broker.memory.console;
-      const memory = new Holding(pool);
+      const memory = new MemoryReservation(pool);
       const admits = (size: number) => {
         if (size <= SMALL_BODY_BYTES) return true;
         const fits = size <= MAX_BODY_BYTES && pool.admits(client, size * BODY_FACTOR - memory.bytes);
@@ -158,11 +158,11 @@ export class Gateway {
       await this.#call({ kind: "cancel", stream });
       return NO_ROOM;
     }
-    this.#streams.set(stream, new Holding(pool)).get(stream)!.resize(heldBytes, client);
+    this.#streams.set(stream, new MemoryReservation(pool)).get(stream)!.resize(heldBytes, client);
     return reply;
   }
 
-  async #home(): Promise<Home> {
+  async #home(): Promise<HostBroker> {
     const { listeners, advertised, authentication, authorizer, secret } = this.broker;
     const { config, isReadOnly, registryUrl } = this.settings;
     const { name, hasTls } = interBrokerListener(config)!;

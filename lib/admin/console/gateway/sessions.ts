@@ -1,17 +1,17 @@
 /** The console's logins. No password is kept. A session ends with the credential that it was opened with. */
 
 import type { Principal } from "../../../base/principal.ts";
-import type { Proof } from "../../../security/authentication/accounts.ts";
+import type { LoginProof } from "../../../security/authentication/accounts.ts";
 import { randomText } from "../../../security/sasl/scram.ts";
 
 const LIFETIME_MS = 12 * 3_600_000;
 const MAX_PER_USER = 32;
 
 export class Sessions {
-  readonly #byToken = new Map<string, Proof & { readonly expiresMs: number }>();
+  readonly #byToken = new Map<string, LoginProof & { readonly expiresMs: number }>();
 
   /** Returns the token of a new session. At the limit, the user's oldest session ends. */
-  open(proof: Proof): string {
+  open(proof: LoginProof): string {
     const own = [...this.#byToken.keys()].filter((token) => this.principalOf(token)?.id === proof.principal.id);
     if (own.length >= MAX_PER_USER) this.close(own[0]);
     const token = randomText();

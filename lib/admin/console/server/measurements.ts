@@ -18,7 +18,7 @@ interface Latest {
 type Wanted = Parameters<typeof brokerStatus>[2];
 
 /** Turns the protocol's -1 for "unknown" into null. */
-export function known(value: number): number | null {
+export function nullIfUnknown(value: number): number | null {
   return value < 0 ? null : value;
 }
 
@@ -58,7 +58,7 @@ export class Measurements {
     const movesSinceMs = this.#lastMoveMs.get(to) ?? 0;
     const status = await this.use((client) => brokerStatus(client, to, { ...wanted, movesSinceMs })).catch(() => null);
     const moves = (status?.moves ?? []).map(({ topic, partition, fromNodeId: from, cause, atMs, unavailableMs }) => (
-      { topic, partition, from, to, cause, atMs, unavailableMs: known(unavailableMs) }
+      { topic, partition, from, to, cause, atMs, unavailableMs: nullIfUnknown(unavailableMs) }
     ));
     if (moves.length > 0) this.#lastMoveMs.set(to, moves.at(-1)!.atMs);
     const distinct = new Map([...this.moves, ...moves].map((one) => [`${partitionKey(one)} ${one.atMs}`, one]));

@@ -4,9 +4,10 @@ import * as z from "zod";
 import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
-import { collectIfGrown } from "../../../base/observability/garbage.ts";
+import { collectGarbageIfGrown } from "../../../base/observability/garbage.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { jsonReply, type Reply, type Task } from "../gateway/calls.ts";
+import { ConsoleUser } from "./console_user.ts";
 import { webFile } from "./files.ts";
 import { access } from "./operations/access.ts";
 import { backup } from "./operations/backup.ts";
@@ -18,7 +19,6 @@ import { snapshots } from "./operations/snapshots.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
-import { Visitor } from "./visitor.ts";
 
 declare const self: {
   onmessage(event: MessageEvent<Task & { id: number }>): void;
@@ -54,29 +54,29 @@ function explain(error: unknown): string | null {
 }
 
 /** Yields server-sent events. The status has been sent by then, so any failure is the last event. */
-async function* searchStream(visitor: Visitor, input: unknown): AsyncGenerator<string, void> {
+async function* searchStream(consoleUser: ConsoleUser, input: unknown): AsyncGenerator<string, void> {
   const text = (event: unknown) => `data: ${JSON.stringify(event)}\n\n`;
   try {
-    for await (const event of search(visitor, input)) yield text(event);
+    for await (const event of search(consoleUser, input)) yield text(event);
   } catch (error) {
     yield text({ error: explain(error) ?? `the search failed: ${error}` });
   }
 }
 
 async function operate({ name, body, who, home }: Task & { kind: "operation" }, id: number): Promise<Reply> {
-  const visitor = Visitor.of(who, home);
+  const consoleUser = ConsoleUser.of(who, home);
   if (name === "search") {
-    return streams.start(id, "text/event-stream", searchStream(visitor, JSON.parse(body)));
+    return streams.start(id, "text/event-stream", searchStream(consoleUser, JSON.parse(body)));
   }
   const operation = operations.get(name);
   if (operation === undefined) return jsonReply({ error: "there is no such operation" }, 404);
   if (operation.isChange && home.isReadOnly) return jsonReply({ error: "this console is read-only" }, 403);
   const input = operation.input.parse(JSON.parse(body)) as never;
-  return await streams.json(id, await visitor.use((client) => operation.run(input, client, visitor)));
+  return await streams.json(id, await consoleUser.use((client) => operation.run(input, client, consoleUser)));
 }
 
 async function answer(task: Task & { id: number }): Promise<Reply> {
-  collectIfGrown();
+  collectGarbageIfGrown();
   switch (task.kind) {
     case "file": {
       const file = await webFile(task.path);

@@ -66,7 +66,7 @@ export async function* search(input: Search, signal: AbortSignal): AsyncGenerato
 }
 
 /** The latest answer, and the error if the latest attempt failed. */
-export interface Answer<T> {
+export interface QueryResult<T> {
   data?: T;
   error?: Error;
 }
@@ -74,7 +74,7 @@ export interface Answer<T> {
 /** Repeats a query while the page is visible. A slow query is repeated less often, to spare the brokers. */
 export function useQuery<Name extends keyof Queries>(name: Name, input: Input<Name>, everyMs = 2000) {
   const key = JSON.stringify([name, input]);
-  const [answer, setAnswer] = useState<Answer<Output<Name>> & { key?: string }>({});
+  const [answer, setAnswer] = useState<QueryResult<Output<Name>> & { key?: string }>({});
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout>;
     let latest = 0;

@@ -1,9 +1,9 @@
-/** Reads and changes the offsets of share groups. All functions throw {@link Refused}. */
+/** Reads and changes the offsets of share groups. All functions throw {@link BrokerRefusal}. */
 
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { Refused } from "../../../network/client/refused.ts";
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,
@@ -91,6 +91,6 @@ async function ask<Input, Value>(
 ): Promise<Value> {
   const codeOf = (reply: Value) => partsOf(reply).find(({ errorCode }) => errorCode)?.errorCode ?? ErrorCode.NONE;
   const reply = await client.coordinator(groupId, request, response, value, codeOf);
-  if (codeOf(reply) !== ErrorCode.NONE) throw new Refused(`share group ${groupId}`, codeOf(reply));
+  if (codeOf(reply) !== ErrorCode.NONE) throw new BrokerRefusal(`share group ${groupId}`, codeOf(reply));
   return reply;
 }

@@ -5,7 +5,7 @@
 
 import { type Clock, finishesWithin, repeat, type Timer, yieldToEventLoop } from "../../clock.ts";
 import type { Logger } from "../logger.ts";
-import { inPieces, type Metric, metricsBy, type MetricSource } from "../metric.ts";
+import { chunkMetrics, type Metric, metricsBy, type MetricSource } from "../metric.ts";
 import { type Attributes, encodeMetric, encodeSpans, type Span, withAttributes } from "./otlp_encoding.ts";
 import { OtlpSender } from "./otlp_sender.ts";
 import type { OtlpSettings } from "./otlp_settings.ts";
@@ -105,7 +105,7 @@ export class OtlpExporter {
     const sender = this.#senders.metrics;
     if (sender === null) return;
     const parts: Uint8Array[] = [];
-    for (const piece of inPieces(this.options.source(), ENCODED_AT_ONCE)) {
+    for (const piece of chunkMetrics(this.options.source(), ENCODED_AT_ONCE)) {
       const isFull = parts.reduce((sum, { length }) => sum + length, 0) >= REQUEST_BYTES;
       if (isFull && !await sender.send(parts.splice(0))) return;
       parts.push(encodeMetric(this.#resource, piece, this.#startMs, this.options.clock.wallMs()));

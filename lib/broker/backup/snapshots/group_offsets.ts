@@ -18,7 +18,7 @@ import type { JournalEntry } from "../../../storage/journal/journal.ts";
 import { findJournalFiles, readState } from "../../../storage/journal/journal_files.ts";
 import { type Disk, ignoreGone } from "../../../volume/disk/disk.ts";
 import { DamagedFileError } from "../../../volume/disk/json_file.ts";
-import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import { retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 
 /** What the journals of a snapshot or a data folder say. */
 export interface StoredCoordinators {
@@ -102,7 +102,7 @@ export async function activeGroupsOf(
 }
 
 function ask(context: SnapshotContext, request: Request): Promise<Reply> {
-  return throughFailover(context, async () => {
+  return retryDuringFailover(context, async () => {
     const nodeId = context.cluster.coordinatorOf(GROUP_SHARDS, request.shard) ?? context.nodeId;
     const reply = nodeId === context.nodeId
       ? await commitRestored(context, request)

@@ -55,7 +55,7 @@ export function unavailable(why: string): KafkaError {
 }
 
 /** Retries `run` while something is {@link unavailable}, for long enough that a dead broker is replaced. */
-export function throughFailover<T>({ clock, config, session }: SnapshotContext, run: () => Promise<T>): Promise<T> {
+export function retryDuringFailover<T>({ clock, config, session }: SnapshotContext, run: () => Promise<T>): Promise<T> {
   return retry(clock, run, {
     backoff: { minMs: 50, maxMs: 2000 },
     timeoutMs: 3 * config.get("broker.session.timeout.ms"),

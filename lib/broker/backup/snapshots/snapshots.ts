@@ -23,10 +23,10 @@ import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Progress } from "./jobs.ts";
-import { type PartitionHealer, type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import { type PartitionHealer, retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
-export interface SnapshotOrder {
+export interface SnapshotParams {
   readonly kind: Snapshot["kind"];
   /** Names and `prefix*` patterns; null for the whole cluster. */
   readonly topics: readonly string[] | null;
@@ -57,16 +57,16 @@ export class Snapshots {
    * Resolves when the snapshot is durable. Writes nothing, and resolves to null, if its digest would be `unlessDigest`.
    * @throws {KafkaError} also if a partition or shard stays unavailable @throws {DiskError}
    */
-  take(order: SnapshotOrder): Promise<Snapshot>;
-  take(order: SnapshotOrder & { readonly unlessDigest: string | undefined }): Promise<Snapshot | null>;
-  take(order: SnapshotOrder & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
+  take(params: SnapshotParams): Promise<Snapshot>;
+  take(params: SnapshotParams & { readonly unlessDigest: string | undefined }): Promise<Snapshot | null>;
+  take(params: SnapshotParams & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
     return this.#taking.run(async () => {
-      if (typeof order.name === "string") await this.#checkName(order.name);
-      const attempt = (needsAll: boolean) => this.#attempt(order, order.unlessDigest, needsAll);
-      return await throughFailover(this.context, () => attempt(true)).catch((error) => {
+      if (typeof params.name === "string") await this.#checkName(params.name);
+      const attempt = (needsAll: boolean) => this.#attempt(params, params.unlessDigest, needsAll);
+      return await retryDuringFailover(this.context, () => attempt(true)).catch((error) => {
         // A backup waits for a failover, and then does without the partitions that are still not served.
         const isUnavailable = error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
-        return order.kind === "backup" && isUnavailable ? attempt(false) : Promise.reject(error);
+        return params.kind === "backup" && isUnavailable ? attempt(false) : Promise.reject(error);
       });
     });
   }
@@ -109,7 +109,7 @@ export class Snapshots {
   }
 
   async #attempt(
-    { kind, topics: patterns, name = null, progress }: SnapshotOrder,
+    { kind, topics: patterns, name = null, progress }: SnapshotParams,
     unlessDigest: string | undefined,
     needsAll: boolean,
   ) {

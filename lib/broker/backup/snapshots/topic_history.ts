@@ -10,7 +10,7 @@ import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { nextOffset } from "../../../protocol/records/batch.ts";
-import { sharing, writeLog } from "../../../storage/image/log_image.ts";
+import { linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
 import { defaultLogConfig } from "../../../storage/log/log_config.ts";
 import { PartitionLog } from "../../../storage/partition_log.ts";
@@ -109,7 +109,7 @@ export class TopicHistory {
     const scratch = `${prefix}${random.uuid()}`;
     await disk.makeFolder(scratch, { parents: false });
     try {
-      await writeLog(disk, scratch, image, { place: sharing(disk, prefix) });
+      await writeLog(disk, scratch, image, { place: linkingFrom(disk, prefix) });
       return await withUnservedLog(this.context, scratch, (log) => imageAt(log, image, timeMs, committing));
     } catch (error) {
       throw error instanceof KafkaError ? new KafkaError(error.code, `partition ${index}: ${error.message}`) : error;

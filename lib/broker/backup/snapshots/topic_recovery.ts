@@ -22,7 +22,7 @@ import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry
 import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
-import { type Detachment, EMPTY_IMAGE, sharing, writeLog } from "../../../storage/image/log_image.ts";
+import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
 import type { Progress } from "./jobs.ts";
@@ -37,7 +37,7 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   write(
     partition: number,
     directory: string,
-    ending: Pick<Detachment, "epochAfter" | "nowMs">,
+    ending: Pick<DetachOptions, "epochAfter" | "nowMs">,
   ): Promise<readonly string[]>;
   readonly name: string;
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
@@ -116,24 +116,24 @@ export class TopicRecovery {
   }
 
   /** Removes deleted topics for good, and returns how many. */
-  async purge(order: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
-    const found = (await this.context.store.deleted.list()).filter((one) => isMeant(order, one));
+  async purge(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
+    const found = (await this.context.store.deleted.list()).filter((one) => isMeant(params, one));
     for (const topic of found) await this.context.store.purge(topic);
     return found.length;
   }
 
   /** Brings a deleted topic back, with its settings and offsets. Transactions that are still open in it abort. */
-  async undelete(order: UndeleteOrder, progress?: Progress): Promise<InstalledTopic> {
+  async undelete(params: UndeleteOrder, progress?: Progress): Promise<InstalledTopic> {
     const { disk, dataFolder, folders, store, topics } = this.context;
-    const [topic, other] = (await this.deleted()).filter((one) => isMeant(order, one));
+    const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
     if (topic === undefined) {
-      throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${order.topic} is kept`);
+      throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${params.topic} is kept`);
     }
     if (other !== undefined) {
-      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${order.topic}`);
+      throw new KafkaError(ErrorCode.DUPLICATE_RESOURCE, `several deleted topics are named ${params.topic}`);
     }
-    const { newName: name, configs } = order;
-    const replaces = order.replaces ? topics.get(name) : undefined;
+    const { newName: name, configs } = params;
+    const replaces = params.replaces ? topics.get(name) : undefined;
     // An order that is refused must abort nothing.
     this.#plan(name, replaces);
     this.#settingsOf({ topic, configs });
@@ -162,7 +162,7 @@ export class TopicRecovery {
           return await cut.image(() => Promise.resolve());
         });
         const detachment = { ...ending, committing };
-        return await writeLog(disk, target, image, { place: sharing(disk, `${directory}/`), detachment });
+        return await writeLog(disk, target, image, { place: linkingFrom(disk, `${directory}/`), detachment });
       },
       isIntact: () => store.deleted.isKept(home),
     });
@@ -171,40 +171,40 @@ export class TopicRecovery {
   }
 
   /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
-  async clone(order: CloneOrder, progress?: Progress): Promise<CloneReport> {
+  async clone(params: CloneOrder, progress?: Progress): Promise<CloneReport> {
     const { context, snapshots } = this;
-    const { topic: name, newName, validateOnly } = order;
+    const { topic: name, newName, validateOnly } = params;
     const replaces = name === newName ? context.topics.get(name) : undefined;
     this.#plan(newName, replaces);
     const activeGroups = replaces ? await activeGroupsOf(context, replaces) : [];
     if (!validateOnly) refuseIfActive(activeGroups);
-    const chosen = await this.#snapshotFor(order);
+    const chosen = await this.#snapshotFor(params);
     const kind = replaces && !validateOnly ? "restore" : "clone";
     const present = !chosen || replaces ? await snapshots.take({ kind, topics: [name], progress }) : undefined;
     try {
       const sources = { source: chosen ?? present!, replaced: replaces && { topic: replaces, snapshot: present! } };
-      return { ...await this.#cloneFrom(sources, order, progress), snapshot: chosen?.id ?? null, activeGroups };
+      return { ...await this.#cloneFrom(sources, params, progress), snapshot: chosen?.id ?? null, activeGroups };
     } finally {
       if (present?.kind === "clone") await snapshots.store.remove(present.id).catch(ignoreDiskError);
     }
   }
 
   /** Returns the existing snapshot that has the records, or undefined for the topic itself. */
-  async #snapshotFor(order: CloneOrder): Promise<Snapshot | undefined> {
-    if (order.snapshot !== null) return await this.snapshots.find(order.snapshot);
-    return order.timeMs < 0 ? undefined : await this.#history.firstAfter(order);
+  async #snapshotFor(params: CloneOrder): Promise<Snapshot | undefined> {
+    if (params.snapshot !== null) return await this.snapshots.find(params.snapshot);
+    return params.timeMs < 0 ? undefined : await this.#history.firstAfter(params);
   }
 
   async #cloneFrom(
     { source, replaced }: CloneSources,
-    order: CloneOrder,
+    params: CloneOrder,
     progress?: Progress,
   ): Promise<Omit<CloneReport, "snapshot" | "activeGroups">> {
     const { disk } = this.context;
     const { store } = this.snapshots;
-    const isToTime = order.timeMs >= 0;
-    const past = await this.#history.read(source, order, progress);
-    const olderRecordsIn = isToTime ? await this.#history.checkDeletions(past, order) : null;
+    const isToTime = params.timeMs >= 0;
+    const past = await this.#history.read(source, params, progress);
+    const olderRecordsIn = isToTime ? await this.#history.checkDeletions(past, params) : null;
     const present = replaced ? await store.partitionsOf(replaced.snapshot) : [];
     // A restore takes back records, not settings or added partitions.
     const partitions = [...past.partitions, ...present.slice(past.partitions.length)];
@@ -214,14 +214,14 @@ export class TopicRecovery {
     const keepsProgress = isToTime && replaced?.topic.topicId === past.definition.topicId;
     const coordinators = keepsProgress ? await readCoordinators(disk, store.folderOf(replaced.snapshot.id)) : undefined;
     const isCopied = ({ groupId }: { groupId: string }) =>
-      order.topic === order.newName || order.groups.includes(groupId);
+      params.topic === params.newName || params.groups.includes(groupId);
     const offsets = offsetsWithin(past, coordinators?.offsetsOf(past.definition) ?? []).filter(isCopied);
     const shares = (keepsProgress ? present : past.partitions).map(({ image }) => image.shares.filter(isCopied));
 
     const installation: Installation = {
-      name: order.newName,
+      name: params.newName,
       topic: { ...definition, partitionCount: partitions.length },
-      configs: order.configs,
+      configs: params.configs,
       offsets,
       replaces: replaced?.topic,
       progress,
@@ -234,13 +234,13 @@ export class TopicRecovery {
           committing: partition?.committing ?? new Set(),
           lastBatch: partition?.lastBatch,
         };
-        return writeLog(disk, target, image, { place: sharing(disk, partitions[index].prefix), detachment });
+        return writeLog(disk, target, image, { place: linkingFrom(disk, partitions[index].prefix), detachment });
       },
       isIntact: () => store.has(source.id),
     };
-    const installed = order.validateOnly ? null : await this.install(installation);
+    const installed = params.validateOnly ? null : await this.install(installation);
     return {
-      topic: order.newName,
+      topic: params.newName,
       topicId: installed?.topicId ?? null,
       olderRecordsIn,
       retention: (installed ?? this.#settingsOf(installation)).retention,

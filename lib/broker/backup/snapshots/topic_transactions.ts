@@ -11,7 +11,7 @@ import { coordinatorKinds, TRANSACTION_SHARDS } from "../../../cluster/membershi
 import type { TopicAbort } from "../../../coordinator/transactions/transaction_coordinator.ts";
 import { abortTransactionsRequest, abortTransactionsResponse } from "../../../protocol/messages/snapshots.ts";
 import { ZERO_UUID } from "../../../protocol/schema.ts";
-import { type SnapshotContext, throughFailover, unavailable } from "./snapshot_context.ts";
+import { retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 
 /** Runs `TransactionCoordinator.abortIn` in all shards; durable when it resolves. @throws {KafkaError} */
 export async function abortTransactionsIn(
@@ -31,5 +31,5 @@ export async function abortTransactionsIn(
     throw unavailable(`broker ${nodeId} cannot end the transactions in ${topic}: ${problem}`);
   }
   const { partitionCount } = coordinatorKinds.find(({ name }) => name === TRANSACTION_SHARDS)!;
-  await settleAll(Array.from({ length: partitionCount }, (_, shard) => throughFailover(context, () => ask(shard))));
+  await settleAll(Array.from({ length: partitionCount }, (_, shard) => retryDuringFailover(context, () => ask(shard))));
 }

@@ -3,7 +3,7 @@
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { deleteAclsRequest, deleteAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { type Acl, aclText, selects } from "../../../security/authorization/acl.ts";
+import { type Acl, aclText, matchesAclFilter } from "../../../security/authorization/acl.ts";
 import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -52,7 +52,7 @@ function matchesOf(filters: Request["filters"], acls: readonly Acl[]): (Acl[] | 
     const candidates = filter.name === undefined || filter.patternType === "match"
       ? acls
       : byName.get(filter.name) ?? [];
-    const found = candidates.filter((acl) => selects(filter, acl));
+    const found = candidates.filter((acl) => matchesAclFilter(filter, acl));
     comparisons += candidates.length;
     matches += found.length;
     for (const { name, principal, host } of found) length += name.length + principal.length + host.length;

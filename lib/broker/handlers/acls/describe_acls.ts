@@ -4,7 +4,7 @@ import { ErrorCode } from "../../../base/errors.ts";
 import type { Handler } from "../../../network/server/handler.ts";
 import { describeAclsRequest, describeAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { selects } from "../../../security/authorization/acl.ts";
+import { matchesAclFilter } from "../../../security/authorization/acl.ts";
 import { aclToWire, filterFromWire } from "../../../security/authorization/acl_wire.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { NO_AUTHORIZER } from "./refusals.ts";
@@ -23,7 +23,7 @@ export function describeAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Han
         return { throttleTimeMs: 0, errorCode, errorMessage, resources: [] };
       }
       const filter = filterFromWire(request);
-      const found = aclStore.acls.filter((acl) => filter !== null && selects(filter, acl)).map(aclToWire);
+      const found = aclStore.acls.filter((acl) => filter !== null && matchesAclFilter(filter, acl)).map(aclToWire);
       const patterns = Map.groupBy(found, (acl) => `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`);
       const resources = Array.from(patterns.values(), (acls) => ({ ...acls[0], acls }));
       return { throttleTimeMs: 0, errorCode: ErrorCode.NONE, errorMessage: null, resources };

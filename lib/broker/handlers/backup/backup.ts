@@ -16,7 +16,7 @@ import {
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Backups } from "../../backup/backups.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** Runs `work`. Whatever the store or its thread has failed with becomes the text of an error response. */
@@ -40,7 +40,7 @@ export function describeBackupHandler(
     request: describeBackupRequest,
     response: describeBackupResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     handle: (_request, _context, access) =>
       broker.backups() === null
         ? none
@@ -67,9 +67,9 @@ export function verifyBackupHandler(broker: Broker) {
 }
 
 export function restoreTopicHandler(broker: Broker) {
-  return jobHandler(broker, restoreTopicRequest, restoreTopicResponse, async (order, access, progress) => {
-    const report = await withBackups(broker, (backups) => backups.restoreTopic(order, progress));
-    access.changed("topic restored", { topic: order.newName, from: order.topic, url: report.url, backup: report.id });
+  return jobHandler(broker, restoreTopicRequest, restoreTopicResponse, async (params, access, progress) => {
+    const report = await withBackups(broker, (backups) => backups.restoreTopic(params, progress));
+    access.changed("topic restored", { topic: params.newName, from: params.topic, url: report.url, backup: report.id });
     return report;
   });
 }

@@ -1,7 +1,7 @@
 /** ListSnapshots, CreateSnapshot, DeleteSnapshot and SnapshotStep: APIs of kaas. */
 
 import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
-import { Coalesced } from "../../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import {
   createSnapshotRequest,
@@ -17,7 +17,7 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
 import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** Each pattern is compared with each topic, also while acknowledgements are held. */
@@ -27,12 +27,12 @@ const MAX_PATTERNS = 100;
 export function listSnapshotsHandler(
   broker: Broker,
 ): CheckingHandler<ValueOf<typeof listSnapshotsRequest>, InputOf<typeof listSnapshotsResponse>> {
-  const listings = new Coalesced(() => broker.snapshots.store.list());
+  const listings = new CoalescedTask(() => broker.snapshots.store.list());
   return {
     request: listSnapshotsRequest,
     response: listSnapshotsResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
       if (isRefusal(all)) return { errorCode: all.errorCode, errorMessage: all.message, snapshots: [] };

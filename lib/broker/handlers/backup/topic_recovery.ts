@@ -1,7 +1,7 @@
 /** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic, RestoreOffsets and AbortTransactions: APIs of kaas. */
 
 import type { GivenSettings } from "../../../backup/restored_settings.ts";
-import { Coalesced } from "../../../base/async/coalesced.ts";
+import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import {
@@ -23,7 +23,7 @@ import { Access } from "../../../security/authorization/authorizer.ts";
 import { commitRestored } from "../../backup/snapshots/group_offsets.ts";
 import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool, jobHandler } from "../shared/own_apis.ts";
+import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation } from "../shared/topic_creation.ts";
 
@@ -47,17 +47,17 @@ export function checkCopy(
 
 export const mayPurge: AccessRule<{ readonly topic: string }> = (access, { topic }) => checkDeletion(access, topic);
 
-export const mayUndelete: AccessRule<ValueOf<typeof undeleteTopicRequest>> = (access, order) =>
-  checkDeletion(access, order.topic) || checkCopy(access, order) ||
-  (order.replaces ? checkDeletion(access, order.newName) : ErrorCode.NONE);
+export const mayUndelete: AccessRule<ValueOf<typeof undeleteTopicRequest>> = (access, params) =>
+  checkDeletion(access, params.topic) || checkCopy(access, params) ||
+  (params.replaces ? checkDeletion(access, params.newName) : ErrorCode.NONE);
 
 /** A clone takes a snapshot, which briefly holds all coordinators, or reads records that may have been deleted since. */
-export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, order) => {
-  const refusal = access.check("Alter", "cluster") || checkCopy(access, order) ||
-    (order.topic === order.newName ? checkDeletion(access, order.topic) : ErrorCode.NONE);
+export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, params) => {
+  const refusal = access.check("Alter", "cluster") || checkCopy(access, params) ||
+    (params.topic === params.newName ? checkDeletion(access, params.topic) : ErrorCode.NONE);
   if (refusal !== ErrorCode.NONE) return refusal;
-  if (order.groups.length > MAX_GROUPS) return ErrorCode.INVALID_REQUEST;
-  return order.groups.every((id) => access.allows("Read", "group", id))
+  if (params.groups.length > MAX_GROUPS) return ErrorCode.INVALID_REQUEST;
+  return params.groups.every((id) => access.allows("Read", "group", id))
     ? ErrorCode.NONE
     : ErrorCode.GROUP_AUTHORIZATION_FAILED;
 };
@@ -66,12 +66,12 @@ export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, 
 export function listDeletedTopicsHandler(
   broker: Broker,
 ): CheckingHandler<ValueOf<typeof listDeletedTopicsRequest>, InputOf<typeof listDeletedTopicsResponse>> {
-  const listings = new Coalesced(() => broker.recovery.deleted());
+  const listings = new CoalescedTask(() => broker.recovery.deleted());
   return {
     request: listDeletedTopicsRequest,
     response: listDeletedTopicsResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     async handle(_request, _context, access) {
       const all = await listings.run("").catch(refusalOfFailure);
       if (isRefusal(all)) return { errorCode: all.errorCode, errorMessage: all.message, topics: [] };
@@ -81,27 +81,27 @@ export function listDeletedTopicsHandler(
 }
 
 export function purgeTopicHandler(broker: Broker) {
-  return jobHandler(broker, purgeTopicRequest, purgeTopicResponse, async (order, access) => {
-    const count = await broker.recovery.purge(order);
-    if (count > 0) access.changed("topic purged", { topic: order.topic });
+  return jobHandler(broker, purgeTopicRequest, purgeTopicResponse, async (params, access) => {
+    const count = await broker.recovery.purge(params);
+    if (count > 0) access.changed("topic purged", { topic: params.topic });
     return count;
   });
 }
 
 export function undeleteTopicHandler(broker: Broker) {
-  return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (order, access, progress) => {
-    const { name, topicId, partitionCount, retention } = await broker.recovery.undelete(order, progress);
-    access.changed("topic undeleted", { topic: name, from: order.topic, replaces: order.replaces });
+  return jobHandler(broker, undeleteTopicRequest, undeleteTopicResponse, async (params, access, progress) => {
+    const { name, topicId, partitionCount, retention } = await broker.recovery.undelete(params, progress);
+    access.changed("topic undeleted", { topic: name, from: params.topic, replaces: params.replaces });
     return { topic: name, topicId, partitions: partitionCount, retention };
   });
 }
 
 export function cloneTopicHandler(broker: Broker) {
-  return jobHandler(broker, cloneTopicRequest, cloneTopicResponse, async (order, access, progress) => {
-    const { topic: from, newName: topic, timeMs } = order;
+  return jobHandler(broker, cloneTopicRequest, cloneTopicResponse, async (params, access, progress) => {
+    const { topic: from, newName: topic, timeMs } = params;
     const problem = topicNameProblem(from);
     if (problem !== null) throw new KafkaError(ErrorCode.INVALID_TOPIC_EXCEPTION, problem);
-    const report = await broker.recovery.clone(order, progress);
+    const report = await broker.recovery.clone(params, progress);
     if (report.topicId !== null) {
       access.changed(from === topic ? "topic restored" : "topic cloned", {
         topic,

@@ -6,7 +6,7 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../protocol/messages/describe_cluster.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
+import { AUTHORIZED_OPERATIONS_OMITTED, authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { brokerAddresses } from "../shared/topic_metadata.ts";
@@ -32,7 +32,7 @@ export function describeClusterHandler(
       }
       const clusterAuthorizedOperations = request.includeClusterAuthorizedOperations
         ? authorizedOperations(access, "cluster")
-        : NOT_ASKED;
+        : AUTHORIZED_OPERATIONS_OMITTED;
       const down = (request.includeFencedBrokers ? broker.cluster.registered() : []).filter(({ record }) =>
         !broker.cluster.isAlive(record.nodeId)
       );
@@ -70,6 +70,6 @@ function refused(errorCode: ErrorCode, errorMessage: string): DescribeClusterRes
     clusterId: "",
     controllerId: -1,
     brokers: [],
-    clusterAuthorizedOperations: NOT_ASKED,
+    clusterAuthorizedOperations: AUTHORIZED_OPERATIONS_OMITTED,
   };
 }

@@ -12,7 +12,7 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { brokerAddresses } from "../shared/topic_metadata.ts";
 
-type Serving = Pick<Broker, "clock" | "cluster" | "heartbeats" | "nodeId">;
+type Dependencies = Pick<Broker, "clock" | "cluster" | "heartbeats" | "nodeId">;
 
 const METADATA_TOPIC = "__cluster_metadata";
 const NO_QUORUM = { leaderId: 0, leaderEpoch: 0, highWatermark: 0, currentVoters: [], observers: [] };
@@ -20,7 +20,7 @@ const NO_QUORUM = { leaderId: 0, leaderEpoch: 0, highWatermark: 0, currentVoters
 const REPORTS = { intervalMs: 10, timeoutMs: 500 };
 
 export function describeQuorumHandler(
-  broker: Serving,
+  broker: Dependencies,
 ): CheckingHandler<ValueOf<typeof describeQuorumRequest>, InputOf<typeof describeQuorumResponse>> {
   return {
     request: describeQuorumRequest,
@@ -52,7 +52,7 @@ export function describeQuorumHandler(
   };
 }
 
-async function quorumOf({ clock, cluster, heartbeats, nodeId }: Serving) {
+async function quorumOf({ clock, cluster, heartbeats, nodeId }: Dependencies) {
   const assignment = cluster.report()[0]?.assignment;
   if (assignment === undefined) return { ...NO_QUORUM, errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER };
   const { controllerEpoch: leaderEpoch, assignmentVersion: highWatermark } = assignment;

@@ -11,7 +11,7 @@ import {
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool } from "../shared/own_apis.ts";
+import { isKaasTool } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 export function drainBrokerHandler(
@@ -21,7 +21,7 @@ export function drainBrokerHandler(
     request: drainBrokerRequest,
     response: drainBrokerResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     handle: ({ nodeId, action: wanted, partitionTimeoutMs: ms }, _context, access) =>
       answered(async () => {
         const action = oneOf(["start", "cancel", "status"], wanted);
@@ -41,7 +41,7 @@ export function rebalanceHandler(
     request: rebalanceRequest,
     response: rebalanceResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     handle: ({ by, release, dryRun }, _context, access) =>
       answered(async () => {
         const plan = await broker.placement.rebalance({

@@ -17,13 +17,13 @@ import { Ballast } from "../../../volume/isolation/ballast.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-type Serving = Pick<Broker, "clock" | "cluster" | "dataFolders" | "disk" | "random">;
+type Dependencies = Pick<Broker, "clock" | "cluster" | "dataFolders" | "disk" | "random">;
 
 /** How long the response waits until this broker's own view shows the change. */
 const VISIBLE = { intervalMs: 50, timeoutMs: 5000 };
 
 export function unregisterBrokerHandler(
-  broker: Serving,
+  broker: Dependencies,
 ): CheckingHandler<ValueOf<typeof unregisterBrokerRequest>, InputOf<typeof unregisterBrokerResponse>> {
   return {
     request: unregisterBrokerRequest,
@@ -46,7 +46,7 @@ export function unregisterBrokerHandler(
 
 /** The mark comes last, so that an interrupted request can be repeated. @throws {LeaseHeldError | DiskError} */
 async function unregister(
-  { clock, cluster, dataFolders, disk, random }: Serving,
+  { clock, cluster, dataFolders, disk, random }: Dependencies,
   brokerId: number,
 ): Promise<Refusal | null> {
   const workers = () => cluster.registered().filter(({ record }) => brokerIdOf(record.nodeId) === brokerId);

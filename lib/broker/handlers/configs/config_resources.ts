@@ -13,7 +13,7 @@ import {
   topicNameProblem,
   unknownTopic,
 } from "../../../cluster/topics/topic_name.ts";
-import { type Alteration, ambiguousChanges, changesOf, type OwnValues } from "../../../config/alteration.ts";
+import { type Alteration, ambiguousChanges, changesOf, type ConfigOverrides } from "../../../config/alteration.ts";
 import { alterGroup } from "../../../config/group_config.ts";
 import { alterLogger } from "../../../config/logger_config.ts";
 import { alterTopic } from "../../../config/topic_alteration.ts";
@@ -175,19 +175,19 @@ async function alterResource(
       const { rest, reloadsTls } = withoutTlsReloads(config, alteration);
       const problems = reloadsTls ? await broker.authentication.reloadTls() : [];
       if (problems.length > 0) return refuse(ErrorCode.INVALID_REQUEST, problems.join("; "));
-      const alter = (own: OwnValues) => alterBroker(config, resource.layer, own, rest);
+      const alter = (own: ConfigOverrides) => alterBroker(config, resource.layer, own, rest);
       return validateOnly
         ? refusalIn(alter(config.altered(resource.layer)))
         : await configStore.alter(resource.layer, alter);
     }
     case "group": {
-      const alter = (own: OwnValues = new Map()) => alterGroup(config, own, alteration, resource.invalidName);
+      const alter = (own: ConfigOverrides = new Map()) => alterGroup(config, own, alteration, resource.invalidName);
       return validateOnly
         ? refusalIn(alter(config.groupOverrides.get(resource.name)))
         : await configStore.alterGroup(resource.name, alter);
     }
     case "subscription": {
-      const alter = (own: OwnValues = new Map()) => alterSubscription(own, alteration, resource.invalidName);
+      const alter = (own: ConfigOverrides = new Map()) => alterSubscription(own, alteration, resource.invalidName);
       return validateOnly
         ? refusalIn(alter(config.clientSubscriptions.get(resource.name)))
         : await configStore.alterSubscription(resource.name, alter);

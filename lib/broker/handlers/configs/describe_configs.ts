@@ -22,7 +22,7 @@ import { describeConfigsRequest, describeConfigsResponse } from "../../../protoc
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { subscriptionSettings } from "../../metrics/client_subscriptions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { allResourceTypes, configDenial, type ConfigResource, findConfigResource } from "./config_resources.ts";
 
@@ -66,7 +66,7 @@ export function describeConfigsHandler(
 
 /** Describes the resources of one request. A repeated resource counts in full towards the limit on repeats. */
 function describerFor(broker: DescribingBroker) {
-  const answers = new RepeatedAnswers();
+  const answers = new RepeatedKeyResponses();
   const seen = new Set<string>();
   return (resource: ConfigResource, spec: DescribeRequest): DescribedConfig[] | Refusal => {
     const key = answerKey(broker, resource);

@@ -6,9 +6,9 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import { describeGroupsRequest, describeGroupsResponse } from "../../../protocol/messages/describe_groups.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
+import { AUTHORIZED_OPERATIONS_OMITTED, authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** First version in which an unknown group is an error. */
@@ -27,7 +27,7 @@ export function describeGroupsHandler(
         if (denial) return absent(groupId, denial, "", apiVersion);
         const operations = request.includeAuthorizedOperations
           ? authorizedOperations(access, "group", groupId)
-          : NOT_ASKED;
+          : AUTHORIZED_OPERATIONS_OMITTED;
         const group = groups.of(groupId).availability === ErrorCode.NONE
           ? groups.of(groupId).describe(groupId)
           : undefined;
@@ -38,7 +38,7 @@ export function describeGroupsHandler(
           const answer = absent(groupId, groups.of(groupId).availability, problem, apiVersion);
           return {
             ...answer,
-            authorizedOperations: answer.errorCode === ErrorCode.NONE ? operations : NOT_ASKED,
+            authorizedOperations: answer.errorCode === ErrorCode.NONE ? operations : AUTHORIZED_OPERATIONS_OMITTED,
           };
         }
         return {
@@ -52,7 +52,7 @@ export function describeGroupsHandler(
           authorizedOperations: operations,
         };
       };
-      const answers = new RepeatedAnswers();
+      const answers = new RepeatedKeyResponses();
       return { throttleTimeMs: 0, groups: request.groups.map((id) => answers.of(id, () => describe(id))) };
     },
   };

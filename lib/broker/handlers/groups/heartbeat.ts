@@ -2,7 +2,7 @@
 
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
+import { deferReply, type Handler } from "../../../network/server/handler.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../protocol/messages/heartbeat.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -21,7 +21,7 @@ export function heartbeatHandler(
       const errorCode = heartbeat();
       if (errorCode !== ErrorCode.COORDINATOR_LOAD_IN_PROGRESS) return { throttleTimeMs: 0, errorCode };
       // The Java consumer fails on this error. Kafka reports success instead: sessions restart after loading.
-      return later(
+      return deferReply(
         finishesWithin(clock, LOAD_WAIT_MS, groups.of(groupId).loaded).then(() => {
           const code = heartbeat();
           return { throttleTimeMs: 0, errorCode: code === errorCode ? ErrorCode.NONE : code };

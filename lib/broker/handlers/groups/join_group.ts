@@ -1,6 +1,6 @@
 /** JoinGroup (0–9): a member joins the next generation of a classic group. */
 
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../protocol/messages/join_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
@@ -47,7 +47,7 @@ export function joinGroupHandler(
           protocols,
         },
       });
-      return later(joining.then((reply) => ({
+      return deferReply(joining.then((reply) => ({
         throttleTimeMs: 0,
         ...reply,
         members: [...reply.members],

@@ -4,10 +4,10 @@ import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { GroupMembership, type MembershipSettings } from "../../../coordinator/groups/membership/group_membership.ts";
 import type { GroupRefusal, HeartbeatReply } from "../../../coordinator/groups/membership/replies.ts";
 import { listPartitions, type TopicPartitions } from "../../../coordinator/groups/membership/topic_partitions.ts";
-import { later, type RequestContext } from "../../../network/server/handler.ts";
+import { deferReply, type RequestContext } from "../../../network/server/handler.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { AUTHORIZED_OPERATIONS_OMITTED, authorizedOperations } from "../shared/authorized_operations.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** Returns the response to a ConsumerGroupHeartbeat or ShareGroupHeartbeat. */
@@ -21,7 +21,7 @@ export function heartbeatResponse(
     heartbeatIntervalMs: reply.memberEpoch > 0 ? heartbeatIntervalMs : 0,
     assignment: assignment && { topicPartitions: listPartitions(assignment) },
   });
-  return given instanceof Promise ? later(given.then(answer)) : answer(given);
+  return given instanceof Promise ? deferReply(given.then(answer)) : answer(given);
 }
 
 /** Returns how groups record a client. The address is in Java's form, after a slash. */
@@ -92,9 +92,9 @@ export function describeEach<Fields extends object, Absent extends object>(
       assignmentEpoch: group.targetEpoch,
       authorizedOperations: request.includeAuthorizedOperations
         ? authorizedOperations(access, "group", groupId)
-        : NOT_ASKED,
+        : AUTHORIZED_OPERATIONS_OMITTED,
     };
   };
-  const answers = new RepeatedAnswers();
+  const answers = new RepeatedKeyResponses();
   return { throttleTimeMs: 0, groups: request.groupIds.map((id) => answers.of(id, () => answer(id))) };
 }

@@ -6,7 +6,7 @@
 import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { OffsetToCommit } from "../../../coordinator/groups/coordinator.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../protocol/messages/offset_commit.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -29,7 +29,7 @@ export function offsetCommitHandler(broker: CommittingBroker): CheckingHandler<R
     request: offsetCommitRequest,
     response: offsetCommitResponse,
     denied: deniedCommit,
-    handle: (request, { apiVersion }, access) => later(commit(broker, request, apiVersion, access)),
+    handle: (request, { apiVersion }, access) => deferReply(commit(broker, request, apiVersion, access)),
   };
 }
 

@@ -13,7 +13,7 @@ import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messa
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof offsetFetchRequest>;
@@ -28,7 +28,7 @@ interface Terms {
   readonly access: Access;
   readonly apiVersion: number;
   readonly requireStable: boolean;
-  readonly answers: RepeatedAnswers;
+  readonly answers: RepeatedKeyResponses;
 }
 
 /** First version that takes several groups. */
@@ -69,7 +69,7 @@ function responseTo(
   access: Access,
 ): Response {
   const { requireStable } = request;
-  const terms = { access, apiVersion, requireStable, answers: new RepeatedAnswers() };
+  const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses() };
   if (apiVersion >= SEVERAL_SINCE) {
     const groups = request.groups.map(({ groupId, memberId, memberEpoch, topics }) => ({
       groupId,

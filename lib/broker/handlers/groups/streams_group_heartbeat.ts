@@ -14,7 +14,7 @@ import {
   StreamsStatusCode,
   topicsOfTopology,
 } from "../../../coordinator/groups/streams/topology.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import {
   streamsGroupHeartbeatRequest,
   streamsGroupHeartbeatResponse,
@@ -27,7 +27,7 @@ import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation, createTopic, planContext } from "../shared/topic_creation.ts";
 import { memberClientOf, requireDescribe } from "./managed_groups.ts";
 
-type Serving = Pick<Broker, "clock" | "cluster" | "config" | "groups" | "quotas" | "topics">;
+type Dependencies = Pick<Broker, "clock" | "cluster" | "config" | "groups" | "quotas" | "topics">;
 
 /** When members report their changelog offsets. In Kafka, only internal settings change these values. */
 const PROGRESS_REPORTS = { taskOffsetIntervalMs: 60_000, acceptableRecoveryLag: 10_000 };
@@ -37,7 +37,7 @@ const CREATION_WAIT_MS = 1000;
 const TOPICS_PER_HEARTBEAT = 200;
 
 export function streamsGroupHeartbeatHandler(
-  broker: Serving,
+  broker: Dependencies,
 ): CheckingHandler<ValueOf<typeof streamsGroupHeartbeatRequest>, InputOf<typeof streamsGroupHeartbeatResponse>> {
   const creating = new Set<string>();
   return {
@@ -61,7 +61,7 @@ export function streamsGroupHeartbeatHandler(
         apiVersion: context.apiVersion,
         owned: taskSetOf(request),
       });
-      return later(
+      return deferReply(
         Promise.resolve(given).then(async ({ assignment, details, missing = [], ...reply }) => {
           const common = { ...reply, throttleTimeMs: 0, memberId: reply.memberId ?? "", status: [] };
           if (details === undefined) return common;
@@ -90,7 +90,7 @@ export function streamsGroupHeartbeatHandler(
  * @param creating the topics that are being created already
  */
 async function createInternalTopics(
-  broker: Serving,
+  broker: Dependencies,
   missing: readonly InternalTopic[],
   creating: Set<string>,
   access: Access,

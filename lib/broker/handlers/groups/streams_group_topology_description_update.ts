@@ -4,7 +4,7 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import {
   streamsGroupTopologyDescriptionUpdateRequest,
   streamsGroupTopologyDescriptionUpdateResponse,
@@ -23,7 +23,7 @@ export function streamsGroupTopologyDescriptionUpdateHandler(
     request: streamsGroupTopologyDescriptionUpdateRequest,
     response: streamsGroupTopologyDescriptionUpdateResponse,
     handle: (request) =>
-      later(
+      deferReply(
         groups.of(request.groupId).setTopologyDescription(request).then((refusal) => ({
           throttleTimeMs: 0,
           errorCode: ErrorCode.NONE,

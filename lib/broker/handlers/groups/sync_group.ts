@@ -2,7 +2,7 @@
 
 import { ErrorCode } from "../../../base/errors.ts";
 import { refusedSync } from "../../../coordinator/groups/classic/replies.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
+import { deferReply, type Handler } from "../../../network/server/handler.ts";
 import { syncGroupRequest, syncGroupResponse } from "../../../protocol/messages/sync_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -22,7 +22,7 @@ export function syncGroupHandler(
         return { throttleTimeMs: 0, ...refusedSync(ErrorCode.INCONSISTENT_GROUP_PROTOCOL) };
       }
       const syncing = groups.of(groupId).sync(groupId, { ...sync, instanceId });
-      return later(syncing.then((reply) => {
+      return deferReply(syncing.then((reply) => {
         // The Java consumer fails on this error. As in Kafka, make the member rejoin instead.
         const isLoading = reply.errorCode === ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
         return { throttleTimeMs: 0, ...isLoading ? refusedSync(ErrorCode.REBALANCE_IN_PROGRESS) : reply };

@@ -7,7 +7,7 @@ import { describeStatusRequest, describeStatusResponse } from "../../../protocol
 import { describeHealthRequest, describeHealthResponse } from "../../../protocol/messages/operations.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool } from "../shared/own_apis.ts";
+import { isKaasTool } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 /** Serves DescribeStatus. It leaves out what the caller may not describe. */
@@ -17,7 +17,7 @@ export function describeStatusHandler(
   return {
     request: describeStatusRequest,
     response: describeStatusResponse,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     handle({ movesSinceMs, includeGroups, includeSizes, historyOf }, _context, access) {
       const { traffic, measurements } = broker;
       const isVisible = ({ topic }: { readonly topic: string }) => access.sees("topic", topic);
@@ -43,7 +43,7 @@ export function describeLagHandler(
   return {
     request: describeLagRequest,
     response: describeLagResponse,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     async handle({ positions }, _context, access) {
       const asked = positions.slice(0, MAX_LAG_POSITIONS)
         .map((one) => access.allows("Describe", "topic", one.topic) ? one : { ...one, topic: "" });
@@ -60,7 +60,7 @@ export function describeHealthHandler(
     request: describeHealthRequest,
     response: describeHealthResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     async handle({ includePartitions, includeMetrics }, _context, access) {
       const { health, logger } = broker;
       const seesAll = access.holds("Alter", "cluster");

@@ -10,7 +10,7 @@ import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { notLedReason } from "../shared/leader_hint.ts";
+import { notLeaderError } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 type DeleteRecordsRequest = ValueOf<typeof deleteRecordsRequest>;
@@ -56,7 +56,7 @@ async function trim(
   const topic = broker.topics.get(name);
   const partition = broker.partitions.get(name, partitionIndex);
   if (topic === undefined || partition === undefined) {
-    return refused(partitionIndex, notLedReason(broker, name, partitionIndex));
+    return refused(partitionIndex, notLeaderError(broker, name, partitionIndex));
   }
   const policy = topic.settings["cleanup.policy"];
   if (policy.includes("compact") && !policy.includes("delete")) {

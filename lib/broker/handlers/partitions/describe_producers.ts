@@ -7,8 +7,8 @@ import { describeProducersRequest, describeProducersResponse } from "../../../pr
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import { type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
-import { notLedReason } from "../shared/leader_hint.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { notLeaderError } from "../shared/leader_hint.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 type DescribeProducersRequest = ValueOf<typeof describeProducersRequest>;
@@ -24,7 +24,7 @@ export function describeProducersHandler(
     largeReplies: true,
     async handle(request, _, access) {
       const items = new YieldingItems();
-      const answers = new RepeatedAnswers();
+      const answers = new RepeatedKeyResponses();
       const topics = await items.map(request.topics, async ({ name, partitionIndexes }) => ({
         name,
         partitions: await items.map(partitionIndexes, (index) => describe(broker, access, answers, name, index)),
@@ -37,7 +37,7 @@ export function describeProducersHandler(
 async function describe(
   broker: Pick<Broker, "groups" | "partitions" | "topics">,
   access: Access,
-  answers: RepeatedAnswers,
+  answers: RepeatedKeyResponses,
   topic: string,
   partitionIndex: number,
 ): Promise<PartitionProducers> {
@@ -49,7 +49,7 @@ async function describe(
   const partition = readablePartition(broker, topic, partitionIndex);
   if (partition === undefined) {
     const message = `there is no partition ${partitionIndex} of topic ${topic} here`;
-    return refused(partitionIndex, notLedReason(broker, topic, partitionIndex), message);
+    return refused(partitionIndex, notLeaderError(broker, topic, partitionIndex), message);
   }
   const log = await partition.log();
   if (typeof log === "number") return refused(partitionIndex, log, "the partition cannot be opened now");

@@ -9,8 +9,8 @@
 import { clientOf } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import {
-  CONNECTION_ENDS,
-  later,
+  CONNECTION_CLOSING,
+  deferReply,
   type Reply,
   type RequestContext,
   withRelease,
@@ -29,15 +29,15 @@ import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
 import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import {
-  type FetchReading,
-  type FetchTerms,
+  type FetchParams,
+  type FetchResult,
   noLeader,
   type PartitionRead,
   readPartitions,
   TOPIC_IDS_SINCE,
   topicOf,
-} from "./fetch_reading.ts";
-import { type WaitedFor, waitForBytes } from "./fetch_wait.ts";
+} from "./fetch_read.ts";
+import { type DelayedFetchPartition, waitForBytes } from "./fetch_wait.ts";
 
 type FetchRequest = ValueOf<typeof fetchRequest>;
 type FetchResponse = InputOf<typeof fetchResponse>;
@@ -69,18 +69,18 @@ export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, Fetc
         context.principal.id,
       );
       if (outcome.kind === "refused") return replyOf(outcome.errorCode, 0, []);
-      const fetching = new Fetching(broker, request, context, outcome, wanted, access);
-      const reading = fetching.read();
-      if (reading instanceof Promise) return later(reading.then((settled) => fetching.finish(settled)));
-      return fetching.isEnough(reading) ? fetching.reply(reading) : later(fetching.finish(reading));
+      const fetching = new FetchOperation(broker, request, context, outcome, wanted, access);
+      const fetchResult = fetching.read();
+      if (fetchResult instanceof Promise) return deferReply(fetchResult.then((settled) => fetching.finish(settled)));
+      return fetching.isEnough(fetchResult) ? fetching.reply(fetchResult) : deferReply(fetching.finish(fetchResult));
     },
   };
 }
 
 /** One Fetch request. */
-class Fetching {
+class FetchOperation {
   readonly #deadlineMs: number;
-  readonly #terms: FetchTerms;
+  readonly #params: FetchParams;
   /** Bytes to wait for, capped at the maximum response size. */
   readonly #minBytes: number;
   readonly #wanted: readonly FetchPartition[];
@@ -95,92 +95,94 @@ class Fetching {
   ) {
     const isReplica = request.replicaId >= 0 || request.replicaState.replicaId >= 0;
     this.#deadlineMs = broker.clock.monotonicMs() + request.maxWaitMs;
-    this.#terms = {
+    this.#params = {
       apiVersion: context.apiVersion,
       maxBytes: maxResponseBytes(broker, context, request.maxBytes),
       isolation: request.isolationLevel === READ_COMMITTED ? "readCommitted" : "readUncommitted",
       signal: context.signal,
       mayRead: (topic) => isReplica ? access.allows("ClusterAction", "cluster") : access.allows("Read", "topic", topic),
     };
-    this.#minBytes = Math.min(request.minBytes, this.#terms.maxBytes);
+    this.#minBytes = Math.min(request.minBytes, this.#params.maxBytes);
     this.#wanted = session.session === null ? distinct(requested) : [...session.session.partitions.values()];
   }
 
-  read(): FetchReading | Promise<FetchReading> {
-    const reading = readPartitions(this.broker, this.#terms, this.#wanted);
-    return reading instanceof Promise ? reading.then((read) => this.#settled(read)) : this.#settled(reading);
+  read(): FetchResult | Promise<FetchResult> {
+    const fetchResult = readPartitions(this.broker, this.#params, this.#wanted);
+    return fetchResult instanceof Promise
+      ? fetchResult.then((read) => this.#settled(read))
+      : this.#settled(fetchResult);
   }
 
-  /** Returns `reading`. If it is empty and partitions are in a handover, waits for their new leaders and rereads. */
-  #settled(reading: FetchReading): FetchReading | Promise<FetchReading> {
-    if (!reading.urgent || reading.bytes > 0) return reading;
+  /** Returns `fetchResult`. If it is empty and partitions are in a handover, waits for their new leaders and rereads. */
+  #settled(fetchResult: FetchResult): FetchResult | Promise<FetchResult> {
+    if (!fetchResult.urgent || fetchResult.bytes > 0) return fetchResult;
     const moving: Promise<void>[] = [];
-    for (const { wanted, errorCode } of reading.parts) {
+    for (const { wanted, errorCode } of fetchResult.parts) {
       if (errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER) continue;
-      const topic = topicOf(this.broker, this.#terms.apiVersion, wanted);
+      const topic = topicOf(this.broker, this.#params.apiVersion, wanted);
       const settled = topic && this.broker.handovers.settled(topic.name, wanted.partition);
       if (settled) moving.push(settled);
     }
-    if (moving.length === 0) return reading;
-    reading.release();
-    return Promise.all(moving).then(() => readPartitions(this.broker, this.#terms, this.#wanted));
+    if (moving.length === 0) return fetchResult;
+    fetchResult.release();
+    return Promise.all(moving).then(() => readPartitions(this.broker, this.#params, this.#wanted));
   }
 
   /** As in Kafka, unknown partitions end the wait only if there are no others. */
-  isEnough(reading: FetchReading): boolean {
-    return reading.urgent || reading.bytes >= this.#minBytes || reading.unknown === this.#wanted.length ||
+  isEnough(fetchResult: FetchResult): boolean {
+    return fetchResult.urgent || fetchResult.bytes >= this.#minBytes || fetchResult.unknown === this.#wanted.length ||
       this.broker.clock.monotonicMs() >= this.#deadlineMs;
   }
 
   /** Waits and rereads until there are enough bytes or the wait ends. */
-  async finish(first: FetchReading): Promise<Reply<FetchResponse>> {
-    let reading = first;
-    while (!this.isEnough(reading)) {
-      const watched: WaitedFor[] = [];
-      for (const { partition, highWatermark } of reading.parts) {
+  async finish(first: FetchResult): Promise<Reply<FetchResponse>> {
+    let fetchResult = first;
+    while (!this.isEnough(fetchResult)) {
+      const watched: DelayedFetchPartition[] = [];
+      for (const { partition, highWatermark } of fetchResult.parts) {
         if (partition !== null) watched.push({ partition, highWatermark });
       }
-      const missingBytes = this.#minBytes - reading.bytes;
-      reading.release();
+      const missingBytes = this.#minBytes - fetchResult.bytes;
+      fetchResult.release();
       const end = await waitForBytes(watched, {
         missingBytes,
         timeoutMs: Math.max(0, this.#deadlineMs - this.broker.clock.monotonicMs()),
         clock: this.broker.clock,
         signal: this.context.signal,
       });
-      if (end === "gone" && this.context.signal.reason !== CONNECTION_ENDS) return replyOf(ErrorCode.NONE, 0, []);
-      reading = await this.read();
+      if (end === "gone" && this.context.signal.reason !== CONNECTION_CLOSING) return replyOf(ErrorCode.NONE, 0, []);
+      fetchResult = await this.read();
       // A topic that was deleted during the wait is reported at once.
-      if (end !== "bytes" || reading.unknown > first.unknown) break;
+      if (end !== "bytes" || fetchResult.unknown > first.unknown) break;
     }
-    return this.reply(reading);
+    return this.reply(fetchResult);
   }
 
-  reply(reading: FetchReading): Reply<FetchResponse> {
+  reply(fetchResult: FetchResult): Reply<FetchResponse> {
     let { session } = this.session;
     // Long polls and conversions of one client can end together, after each has found room.
-    const isExcessive = reading.bytes > MIN_RESPONSE_BYTES &&
+    const isExcessive = fetchResult.bytes > MIN_RESPONSE_BYTES &&
       this.broker.memory.responses.roomFor(clientOf(this.context)) < 0;
-    const throttleMs = isExcessive ? 0 : this.broker.quotas.fetching(this.context, reading.bytes);
+    const throttleMs = isExcessive ? 0 : this.broker.quotas.fetching(this.context, fetchResult.bytes);
     if (throttleMs > 0 || isExcessive) {
       // As in Kafka, a throttled fetch returns no records and creates no session.
-      reading.release();
+      fetchResult.release();
       this.context.throttle(throttleMs);
       if (this.session.kind === "full" && session !== null) this.broker.fetchSessions.abandon(session);
       return replyOf(ErrorCode.NONE, this.session.kind === "full" ? 0 : this.session.session.id, []);
     }
-    for (const { partition, errorCode, records } of reading.parts) {
+    for (const { partition, errorCode, records } of fetchResult.parts) {
       if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);
     }
-    const parts = this.session.kind === "incremental" ? reading.parts.filter(hasChanges) : reading.parts;
-    if (session !== null && reading.unknown > MAX_REFUSED_IN_SESSION) {
+    const parts = this.session.kind === "incremental" ? fetchResult.parts.filter(hasChanges) : fetchResult.parts;
+    if (session !== null && fetchResult.unknown > MAX_REFUSED_IN_SESSION) {
       this.broker.fetchSessions.abandon(session);
       session = null;
     }
     if (session !== null) remember(session, parts, this.session.kind === "incremental");
     const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
     const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);
-    return withRelease({ ...response, nodeEndpoints: nodeEndpointsOf }, () => reading.release());
+    return withRelease({ ...response, nodeEndpoints: nodeEndpointsOf }, () => fetchResult.release());
   }
 }
 

@@ -9,10 +9,10 @@ import type { Clock } from "../../../base/clock.ts";
 import type { PartitionWatcher, ReadablePartition } from "../../partitions/readable_partition.ts";
 
 /** Why a wait ended. */
-export type WaitEnd = "bytes" | "time" | "gone";
+export type FetchWaitOutcome = "bytes" | "time" | "gone";
 
 /** A partition from a read that returned too few bytes. */
-export interface WaitedFor {
+export interface DelayedFetchPartition {
   readonly partition: ReadablePartition;
   /** The partition's high watermark at that read. */
   readonly highWatermark: number;
@@ -24,23 +24,23 @@ export interface WaitedFor {
  * @param signal aborted when the client's connection is gone
  */
 export function waitForBytes(
-  waitedFor: readonly WaitedFor[],
+  waitedFor: readonly DelayedFetchPartition[],
   { missingBytes, timeoutMs, clock, signal }: {
     readonly missingBytes: number;
     readonly timeoutMs: number;
     readonly clock: Clock;
     readonly signal: AbortSignal;
   },
-): Promise<WaitEnd> {
+): Promise<FetchWaitOutcome> {
   const partitions = waitedFor.map(({ partition }) => partition);
   // Changes since the read would not notify the watcher, so check for them first.
-  const isStale = ({ partition, highWatermark }: WaitedFor) =>
+  const isStale = ({ partition, highWatermark }: DelayedFetchPartition) =>
     partition.state === "closed" || (partition.openLog !== null && partition.openLog.highWatermark !== highWatermark);
   if (waitedFor.some(isStale)) return Promise.resolve("bytes");
   return new Promise((resolve) => {
     const watcher = new ByteCounter(partitions, missingBytes, () => end("bytes"));
     const gone = () => end("gone");
-    const end = (why: WaitEnd) => {
+    const end = (why: FetchWaitOutcome) => {
       timer.cancel();
       signal.removeEventListener("abort", gone);
       for (const partition of partitions) partition.unwatch(watcher);

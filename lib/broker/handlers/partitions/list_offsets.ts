@@ -14,13 +14,13 @@ import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import type { ReadableLog } from "../../partitions/readable_partition.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
+import { checkLeaderEpoch, notLeaderError } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 type ListOffsetsRequest = ValueOf<typeof listOffsetsRequest>;
 type ListOffsetsResponse = InputOf<typeof listOffsetsResponse>;
-type Asked = ListOffsetsRequest["topics"][number]["partitions"][number];
-type Answer = ListOffsetsResponse["topics"][number]["partitions"][number];
+type PartitionRequest = ListOffsetsRequest["topics"][number]["partitions"][number];
+type PartitionResponse = ListOffsetsResponse["topics"][number]["partitions"][number];
 
 /** Sentinel timestamps that select a position in the log. */
 const SpecialTimestamp = {
@@ -47,13 +47,13 @@ export function listOffsetsHandler(broker: Broker): CheckingHandler<ListOffsetsR
       const repeated = repeatedPartitions(request);
       const topics: ListOffsetsResponse["topics"][number][] = [];
       for (const { name, partitions } of request.topics) {
-        const answers: Answer[] = [];
+        const answers: PartitionResponse[] = [];
         const denial = access.check("Describe", "topic", name);
-        for (const asked of partitions) {
-          if (denial || repeated.has(`${name}/${asked.partitionIndex}`)) {
-            answers.push(refusal(asked, denial || ErrorCode.INVALID_REQUEST));
+        for (const requested of partitions) {
+          if (denial || repeated.has(`${name}/${requested.partitionIndex}`)) {
+            answers.push(refusal(requested, denial || ErrorCode.INVALID_REQUEST));
           } else {
-            answers.push(await answer(broker, request, context, name, asked));
+            answers.push(await answer(broker, request, context, name, requested));
           }
         }
         if (answers.length > 0 || denial) topics.push({ name, partitions: answers });
@@ -68,31 +68,33 @@ async function answer(
   { isolationLevel }: ListOffsetsRequest,
   { apiVersion }: RequestContext,
   topic: string,
-  asked: Asked,
-): Promise<Answer> {
-  if (asked.timestamp < lowestTimestamp(apiVersion)) return refusal(asked, ErrorCode.UNSUPPORTED_VERSION);
-  const partition = readablePartition(broker, topic, asked.partitionIndex);
-  if (partition === undefined) return refusal(asked, notLedReason(broker, topic, asked.partitionIndex));
-  const refused = checkLeaderEpoch(partition, asked.currentLeaderEpoch);
-  if (refused !== ErrorCode.NONE) return refusal(asked, refused);
+  requested: PartitionRequest,
+): Promise<PartitionResponse> {
+  if (requested.timestamp < lowestTimestamp(apiVersion)) return refusal(requested, ErrorCode.UNSUPPORTED_VERSION);
+  const partition = readablePartition(broker, topic, requested.partitionIndex);
+  if (partition === undefined) return refusal(requested, notLeaderError(broker, topic, requested.partitionIndex));
+  const refused = checkLeaderEpoch(partition, requested.currentLeaderEpoch);
+  if (refused !== ErrorCode.NONE) return refusal(requested, refused);
   const log = await partition.log();
-  if (typeof log === "number") return refusal(asked, log);
+  if (typeof log === "number") return refusal(requested, log);
   // Never report a stale end offset: some clients reset a committed offset that is beyond it.
-  if (partition.mayBeBehind && asked.timestamp !== SpecialTimestamp.earliest) {
-    return refusal(asked, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  if (partition.mayBeBehind && requested.timestamp !== SpecialTimestamp.earliest) {
+    return refusal(requested, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }
   const end = isolationLevel === READ_COMMITTED ? log.lastStableOffset : log.highWatermark;
-  const found = await find(log, asked.timestamp, end).catch((error) => {
+  const found = await find(log, requested.timestamp, end).catch((error) => {
     if (!(error instanceof DiskError)) throw error;
     if (partition.state === "closed" || error.kind === "closed") {
-      return notLedReason(broker, topic, asked.partitionIndex);
+      return notLeaderError(broker, topic, requested.partitionIndex);
     }
-    broker.logger.warn("lookup by time failed", { topic, partition: asked.partitionIndex, error: String(error) });
+    broker.logger.warn("lookup by time failed", { topic, partition: requested.partitionIndex, error: String(error) });
     return ErrorCode.KAFKA_STORAGE_ERROR;
   });
-  if (typeof found === "number") return refusal(asked, found);
-  if (apiVersion === 0) return { ...refusal(asked, ErrorCode.NONE), oldStyleOffsets: oldStyle(log, asked, found) };
-  return { ...refusal(asked, ErrorCode.NONE), ...found };
+  if (typeof found === "number") return refusal(requested, found);
+  if (apiVersion === 0) {
+    return { ...refusal(requested, ErrorCode.NONE), oldStyleOffsets: oldStyle(log, requested, found) };
+  }
+  return { ...refusal(requested, ErrorCode.NONE), ...found };
 }
 
 /** Returns the lowest sentinel timestamp that a version supports. */
@@ -138,7 +140,7 @@ function within(end: number, found: Found | ErrorCode | null): Found | ErrorCode
 }
 
 /** Returns the offsets for version 0: high watermark and segment base offsets up to the target, newest first. */
-function oldStyle(log: ReadableLog, { timestamp, maxNumOffsets }: Asked, found: Found): number[] {
+function oldStyle(log: ReadableLog, { timestamp, maxNumOffsets }: PartitionRequest, found: Found): number[] {
   const starts = log.segmentBaseOffsets();
   const ends = [...new Set([log.highWatermark, ...starts.toReversed()])].filter((at) => at <= log.highWatermark);
   if (timestamp === SpecialTimestamp.latest) return ends.slice(0, maxNumOffsets);
@@ -146,7 +148,7 @@ function oldStyle(log: ReadableLog, { timestamp, maxNumOffsets }: Asked, found: 
   return ends.filter((offset) => found.offset === -1 || offset <= found.offset).slice(0, maxNumOffsets);
 }
 
-function refusal({ partitionIndex }: Asked, errorCode: ErrorCode): Answer {
+function refusal({ partitionIndex }: PartitionRequest, errorCode: ErrorCode): PartitionResponse {
   return { partitionIndex, errorCode, oldStyleOffsets: [], timestamp: -1, offset: -1, leaderEpoch: -1 };
 }
 

@@ -11,13 +11,13 @@ import {
 } from "../../../protocol/messages/offset_for_leader_epoch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { checkLeaderEpoch, notLedReason } from "../shared/leader_hint.ts";
+import { checkLeaderEpoch, notLeaderError } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof offsetForLeaderEpochRequest>;
 type Response = InputOf<typeof offsetForLeaderEpochResponse>;
-type Asked = Request["topics"][number]["partitions"][number];
-type Answer = Response["topics"][number]["partitions"][number];
+type PartitionRequest = Request["topics"][number]["partitions"][number];
+type PartitionResponse = Response["topics"][number]["partitions"][number];
 
 export function offsetForLeaderEpochHandler(
   broker: Pick<Broker, "groups" | "partitions" | "topics">,
@@ -28,10 +28,10 @@ export function offsetForLeaderEpochHandler(
     async handle(request, _, access) {
       const topics = [];
       for (const { topic, partitions } of request.topics) {
-        const answers: Answer[] = [];
+        const answers: PartitionResponse[] = [];
         const denial = !access.holds("ClusterAction", "cluster") && access.check("Describe", "topic", topic);
-        for (const asked of partitions) {
-          answers.push(denial ? answerOf(asked, denial) : await answer(broker, topic, asked));
+        for (const requested of partitions) {
+          answers.push(denial ? answerOf(requested, denial) : await answer(broker, topic, requested));
         }
         topics.push({ topic, partitions: answers });
       }
@@ -43,19 +43,24 @@ export function offsetForLeaderEpochHandler(
 async function answer(
   broker: Pick<Broker, "groups" | "partitions" | "topics">,
   topic: string,
-  asked: Asked,
-): Promise<Answer> {
-  const partition = readablePartition(broker, topic, asked.partition);
-  if (partition === undefined) return answerOf(asked, notLedReason(broker, topic, asked.partition));
-  const refused = checkLeaderEpoch(partition, asked.currentLeaderEpoch);
-  if (refused !== ErrorCode.NONE) return answerOf(asked, refused);
+  requested: PartitionRequest,
+): Promise<PartitionResponse> {
+  const partition = readablePartition(broker, topic, requested.partition);
+  if (partition === undefined) return answerOf(requested, notLeaderError(broker, topic, requested.partition));
+  const refused = checkLeaderEpoch(partition, requested.currentLeaderEpoch);
+  if (refused !== ErrorCode.NONE) return answerOf(requested, refused);
   const log = await partition.log();
-  if (typeof log === "number") return answerOf(asked, log);
-  if (partition.mayBeBehind) return answerOf(asked, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-  const { epoch, endOffset } = log.endOffsetForEpoch(asked.leaderEpoch);
-  return answerOf(asked, ErrorCode.NONE, epoch, endOffset);
+  if (typeof log === "number") return answerOf(requested, log);
+  if (partition.mayBeBehind) return answerOf(requested, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  const { epoch, endOffset } = log.endOffsetForEpoch(requested.leaderEpoch);
+  return answerOf(requested, ErrorCode.NONE, epoch, endOffset);
 }
 
-function answerOf({ partition }: Asked, errorCode: ErrorCode, leaderEpoch = -1, endOffset = -1): Answer {
+function answerOf(
+  { partition }: PartitionRequest,
+  errorCode: ErrorCode,
+  leaderEpoch = -1,
+  endOffset = -1,
+): PartitionResponse {
   return { errorCode, partition, leaderEpoch, endOffset };
 }

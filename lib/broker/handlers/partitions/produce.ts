@@ -15,11 +15,11 @@ import { andThen } from "../../../base/async/yielding.ts";
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
-import { preparationFor } from "../../../cluster/topics/batch_rules.ts";
+import { prepareParamsFor } from "../../../cluster/topics/batch_rules.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import type { ProducerIdentity } from "../../../coordinator/transactions/transaction.ts";
-import { CloseConnection, later, type Reply, type RequestContext } from "../../../network/server/handler.ts";
+import { CloseConnection, deferReply, type Reply, type RequestContext } from "../../../network/server/handler.ts";
 import {
   type ProduceRequest,
   produceRequest,
@@ -49,9 +49,9 @@ import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
 import { FirstSequences } from "../../partitions/first_sequences.ts";
 import type { Partition } from "../../partitions/partitions.ts";
-import { type Admission, participate } from "../../shards/transaction_participation.ts";
+import { type VerificationResult, verifyOrAddPartitions } from "../../shards/transaction_verification.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { currentLeader, nodeEndpoints, notLedReason, withoutStorageError } from "../shared/leader_hint.ts";
+import { currentLeader, nodeEndpoints, notLeaderError, withoutStorageError } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { produceErrorFor } from "../shared/transaction_errors.ts";
 
@@ -149,7 +149,7 @@ class Production {
     if (Math.abs(this.request.acks) > 1) this.#refuse(write, ErrorCode.INVALID_REQUIRED_ACKS);
   }
 
-  #write(admission: Admission | null): Reply<ProduceResponse> | Promise<Reply<ProduceResponse>> {
+  #write(admission: VerificationResult | null): Reply<ProduceResponse> | Promise<Reply<ProduceResponse>> {
     const prepared = this.#forEach((write) => this.#prepare(write, admission));
     const appended = andThen(prepared, () =>
       this.#forEach((write) => {
@@ -215,7 +215,7 @@ class Production {
   }
 
   /** Asks the coordinator whether the transaction includes the partitions. Returns null outside a transaction. */
-  #admission(): Admission | null | Promise<Admission> {
+  #admission(): VerificationResult | null | Promise<VerificationResult> {
     const { transactionalId } = this.request;
     if (transactionalId === null) return null;
     const joins = this.context.apiVersion >= JOINS_SINCE;
@@ -240,7 +240,7 @@ class Production {
     }
     if (producer === null) return null;
     for (const first of firsts) this.firstSequences.record(...first, joins);
-    return participate(this.broker, transactionalId, producer, participants, joins);
+    return verifyOrAddPartitions(this.broker, transactionalId, producer, participants, joins);
   }
 
   /** Returns the log that a write can go to at this moment. If there is none, the write is refused. */
@@ -249,26 +249,26 @@ class Production {
     if (reply.errorCode !== ErrorCode.NONE) return;
     if (topic === undefined || this.#isDeleted(topic)) return this.#refuse(write, this.#unknownTopic());
     const partition = this.broker.partitions.get(topic.name, reply.index);
-    if (partition === undefined) return this.#refuse(write, notLedReason(this.broker, topic.name, reply.index));
+    if (partition === undefined) return this.#refuse(write, notLeaderError(this.broker, topic.name, reply.index));
     const log = partition.log();
     if (log instanceof Promise) return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     return typeof log === "number" ? this.#refuse(write, log) : { topic, partition, log };
   }
 
-  #prepare(write: Write, admission: Admission | null): void | Promise<void> {
+  #prepare(write: Write, admission: VerificationResult | null): void | Promise<void> {
     const target = this.#target(write);
     if (target === undefined || !this.#isAdmitted(write, target.topic, admission)) return;
     if (this.#growthBytes > MAX_GROWTH_BYTES) return this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
     const { batchThread, clock } = this.broker;
     const { records, reply } = write;
-    const preparation = preparationFor(target.topic, reply.index, {
+    const prepareParams = prepareParamsFor(target.topic, reply.index, {
       apiVersion: this.context.apiVersion,
       nowMs: clock.wallMs(),
     });
     // A client may disconnect right after a request with acks=0.
     const isWanted = () =>
       reply.errorCode === ErrorCode.NONE && (this.request.acks === 0 || !this.context.signal.aborted);
-    const outcome = batchThread.run("prepare", [records, preparation], isWanted);
+    const outcome = batchThread.run("prepare", [records, prepareParams], isWanted);
     if (!(outcome instanceof Promise)) return this.#prepared(write, target.log, outcome);
     return this.#waitFor(outcome.then((done) => this.#prepared(write, target.log, done)), write);
   }
@@ -280,7 +280,7 @@ class Production {
     this.#growthBytes += outcome.batch.length - (write.records?.length ?? 0);
   }
 
-  #append(write: Write, admission: Admission | null): void {
+  #append(write: Write, admission: VerificationResult | null): void {
     const { batch, destination, reply } = write;
     const target = this.#target(write);
     if (target === undefined || batch === null) return;
@@ -314,7 +314,7 @@ class Production {
   }
 
   /** Refuses a transactional batch unless its transaction is open and includes the partition. */
-  #isAdmitted(write: Write, topic: Topic, admission: Admission | null): boolean {
+  #isAdmitted(write: Write, topic: Topic, admission: VerificationResult | null): boolean {
     if (write.records === null || transactionalProducerOf(write.records) === null) return true;
     const refusal = admission?.refusalOf({ topic: topic.name, partition: write.reply.index }) ??
       ErrorCode.INVALID_PRODUCER_ID_MAPPING;
@@ -391,7 +391,7 @@ class Production {
       // No response can carry the error. A closed connection makes the producer refresh its metadata.
       throw new CloseConnection("a produce request with acks=0 failed");
     }
-    return this.#syncs.length === 0 ? this.#reply() : later(Promise.all(this.#syncs).then(() => this.#reply()));
+    return this.#syncs.length === 0 ? this.#reply() : deferReply(Promise.all(this.#syncs).then(() => this.#reply()));
   }
 
   #count(): void {

@@ -4,7 +4,7 @@ import { operationBits } from "../../../security/authorization/acl.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 
 /** The field's value if it was not requested. */
-export const NOT_ASKED = -2147483648;
+export const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 const COMMON = operationBits("Describe", "DescribeConfigs", "AlterConfigs");
 const supported = {

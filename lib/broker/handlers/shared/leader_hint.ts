@@ -6,7 +6,7 @@ import type { Broker } from "./served_broker.ts";
 import { brokerAddresses } from "./topic_metadata.ts";
 
 /** A partition's part of a Produce or Fetch response. */
-export interface WithLeader {
+export interface ResponseWithLeader {
   readonly currentLeader: { readonly leaderId: number; readonly leaderEpoch: number };
 }
 
@@ -30,7 +30,7 @@ export function currentLeader(
 }
 
 /** Returns the error for a partition that this broker does not lead, depending on whether it exists. */
-export function notLedReason({ topics }: Pick<Broker, "topics">, topic: string, index: number): ErrorCode {
+export function notLeaderError({ topics }: Pick<Broker, "topics">, topic: string, index: number): ErrorCode {
   const partitionCount = topics.readable.get(topic)?.partitionCount ?? 0;
   return index >= 0 && index < partitionCount ? ErrorCode.NOT_LEADER_OR_FOLLOWER : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
@@ -44,7 +44,7 @@ export function withoutStorageError(errorCode: ErrorCode): ErrorCode {
 export function nodeEndpoints(
   broker: Pick<Broker, "cluster">,
   context: RequestContext,
-  parts: Iterable<WithLeader>,
+  parts: Iterable<ResponseWithLeader>,
 ): NodeEndpoint[] {
   let named: Set<number> | null = null;
   for (const { currentLeader } of parts) {

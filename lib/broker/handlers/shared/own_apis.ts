@@ -9,7 +9,7 @@ import { Jobs, type Progress } from "../../backup/snapshots/jobs.ts";
 import type { CheckingHandler } from "./guard.ts";
 
 /** ApiVersions lists kaas's own APIs only to kaas's own tools. */
-export function isOwnTool({ clientId }: RequestContext): boolean {
+export function isKaasTool({ clientId }: RequestContext): boolean {
   return clientId === "kaas-admin" || clientId === "kaas-console";
 }
 
@@ -23,14 +23,14 @@ export function jobHandler<Request extends { readonly jobId: string }>(
   broker: { readonly jobs: Jobs },
   request: Message<Request, unknown>,
   response: Message<unknown, Outcome>,
-  run: (order: Request, access: Access, progress: Progress) => Promise<unknown>,
+  run: (params: Request, access: Access, progress: Progress) => Promise<unknown>,
 ): CheckingHandler<Request, Outcome> {
   return {
     request,
     response,
-    isListedFor: isOwnTool,
-    handle(order, { principal }, access) {
-      const refusal = broker.jobs.start(principal.name, order.jobId, (progress) => run(order, access, progress));
+    isListedFor: isKaasTool,
+    handle(params, { principal }, access) {
+      const refusal = broker.jobs.start(principal.name, params.jobId, (progress) => run(params, access, progress));
       return refusal === null ? {} : { errorCode: refusal.errorCode, errorMessage: refusal.message };
     },
   };
@@ -43,7 +43,7 @@ export function describeJobHandler(
     request: describeJobRequest,
     response: describeJobResponse,
     largeReplies: true,
-    isListedFor: isOwnTool,
+    isListedFor: isKaasTool,
     async handle({ jobId }, { principal }) {
       const { progress, outcome } = await broker.jobs.describe(principal.name, jobId);
       if (outcome === null || !isRefusal(outcome)) return { progress, result: outcome };

@@ -18,7 +18,7 @@ export function repeatedKeys<T>(items: readonly T[], keyOf: (item: T) => string)
  * The answers of one response. Kafka answers a repeated key each time, so a small request could ask for gigabytes. Any
  * handler whose answer to one item can be large must use this, or drop the repeats.
  */
-export class RepeatedAnswers {
+export class RepeatedKeyResponses {
   readonly #answers = new Map<unknown, { readonly answer: unknown; bytes?: number }>();
   #repeatedBytes = 0;
 

@@ -39,7 +39,7 @@ import type { ReadablePartition } from "../../partitions/readable_partition.ts";
 import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { ProducerIds } from "../../shards/producer_ids.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
-import type { TransactionGuards } from "../../shards/transaction_guards.ts";
+import type { VerificationGuards } from "../../shards/verification_guards.ts";
 import { SharePartitions } from "../../shares/share_partitions.ts";
 
 /** The state and services of the running broker. */
@@ -74,7 +74,7 @@ export interface Broker {
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;
   readonly transactions: TransactionCoordinators;
-  readonly guards: TransactionGuards;
+  readonly verificationGuards: VerificationGuards;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly jobs: Jobs;

@@ -53,7 +53,7 @@ export async function getOrCreateTopic(
  * Runs a change under its request's timeout. `change` gets the time after which it must no longer begin to commit. A
  * timeout of 0 or less asks not to wait, and the change continues in the background.
  */
-export function changeWithin<T>(
+export function changeWithTimeout<T>(
   clock: Clock,
   timeoutMs: number,
   change: (timeoutMs?: number) => Promise<T>,

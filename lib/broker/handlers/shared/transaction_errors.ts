@@ -3,7 +3,7 @@
 import { ErrorCode } from "../../../base/errors.ts";
 
 /** The error codes that a request version supports. */
-export interface KnownErrors {
+export interface SupportedErrors {
   /** PRODUCER_FENCED (KIP-588); without it, INVALID_PRODUCER_EPOCH. */
   readonly knowsFenced: boolean;
   /** TRANSACTION_ABORTABLE (KIP-890); without it, INVALID_TXN_STATE. */
@@ -11,7 +11,7 @@ export interface KnownErrors {
 }
 
 /** Returns the error code for the response. */
-export function transactionErrorFor(errorCode: ErrorCode, { knowsFenced, knowsAbortable }: KnownErrors): ErrorCode {
+export function transactionErrorFor(errorCode: ErrorCode, { knowsFenced, knowsAbortable }: SupportedErrors): ErrorCode {
   if (errorCode === ErrorCode.PRODUCER_FENCED && !knowsFenced) return ErrorCode.INVALID_PRODUCER_EPOCH;
   if (errorCode === ErrorCode.TRANSACTION_ABORTABLE && !knowsAbortable) return ErrorCode.INVALID_TXN_STATE;
   return errorCode;

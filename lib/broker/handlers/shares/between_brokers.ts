@@ -1,7 +1,7 @@
 /** The requests with which brokers serve share groups together. */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import {
   appendDeadLettersRequest,
   appendDeadLettersResponse,
@@ -23,7 +23,7 @@ export function shareStateHandler(
     response: shareStateResponse,
     betweenBrokers: true,
     handle: (request) =>
-      later(broker.shares.state(request).then((results) => ({ errorCode: ErrorCode.NONE, results }))),
+      deferReply(broker.shares.state(request).then((results) => ({ errorCode: ErrorCode.NONE, results }))),
   };
 }
 
@@ -48,6 +48,6 @@ export function appendDeadLettersHandler(
     response: appendDeadLettersResponse,
     betweenBrokers: true,
     hasRecords: true,
-    handle: (request) => later(broker.shares.deadLetters.append({ ...request, batch: request.batch.slice() })),
+    handle: (request) => deferReply(broker.shares.deadLetters.append({ ...request, batch: request.batch.slice() })),
   };
 }

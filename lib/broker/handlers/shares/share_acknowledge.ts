@@ -1,7 +1,7 @@
 /** ShareAcknowledge (1–2): acknowledges records without fetching, and responds when that is durable. */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import {
   shareAcknowledgeRequest,
   shareAcknowledgeResponse,
@@ -10,11 +10,11 @@ import {
 import type { InputOf } from "../../../protocol/schema.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { acknowledge, type Acknowledging, byTopic, namedPartitions } from "./acknowledging.ts";
+import { acknowledge, type AcknowledgeRequest, byTopic, namedPartitions } from "./acknowledgements.ts";
 
 export function shareAcknowledgeHandler(
   broker: Broker,
-): CheckingHandler<Acknowledging, InputOf<typeof shareAcknowledgeResponse>> {
+): CheckingHandler<AcknowledgeRequest, InputOf<typeof shareAcknowledgeResponse>> {
   return {
     request: shareAcknowledgeRequest,
     response: shareAcknowledgeResponse,
@@ -24,7 +24,7 @@ export function shareAcknowledgeHandler(
       const named = namedPartitions(request);
       const { saved } = await acknowledge(broker, request, context, access, named);
       const closed = request.shareSessionEpoch === ShareSessionEpoch.close && sessions.close(session);
-      return later(
+      return deferReply(
         Promise.all([saved, closed]).then(([refusals]) => {
           const parts = named.map((one, at) => ({
             ...one,

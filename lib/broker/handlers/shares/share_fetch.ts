@@ -5,7 +5,7 @@
 
 import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
-import { later, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
+import { deferReply, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
 import {
   AcquireMode,
   shareFetchRequest,
@@ -20,7 +20,7 @@ import { type SessionPartition, shareKey, type ShareSession } from "../../shares
 import type { CheckingHandler } from "../shared/guard.ts";
 import { MAX_REFUSED_IN_SESSION, maxResponseBytes } from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { acknowledge, byTopic, type NamedPartition, namedPartitions, unreadable } from "./acknowledging.ts";
+import { acknowledge, byTopic, type NamedPartition, namedPartitions, shareReadRefusal } from "./acknowledgements.ts";
 
 type Request = ValueOf<typeof shareFetchRequest>;
 type Response = InputOf<typeof shareFetchResponse>;
@@ -41,10 +41,10 @@ export function shareFetchHandler(broker: Broker): CheckingHandler<Request, Resp
       if (problem !== null) throw new KafkaError(ErrorCode.INVALID_REQUEST, problem);
       const session = await sessionOf(broker, request, context, named);
       const { saved } = await acknowledge(broker, request, context, access, acknowledged);
-      const fetching = new ShareFetching(broker, request, context, access, session);
+      const fetching = new ShareFetchOperation(broker, request, context, access, session);
       const isLast = request.shareSessionEpoch === ShareSessionEpoch.close;
       const fetched = isLast ? broker.shares.sessions.close(session) : request.isRenewAck || fetching.run();
-      return later(Promise.all([saved, fetched]).then(([refusals]) => fetching.reply(acknowledged, refusals)));
+      return deferReply(Promise.all([saved, fetched]).then(([refusals]) => fetching.reply(acknowledged, refusals)));
     },
   };
 }
@@ -78,7 +78,7 @@ async function sessionOf(
 }
 
 /** The fetch of one request. */
-class ShareFetching {
+class ShareFetchOperation {
   /** Null for a partition without records. */
   readonly #outcomes = new Map<SessionPartition, Delivery | Refusal | null>();
   #bytes = 0;
@@ -163,7 +163,7 @@ class ShareFetching {
     const all = [...this.session.partitions.values()];
     const opening: Promise<unknown>[] = [];
     for (const one of all) {
-      const refusal = unreadable(broker, access, one);
+      const refusal = shareReadRefusal(broker, access, one);
       this.#outcomes.set(one, refusal);
       if (refusal !== null) continue;
       opening.push(
@@ -212,7 +212,7 @@ class ShareFetching {
         for (const { first, end } of outcome.runs) maxRecords -= end - first;
         // The partition goes to the back, so that none starves.
         if (partitions.delete(shareKey(one))) partitions.set(shareKey(one), one);
-        if (outcome.isSuspect) return;
+        if (outcome.isNearDeliveryLimit) return;
       }
     }
   }

@@ -13,14 +13,14 @@ import {
 } from "../../../protocol/messages/share_offsets.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { askLeaders, partitionsOfTopics, removeShareState } from "../../shares/share_offsets.ts";
+import { fetchShareStatuses, partitionsOfTopics, removeShareState } from "../../shares/share_offsets.ts";
 import { noShareStatus } from "../../shares/share_partitions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { isOwnTool } from "../shared/own_apis.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { isKaasTool } from "../shared/own_apis.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-type AskedGroup = ValueOf<typeof describeShareGroupOffsetsRequest>["groups"][number];
+type GroupRequest = ValueOf<typeof describeShareGroupOffsetsRequest>["groups"][number];
 
 /** DescribeShareGroupOffsets (0–1): start offsets and lag. The tools of kaas also learn what is locked, and by whom. */
 export function describeShareGroupOffsetsHandler(
@@ -34,7 +34,7 @@ export function describeShareGroupOffsetsHandler(
     response: describeShareGroupOffsetsResponse,
     largeReplies: true,
     async handle(request, context, access) {
-      const answers = new RepeatedAnswers();
+      const answers = new RepeatedKeyResponses();
       const groups = [];
       const whole = new Map<string, Awaited<ReturnType<typeof describe>>>();
       for (const asked of request.groups) {
@@ -45,7 +45,7 @@ export function describeShareGroupOffsetsHandler(
         if (context.connectionState.waits.isClosed) return null;
         const { groupId, topics } = asked;
         const answer = (topics === null && whole.get(groupId)) ||
-          await describe(broker, access, asked, isOwnTool(context));
+          await describe(broker, access, asked, isKaasTool(context));
         if (topics === null) whole.set(groupId, answer);
         groups.push(answers.of(answer, () => answer));
       }
@@ -54,7 +54,7 @@ export function describeShareGroupOffsetsHandler(
   };
 }
 
-async function describe(broker: Broker, access: Access, { groupId, topics }: AskedGroup, hasDetails: boolean) {
+async function describe(broker: Broker, access: Access, { groupId, topics }: GroupRequest, hasDetails: boolean) {
   const { shares } = broker;
   const { availability, shareTopics } = broker.groups.of(groupId);
   const errorCode = access.check("Describe", "group", groupId) || availability;
@@ -159,7 +159,7 @@ export function deleteShareGroupOffsetsHandler(
   };
 }
 
-/** Like {@link askLeaders}, once for each partition. Returns a look-up. */
+/** Like {@link fetchShareStatuses}, once for each partition. Returns a look-up. */
 async function statuses(
   { shares }: Broker,
   groupId: string,
@@ -167,7 +167,7 @@ async function statuses(
   options = { resets: false },
 ) {
   const distinct = new Map(positions.map((one) => [partitionKey(one), one]));
-  const found = await askLeaders(shares, groupId, [...distinct.values()], options);
+  const found = await fetchShareStatuses(shares, groupId, [...distinct.values()], options);
   const byKey = new Map(distinct.keys().map((key, at) => [key, found[at]]));
   return (topic: string, partition: number) => byKey.get(partitionKey({ topic, partition }));
 }

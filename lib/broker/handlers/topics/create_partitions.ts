@@ -15,7 +15,7 @@ import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { changeWithin, planContext } from "../shared/topic_creation.ts";
+import { changeWithTimeout, planContext } from "../shared/topic_creation.ts";
 
 type CreatePartitionsRequest = ValueOf<typeof createPartitionsRequest>;
 type CreatePartitionsResponse = InputOf<typeof createPartitionsResponse>;
@@ -77,7 +77,7 @@ async function grow(
     const plan = planPartitions(spec, { ...present, replicationFactor }, cluster);
     return isRefusal(plan) ? plan : quota.take(spec.count - present.partitionCount) ?? plan;
   };
-  const outcome = await changeWithin(
+  const outcome = await changeWithTimeout(
     broker.clock,
     timeoutMs,
     (ms) =>

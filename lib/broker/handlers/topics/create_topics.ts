@@ -16,7 +16,7 @@ import { ZERO_UUID } from "../../../protocol/schema.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import { repeatedKeys } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { allowsCreation, changeWithin, createTopic, planContext } from "../shared/topic_creation.ts";
+import { allowsCreation, changeWithTimeout, createTopic, planContext } from "../shared/topic_creation.ts";
 
 type CreateTopicsRequest = ValueOf<typeof createTopicsRequest>;
 type CreateTopicsResponse = InputOf<typeof createTopicsResponse>;
@@ -58,7 +58,7 @@ export function createTopicsHandler(
         const audit = audited(access, "topic created", { topic: spec.name });
         const outcome = request.validateOnly
           ? preview(broker, spec)
-          : await changeWithin(broker.clock, request.timeoutMs, (ms) =>
+          : await changeWithTimeout(broker.clock, request.timeoutMs, (ms) =>
             createTopic(broker, spec, quota, ms).then(audit));
         if (isRefusal(outcome)) return refused(spec.name, outcome);
         const result = created(outcome, spec, describe(outcome));

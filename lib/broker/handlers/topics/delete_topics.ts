@@ -13,7 +13,7 @@ import { ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import { audited, type CheckingHandler, TOPIC_DENIED } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
-import { changeWithin } from "../shared/topic_creation.ts";
+import { changeWithTimeout } from "../shared/topic_creation.ts";
 
 type DeleteTopicsRequest = ValueOf<typeof deleteTopicsRequest>;
 type DeleteTopicsResponse = InputOf<typeof deleteTopicsResponse>;
@@ -52,7 +52,7 @@ export function deleteTopicsHandler(
         const excess = quota.take(topic.partitionCount);
         if (excess !== null) return result(topic, excess);
         const audit = audited(access, "topic deleted", { topic: topic.name });
-        const refusal = await changeWithin(
+        const refusal = await changeWithTimeout(
           broker.clock,
           request.timeoutMs,
           (ms) => broker.topics.delete(topic, ms).then(audit),

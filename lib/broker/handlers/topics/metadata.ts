@@ -14,7 +14,7 @@ import { metadataRequest, metadataResponse } from "../../../protocol/messages/me
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { MutationQuota } from "../../../security/quotas/client_quotas.ts";
-import { authorizedOperations, NOT_ASKED } from "../shared/authorized_operations.ts";
+import { AUTHORIZED_OPERATIONS_OMITTED, authorizedOperations } from "../shared/authorized_operations.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { allowsCreation, getOrCreateTopic } from "../shared/topic_creation.ts";
@@ -67,7 +67,7 @@ export function metadataHandler(broker: MetadataBroker): CheckingHandler<Metadat
         topics,
         clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
           ? authorizedOperations(access, "cluster")
-          : NOT_ASKED,
+          : AUTHORIZED_OPERATIONS_OMITTED,
         errorCode: ErrorCode.NONE,
       };
     },
@@ -143,12 +143,19 @@ function known(broker: MetadataBroker, topic: Topic): TopicMetadata {
       partitionIndex,
       ...partitionMetadata(broker, topic, partitionIndex),
     })),
-    topicAuthorizedOperations: NOT_ASKED,
+    topicAuthorizedOperations: AUTHORIZED_OPERATIONS_OMITTED,
   };
 }
 
 function refused(
   { errorCode, name, topicId }: { errorCode: ErrorCode; name: string | null; topicId: string },
 ): TopicMetadata {
-  return { errorCode, name, topicId, isInternal: false, partitions: [], topicAuthorizedOperations: NOT_ASKED };
+  return {
+    errorCode,
+    name,
+    topicId,
+    isInternal: false,
+    partitions: [],
+    topicAuthorizedOperations: AUTHORIZED_OPERATIONS_OMITTED,
+  };
 }

@@ -1,7 +1,7 @@
 /** AddOffsetsToTxn (0–4): adds a group's offsets to a transaction. Responds once that is durable. */
 
 import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
-import { type Handler, later } from "../../../network/server/handler.ts";
+import { deferReply, type Handler } from "../../../network/server/handler.ts";
 import { addOffsetsToTxnRequest, addOffsetsToTxnResponse } from "../../../protocol/messages/add_offsets_to_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -17,7 +17,7 @@ export function addOffsetsToTxnHandler(broker: Pick<Broker, "transactions">): Ha
   return {
     request: addOffsetsToTxnRequest,
     response: addOffsetsToTxnResponse,
-    handle: (request, { apiVersion }) => later(add(broker, request, apiVersion)),
+    handle: (request, { apiVersion }) => deferReply(add(broker, request, apiVersion)),
   };
 }
 

@@ -9,7 +9,7 @@ import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { GROUP_SHARD_COUNT, GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
@@ -23,19 +23,19 @@ import { transactionErrorFor } from "../shared/transaction_errors.ts";
 type Request = ValueOf<typeof addPartitionsToTxnRequest>;
 type Response = InputOf<typeof addPartitionsToTxnResponse>;
 type TopicResults = Response["resultsByTopicV3AndBelow"] & unknown[];
-type Serving = Pick<Broker, "transactions" | "topics">;
+type Dependencies = Pick<Broker, "transactions" | "topics">;
 
 /** First version that is sent by brokers and carries several transactions. */
 const SEVERAL_SINCE = 4;
 /** First version that supports PRODUCER_FENCED (KIP-588). */
 const FENCED_SINCE = 2;
 
-export function addPartitionsToTxnHandler(broker: Serving): CheckingHandler<Request, Response> {
+export function addPartitionsToTxnHandler(broker: Dependencies): CheckingHandler<Request, Response> {
   return {
     request: addPartitionsToTxnRequest,
     response: addPartitionsToTxnResponse,
     handle: (request, { apiVersion }, access) =>
-      later(
+      deferReply(
         apiVersion < SEVERAL_SINCE
           ? one(broker, request, apiVersion, access)
           : several(broker, request, apiVersion, access),
@@ -43,7 +43,7 @@ export function addPartitionsToTxnHandler(broker: Serving): CheckingHandler<Requ
   };
 }
 
-async function one(broker: Serving, request: Request, apiVersion: number, access: Access): Promise<Response> {
+async function one(broker: Dependencies, request: Request, apiVersion: number, access: Access): Promise<Response> {
   const topicResults = await answer(
     broker,
     {
@@ -64,7 +64,7 @@ async function one(broker: Serving, request: Request, apiVersion: number, access
   };
 }
 
-async function several(broker: Serving, request: Request, apiVersion: number, access: Access): Promise<Response> {
+async function several(broker: Dependencies, request: Request, apiVersion: number, access: Access): Promise<Response> {
   if (!access.allows("ClusterAction", "cluster")) throw new KafkaError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED);
   if (!access.mayActAsBroker && request.transactions.some(({ verifyOnly }) => verifyOnly)) {
     throw new KafkaError(access.denyInternalCall());
@@ -77,7 +77,7 @@ async function several(broker: Serving, request: Request, apiVersion: number, ac
 }
 
 async function answer(
-  { transactions, topics }: Serving,
+  { transactions, topics }: Dependencies,
   asked: Request["transactions"][number],
   apiVersion: number,
   access: Access,

@@ -10,7 +10,7 @@ import {
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { RepeatedAnswers } from "../shared/repeated_keys.ts";
+import { RepeatedKeyResponses } from "../shared/repeated_keys.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 type Request = ValueOf<typeof describeTransactionsRequest>;
@@ -47,7 +47,7 @@ export function describeTransactionsHandler(
     response: describeTransactionsResponse,
     largeReplies: true,
     handle({ transactionalIds }, _, access) {
-      const answers = new RepeatedAnswers();
+      const answers = new RepeatedKeyResponses();
       const transactionStates = transactionalIds.map((id) => answers.of(id, () => describe(id, access)));
       return { throttleTimeMs: 0, transactionStates };
     },

@@ -1,6 +1,6 @@
 /** EndTxn (0–5): commits or aborts a transaction. Version 5 bumps the producer epoch and returns it (KIP-890). */
 
-import { type Handler, later } from "../../../network/server/handler.ts";
+import { deferReply, type Handler } from "../../../network/server/handler.ts";
 import { endTxnRequest, endTxnResponse } from "../../../protocol/messages/end_txn.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -18,7 +18,7 @@ export function endTxnHandler(broker: Pick<Broker, "transactions">): Handler<Req
   return {
     request: endTxnRequest,
     response: endTxnResponse,
-    handle: (request, { apiVersion }) => later(end(broker, request, apiVersion)),
+    handle: (request, { apiVersion }) => deferReply(end(broker, request, apiVersion)),
   };
 }
 

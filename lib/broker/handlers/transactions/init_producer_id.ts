@@ -4,7 +4,7 @@
  * lib/coordinator/transactions/transaction.ts. Two-phase commit (KIP-939) is not supported.
  */
 import { ErrorCode } from "../../../base/errors.ts";
-import { later } from "../../../network/server/handler.ts";
+import { deferReply } from "../../../network/server/handler.ts";
 import { initProducerIdRequest, initProducerIdResponse } from "../../../protocol/messages/init_producer_id.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { newProducerId } from "../../shards/transaction_coordinators.ts";
@@ -14,22 +14,22 @@ import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
 type Request = ValueOf<typeof initProducerIdRequest>;
 type Response = InputOf<typeof initProducerIdResponse>;
-type Serving = Pick<Broker, "producerIds" | "transactions" | "logger">;
+type Dependencies = Pick<Broker, "producerIds" | "transactions" | "logger">;
 
 /** First version that supports PRODUCER_FENCED (KIP-588). */
 const FENCED_SINCE = 4;
 
-export function initProducerIdHandler(broker: Serving): CheckingHandler<Request, Response> {
+export function initProducerIdHandler(broker: Dependencies): CheckingHandler<Request, Response> {
   return {
     request: initProducerIdRequest,
     response: initProducerIdResponse,
     denied: (_, errorCode) => refusal(errorCode),
-    handle: (request, { apiVersion }) => later(init(broker, request, apiVersion)),
+    handle: (request, { apiVersion }) => deferReply(init(broker, request, apiVersion)),
   };
 }
 
 async function init(
-  { producerIds, transactions, logger }: Serving,
+  { producerIds, transactions, logger }: Dependencies,
   { transactionalId, transactionTimeoutMs: timeoutMs, producerId, producerEpoch, enable2Pc, keepPreparedTxn }: Request,
   apiVersion: number,
 ): Promise<Response> {

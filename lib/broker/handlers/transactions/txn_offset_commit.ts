@@ -8,11 +8,11 @@ import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { groupParticipant } from "../../../cluster/membership/shard_layout.ts";
 import type { OffsetToCommit } from "../../../coordinator/groups/coordinator.ts";
-import { later, type Reply } from "../../../network/server/handler.ts";
+import { deferReply, type Reply } from "../../../network/server/handler.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../protocol/messages/txn_offset_commit.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
-import { participate } from "../../shards/transaction_participation.ts";
+import { verifyOrAddPartitions } from "../../shards/transaction_verification.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { deniedCommit } from "../shared/offset_topics.ts";
 import type { Broker } from "../shared/served_broker.ts";
@@ -20,13 +20,13 @@ import { transactionErrorFor } from "../shared/transaction_errors.ts";
 
 type Request = ValueOf<typeof txnOffsetCommitRequest>;
 type Response = InputOf<typeof txnOffsetCommitResponse>;
-type Serving = Pick<
+type Dependencies = Pick<
   Broker,
   | "clock"
   | "cluster"
   | "config"
   | "groups"
-  | "guards"
+  | "verificationGuards"
   | "links"
   | "nodeId"
   | "partitions"
@@ -43,7 +43,7 @@ const JOINS_SINCE = 5;
 /** First version with topic ids and the errors for member epochs (KIP-1319). */
 const TOPIC_IDS_SINCE = 6;
 
-export function txnOffsetCommitHandler(broker: Serving): CheckingHandler<Request, Response> {
+export function txnOffsetCommitHandler(broker: Dependencies): CheckingHandler<Request, Response> {
   return {
     request: txnOffsetCommitRequest,
     response: txnOffsetCommitResponse,
@@ -53,7 +53,12 @@ export function txnOffsetCommitHandler(broker: Serving): CheckingHandler<Request
 }
 
 /** Resolves when the offsets are queued for the journal, so that the next request cannot overtake them. */
-async function commit(broker: Serving, request: Request, apiVersion: number, access: Access): Promise<Reply<Response>> {
+async function commit(
+  broker: Dependencies,
+  request: Request,
+  apiVersion: number,
+  access: Access,
+): Promise<Reply<Response>> {
   const { groups, topics } = broker;
   const { transactionalId, groupId, producerId } = request;
   const offsets: OffsetToCommit[] = [];
@@ -88,7 +93,7 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   const participant = groupParticipant(groupId);
   const admission = refusal !== ErrorCode.NONE
     ? null
-    : await participate(broker, transactionalId, request, [participant], apiVersion >= JOINS_SINCE);
+    : await verifyOrAddPartitions(broker, transactionalId, request, [participant], apiVersion >= JOINS_SINCE);
   // No await between this check and the commit: offsets added after the end marker would stay pending forever.
   const verdict = refusal || groups.of(groupId).availability || (admission?.refusalOf(participant) ?? ErrorCode.NONE);
   // Drop offsets of a topic that was deleted meanwhile, or a new topic with its name would inherit them.
@@ -107,7 +112,7 @@ async function commit(broker: Serving, request: Request, apiVersion: number, acc
   admission?.release();
   const late = ErrorCode.COORDINATOR_NOT_AVAILABLE;
   const limitMs = broker.config.get("offsets.commit.timeout.ms");
-  return later(
+  return deferReply(
     within(broker.clock, limitMs, Promise.resolve(committing), late).then((outcome) => {
       let taken = 0;
       results.forEach((result, at) => {

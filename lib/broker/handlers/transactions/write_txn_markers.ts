@@ -7,7 +7,7 @@ import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../protocol/messages/write_txn_markers.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
-import { type EndingBroker, endLocally } from "../../shards/transaction_markers.ts";
+import { type MarkerContext, writeLocalMarker } from "../../shards/transaction_markers.ts";
 import type { AccessRule, CheckingHandler } from "../shared/guard.ts";
 
 type Request = ValueOf<typeof writeTxnMarkersRequest>;
@@ -19,7 +19,7 @@ export const onlyBrokersCommit: AccessRule<Request> = (access, { markers }) =>
     ? ErrorCode.NONE
     : access.denyInternalCall();
 
-export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Request, Response> {
+export function writeTxnMarkersHandler(broker: MarkerContext): CheckingHandler<Request, Response> {
   return {
     request: writeTxnMarkersRequest,
     response: writeTxnMarkersResponse,
@@ -40,7 +40,7 @@ export function writeTxnMarkersHandler(broker: EndingBroker): CheckingHandler<Re
 }
 
 async function write(
-  broker: EndingBroker,
+  broker: MarkerContext,
   asked: Request["markers"][number],
   decidedMs: number,
   items: YieldingItems,
@@ -61,7 +61,7 @@ async function write(
       partitionIndex,
       errorCode: marker === null
         ? ErrorCode.INVALID_PRODUCER_ID_MAPPING
-        : await endLocally(broker, { topic: name, partition: partitionIndex }, marker),
+        : await writeLocalMarker(broker, { topic: name, partition: partitionIndex }, marker),
     })),
   }));
   return { producerId, topics };

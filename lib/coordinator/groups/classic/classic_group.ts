@@ -16,7 +16,6 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
-import { ClassicAnswers, joinReplyFor } from "./classic_answers.ts";
 import { ClassicMembers } from "./classic_members.ts";
 import type {
   GroupEffects,
@@ -26,6 +25,7 @@ import type {
   LeavingMember,
   SyncRequest,
 } from "./classic_requests.ts";
+import { ClassicResponder, joinReplyFor } from "./classic_responder.ts";
 import { GroupMember, type MemberMetadata, type MemberProtocol, NO_BYTES } from "./group_member.ts";
 import { InitialDelay } from "./initial_delay.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./replies.ts";
@@ -54,7 +54,7 @@ export class ClassicGroup {
   readonly #members = new ClassicMembers();
   readonly members: ReadonlyMap<string, GroupMember> = this.#members.byId;
   readonly #pending = new ReservedMemberIds();
-  readonly #answers: ClassicAnswers;
+  readonly #answers: ClassicResponder;
   #roundEndMs = Infinity;
   #initial: InitialDelay | null = null;
   #syncEndMs = Infinity;
@@ -62,7 +62,7 @@ export class ClassicGroup {
   #isInherited = false;
 
   constructor(readonly groupId: string, readonly effects: GroupEffects, wallMs: number) {
-    this.#answers = new ClassicAnswers(effects);
+    this.#answers = new ClassicResponder(effects);
     this.emptySinceMs = wallMs;
   }
 
@@ -147,7 +147,7 @@ export class ClassicGroup {
       case "PreparingRebalance":
         return answer(refusedSync(ErrorCode.REBALANCE_IN_PROGRESS));
       case "CompletingRebalance":
-        if (memberId === this.leaderId && bytesIn(assignments) > MAX_GROUP_BYTES) {
+        if (memberId === this.leaderId && assignmentBytes(assignments) > MAX_GROUP_BYTES) {
           return answer(refusedSync(ErrorCode.MESSAGE_TOO_LARGE));
         }
         this.#wakeBy(member.renewSession(nowMs));
@@ -459,6 +459,6 @@ function disagree(a: string | null, b: string | null): boolean {
   return a !== null && b !== null && a !== b;
 }
 
-export function bytesIn(assignments: SyncRequest["assignments"]): number {
+export function assignmentBytes(assignments: SyncRequest["assignments"]): number {
   return assignments.reduce((sum, { assignment }) => sum + assignment.length, 0);
 }

@@ -88,7 +88,10 @@ export class ClassicProtocolAdapter {
       errorCode: ErrorCode.NONE,
       protocolType: CONSUMER_PROTOCOL_TYPE,
       protocolName: protocols[0].name,
-      assignment: writeAssignment(subscriptionOf(protocols)?.version ?? 0, namedOf(assigned, this.group.topics)),
+      assignment: writeAssignment(
+        subscriptionOf(protocols)?.version ?? 0,
+        toNamedPartitions(assigned, this.group.topics),
+      ),
     };
   }
 
@@ -198,7 +201,7 @@ export function partitionsOf(named: readonly NamedPartitions[], topics: TopicVie
 }
 
 /** Converts topic ids to names. Omits deleted topics. */
-export function namedOf(partitions: TopicPartitions, topics: TopicView): NamedPartitions[] {
+export function toNamedPartitions(partitions: TopicPartitions, topics: TopicView): NamedPartitions[] {
   return Array.from(partitions).flatMap(([topicId, indexes]) => {
     const topic = topics.byId(topicId)?.name;
     return topic === undefined ? [] : { topic, partitions: [...indexes].sort((a, b) => a - b) };

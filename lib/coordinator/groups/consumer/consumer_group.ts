@@ -7,7 +7,7 @@ import { ErrorCode } from "../../../base/errors.ts";
 import { memoryOfClassic } from "../classic/classic_members.ts";
 import type { Assignor } from "../membership/assignor.ts";
 import type { MembershipSettings } from "../membership/group_membership.ts";
-import { clientAfter, handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
+import { clientMetadataAfter, handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
 import { JOINING_EPOCH } from "../membership/member.ts";
 import type { HeartbeatReply } from "../membership/replies.ts";
 import { SubscribingGroup, topicNamesAfter } from "../membership/subscribing_group.ts";
@@ -123,7 +123,7 @@ export class ConsumerGroup extends SubscribingGroup<ConsumerMetadata> {
 function metadataAfter(before: ConsumerMetadata | undefined, heartbeat: ConsumerHeartbeat): ConsumerMetadata {
   const regex = (heartbeat.regex ?? before?.regex) || null;
   return {
-    ...clientAfter(before, heartbeat),
+    ...clientMetadataAfter(before, heartbeat),
     topicNames: topicNamesAfter(before?.topicNames ?? [], heartbeat.topicNames),
     regex,
     ...regex !== null && heartbeat.user !== undefined && { user: heartbeat.user },

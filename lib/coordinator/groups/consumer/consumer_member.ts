@@ -5,7 +5,7 @@ import { Member } from "../membership/member.ts";
 import type { Subscriber } from "../membership/subscribed_topics.ts";
 
 /** Additional metadata of a member that uses the classic protocol. */
-export interface ClassicSide {
+export interface ClassicMemberMetadata {
   readonly sessionTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
 }
@@ -15,7 +15,7 @@ export interface ConsumerMetadata extends Subscriber {
   /** The preferred assignor; null for no preference. */
   readonly assignor: string | null;
   /** Null for a member that speaks the consumer protocol. */
-  readonly classic: ClassicSide | null;
+  readonly classic: ClassicMemberMetadata | null;
 }
 
 export type ConsumerMember = Member<ConsumerMetadata>;

@@ -18,11 +18,11 @@ import { ErrorCode } from "../../../base/errors.ts";
 import {
   assignmentEpoch,
   type ClientMetadata,
-  type Current,
+  type CurrentAssignment,
+  INITIAL_ASSIGNMENT,
   JOINING_EPOCH,
   Member,
   memoryOfMember,
-  NOTHING_YET,
 } from "./member.ts";
 import { reconcile } from "./reconciliation.ts";
 import {
@@ -191,7 +191,7 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
     const next = new Member<M>(memberId, old.metadata);
     this.takeOut(old);
     const { assigned, assignedAt } = old.current;
-    next.current = { ...NOTHING_YET, assigned, assignedAt };
+    next.current = { ...INITIAL_ASSIGNMENT, assigned, assignedAt };
     next.target = old.target;
     this.put(next);
     for (const set of [this.changes.metadata, this.changes.targets, this.changes.currents]) set.add(next);
@@ -215,7 +215,7 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
     this.changes.group = true;
   }
 
-  setCurrent(member: Member<M>, current: Current): void {
+  setCurrent(member: Member<M>, current: CurrentAssignment): void {
     if (current === member.current) return;
     this.#hold(member, -1);
     member.current = current;
@@ -242,8 +242,11 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
 
   /** Moves a member one step towards its target. @param owned the partitions it reports; null if not reported */
   reconcile(member: Member<M>, owned: TopicPartitions | null, partitions = member.target): void {
-    const goal = { epoch: this.targetEpoch, partitions };
-    this.setCurrent(member, reconcile(member.current, goal, owned, (key, index) => this.#isTaken(member, key, index)));
+    const targetAssignment = { epoch: this.targetEpoch, partitions };
+    this.setCurrent(
+      member,
+      reconcile(member.current, targetAssignment, owned, (key, index) => this.#isTaken(member, key, index)),
+    );
   }
 
   /** Whether another member owns a claim that this member needs for the partitions. */

@@ -32,7 +32,7 @@ export interface MemberHeartbeat extends ClientMetadata {
 }
 
 /** What one heartbeat means in its type of group. */
-export interface HeartbeatMeaning<M extends ClientMetadata> {
+export interface InterpretedHeartbeat<M extends ClientMetadata> {
   /** Whether the member needs its assignment, even if that is unchanged. */
   readonly isFull: boolean;
   /** Returns the member's new metadata. `before` is undefined for a new member. */
@@ -73,7 +73,7 @@ export function commonProblem(heartbeat: MemberHeartbeat, needsMemberId = true):
 }
 
 /** Returns the common metadata after a heartbeat. */
-export function clientAfter(before: ClientMetadata | undefined, sent: ClientMetadata): ClientMetadata {
+export function clientMetadataAfter(before: ClientMetadata | undefined, sent: ClientMetadata): ClientMetadata {
   return {
     instanceId: sent.instanceId ?? before?.instanceId ?? null,
     rackId: sent.rackId ?? before?.rackId ?? null,
@@ -87,20 +87,20 @@ export function clientAfter(before: ClientMetadata | undefined, sent: ClientMeta
 export function handleHeartbeat<M extends ClientMetadata>(
   group: GroupMembership<M>,
   heartbeat: MemberHeartbeat,
-  meaning: HeartbeatMeaning<M>,
+  interpreted: InterpretedHeartbeat<M>,
   { settings, nowMs, wallMs }: HeartbeatContext,
 ): HeartbeatReply {
   const { memberId, memberEpoch } = heartbeat;
   if (memberEpoch < 0) return leave(group, heartbeat, wallMs);
   const found = memberEpoch === JOINING_EPOCH
-    ? findPlace(group, heartbeat, meaning, settings)
+    ? findPlace(group, heartbeat, interpreted, settings)
     : findInEpoch(group, heartbeat);
   if (found !== undefined && "errorCode" in found) return refusedHeartbeat(found);
-  const problem = meaning.problem?.(found?.metadata);
+  const problem = interpreted.problem?.(found?.metadata);
   if (problem) return refusedHeartbeat(problem);
 
-  meaning.accept?.(found?.metadata);
-  const metadata = meaning.metadataAfter(found?.metadata);
+  interpreted.accept?.(found?.metadata);
+  const metadata = interpreted.metadataAfter(found?.metadata);
   let member = found ?? new Member(memberId, metadata);
   if (found === undefined) group.enter(member);
   else if (found.memberId !== memberId) member = group.replace(found, memberId);
@@ -113,7 +113,7 @@ export function handleHeartbeat<M extends ClientMetadata>(
 
   const { epoch, assigned } = member.current;
   // A member that sends its previous epoch has missed a response, so the assignment is resent.
-  const sendsAssignment = meaning.isFull || memberEpoch !== before.epoch || memberEpoch === JOINING_EPOCH ||
+  const sendsAssignment = interpreted.isFull || memberEpoch !== before.epoch || memberEpoch === JOINING_EPOCH ||
     !samePartitions(before.assigned, assigned);
   return {
     errorCode: ErrorCode.NONE,
@@ -128,7 +128,7 @@ export function handleHeartbeat<M extends ClientMetadata>(
 function findPlace<M extends ClientMetadata>(
   group: GroupMembership<M>,
   { memberId, instanceId }: MemberHeartbeat,
-  { isReplaceable }: HeartbeatMeaning<M>,
+  { isReplaceable }: InterpretedHeartbeat<M>,
   { maxSize }: MembershipSettings,
 ): Member<M> | GroupRefusal | undefined {
   const known = group.members.get(memberId);

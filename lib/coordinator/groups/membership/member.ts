@@ -28,7 +28,7 @@ export interface ClientMetadata {
 }
 
 /** A member's current epoch and assignment. */
-export interface Current {
+export interface CurrentAssignment {
   readonly epoch: number;
   readonly previousEpoch: number;
   readonly state: ReconciliationState;
@@ -41,12 +41,12 @@ export interface Current {
 }
 
 /** Returns the epoch since which the member owns the partition, or its current epoch if it does not own it. */
-export function assignmentEpoch(current: Current, topicId: string, partition: number): number {
+export function assignmentEpoch(current: CurrentAssignment, topicId: string, partition: number): number {
   return current.assignedAt.get(topicId)?.get(partition) ?? current.epoch;
 }
 
 /** The state of a member that has just joined. */
-export const NOTHING_YET: Current = {
+export const INITIAL_ASSIGNMENT: CurrentAssignment = {
   epoch: JOINING_EPOCH,
   previousEpoch: JOINING_EPOCH,
   state: "stable",
@@ -57,7 +57,7 @@ export const NOTHING_YET: Current = {
 
 /** A member's metadata, current and target assignment, and deadlines. */
 export class Member<M extends ClientMetadata = ClientMetadata> {
-  current: Current = NOTHING_YET;
+  current: CurrentAssignment = INITIAL_ASSIGNMENT;
   target: TopicPartitions = NO_PARTITIONS;
   /** Topics subscribed to by name or regex, sorted. Members with the same subscription share the array. */
   topics: readonly string[] = [];

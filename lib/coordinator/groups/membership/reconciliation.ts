@@ -5,7 +5,7 @@
  */
 
 import { unreachable } from "../../../base/errors.ts";
-import { assignmentEpoch, type Current } from "./member.ts";
+import { assignmentEpoch, type CurrentAssignment } from "./member.ts";
 import {
   hasPartition,
   NO_PARTITIONS,
@@ -17,7 +17,7 @@ import {
   without,
 } from "./topic_partitions.ts";
 
-export interface Goal {
+export interface TargetAssignment {
   readonly epoch: number;
   readonly partitions: TopicPartitions;
 }
@@ -29,45 +29,45 @@ export interface Goal {
  * @param isTaken whether another member owns, or may still own, a partition
  */
 export function reconcile(
-  current: Current,
-  goal: Goal,
+  current: CurrentAssignment,
+  targetAssignment: TargetAssignment,
   owned: TopicPartitions | null,
   isTaken: (topicId: string, partition: number) => boolean,
-): Current {
+): CurrentAssignment {
   switch (current.state) {
     case "stable":
-      return current.epoch === goal.epoch ? current : step(current, goal, owned, isTaken);
+      return current.epoch === targetAssignment.epoch ? current : step(current, targetAssignment, owned, isTaken);
     case "unrevoked":
-      return mayHave(current.revoking, owned) ? current : step(current, goal, owned, isTaken);
+      return mayHave(current.revoking, owned) ? current : step(current, targetAssignment, owned, isTaken);
     case "unreleased":
-      return step(current, goal, owned, isTaken);
+      return step(current, targetAssignment, owned, isTaken);
     default:
       return unreachable(current.state);
   }
 }
 
 /** Adds the partitions of all other topics to a revocation that is in progress. */
-export function revokeUnsubscribed(current: Current, subscribedIds: ReadonlySet<string>): Current {
+export function revokeUnsubscribed(current: CurrentAssignment, subscribedIds: ReadonlySet<string>): CurrentAssignment {
   const others = new Map([...current.assigned].filter(([topicId]) => !subscribedIds.has(topicId)));
   if (others.size === 0) return current;
   return { ...current, assigned: without(current.assigned, others), revoking: union(current.revoking, others) };
 }
 
 function step(
-  current: Current,
-  goal: Goal,
+  current: CurrentAssignment,
+  targetAssignment: TargetAssignment,
   owned: TopicPartitions | null,
   isTaken: (topicId: string, partition: number) => boolean,
-): Current {
+): CurrentAssignment {
   const kept = new PartitionsBuilder();
   const revoking = new PartitionsBuilder();
   const gained = new PartitionsBuilder();
   let waits = false;
   for (const [topicId, partitions] of current.assigned) {
-    const wanted = goal.partitions.get(topicId);
+    const wanted = targetAssignment.partitions.get(topicId);
     for (const partition of partitions) (wanted?.has(partition) ? kept : revoking).add(topicId, partition);
   }
-  for (const [topicId, partitions] of goal.partitions) {
+  for (const [topicId, partitions] of targetAssignment.partitions) {
     const had = current.assigned.get(topicId);
     for (const partition of partitions) {
       if (had?.has(partition)) continue;
@@ -76,7 +76,9 @@ function step(
     }
   }
   const epochOf = (topicId: string, partition: number) =>
-    hasPartition(current.assigned, topicId, partition) ? assignmentEpoch(current, topicId, partition) : goal.epoch;
+    hasPartition(current.assigned, topicId, partition)
+      ? assignmentEpoch(current, topicId, partition)
+      : targetAssignment.epoch;
   const toRevoke = revoking.build();
   if (mayHave(toRevoke, owned)) {
     return {
@@ -90,13 +92,14 @@ function step(
     };
   }
   if (
-    current.state === "unreleased" && waits && gained.isEmpty && toRevoke.size === 0 && current.epoch === goal.epoch
+    current.state === "unreleased" && waits && gained.isEmpty && toRevoke.size === 0 &&
+    current.epoch === targetAssignment.epoch
   ) {
     return current.previousEpoch === current.epoch ? current : { ...current, previousEpoch: current.epoch };
   }
   const assigned = union(kept.build(), gained.build());
   return {
-    epoch: goal.epoch,
+    epoch: targetAssignment.epoch,
     previousEpoch: current.epoch,
     state: waits ? "unreleased" : "stable",
     assigned,

@@ -7,7 +7,7 @@ import { ErrorCode } from "../../../base/errors.ts";
 import type { Assignor } from "../membership/assignor.ts";
 import type { GroupPhase, MembershipSettings } from "../membership/group_membership.ts";
 import {
-  clientAfter,
+  clientMetadataAfter,
   commonProblem,
   handleHeartbeat,
   type HeartbeatContext,
@@ -101,5 +101,5 @@ export class ShareGroup extends SubscribingGroup<Subscriber> {
 
 function metadataAfter(before: Subscriber | undefined, heartbeat: ShareHeartbeat): Subscriber {
   const topicNames = topicNamesAfter(before?.topicNames ?? [], heartbeat.topicNames);
-  return { ...clientAfter(before, heartbeat), topicNames, regex: null };
+  return { ...clientMetadataAfter(before, heartbeat), topicNames, regex: null };
 }

@@ -14,7 +14,13 @@ import { streamsGroupTopologyDescriptionUpdateRequest } from "../../../protocol/
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { GroupMembership, type GroupPhase, type MembershipSettings } from "../membership/group_membership.ts";
 import { handleHeartbeat, type HeartbeatContext } from "../membership/heartbeat.ts";
-import { type Current, JOINING_EPOCH, Member, memoryOfTexts, NOTHING_YET } from "../membership/member.ts";
+import {
+  type CurrentAssignment,
+  INITIAL_ASSIGNMENT,
+  JOINING_EPOCH,
+  Member,
+  memoryOfTexts,
+} from "../membership/member.ts";
 import { type GroupRefusal, type HeartbeatReply, invalidRequest, unknownMember } from "../membership/replies.ts";
 import { intersection, samePartitions, type TopicPartitions, union, without } from "../membership/topic_partitions.ts";
 import { fingerprintOf } from "../membership/topic_view.ts";
@@ -105,7 +111,7 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
   /** Handles a heartbeat that has passed `streamsHeartbeatProblem`. */
   heartbeat(heartbeat: StreamsHeartbeat, context: HeartbeatContext<StreamsSettings>): StreamsReply {
     const { settings, nowMs } = context;
-    const { assigned } = this.members.get(heartbeat.memberId)?.current ?? NOTHING_YET;
+    const { assigned } = this.members.get(heartbeat.memberId)?.current ?? INITIAL_ASSIGNMENT;
     const reply = handleHeartbeat(this, heartbeat, {
       // A response can be lost without a change of the epoch. The member then reports other tasks than it was given.
       isFull: heartbeat.owned !== null && !samePartitions(heartbeat.owned, assigned),
@@ -191,7 +197,7 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
     this.changes.unsubscribed.push([...this.#keys.keys()]);
   }
 
-  override setCurrent(member: StreamsMember, current: Current): void {
+  override setCurrent(member: StreamsMember, current: CurrentAssignment): void {
     if (!samePartitions(member.current.assigned, current.assigned)) this.#endpointChanged(member);
     super.setCurrent(member, current);
   }
@@ -316,7 +322,7 @@ export class StreamsGroup extends GroupMembership<StreamsMetadata> {
     const { obstacle, subtopologies } = this.configured;
     if (obstacle !== null || owned === null) return null;
     // A member may still have tasks of a topic that was replaced by a smaller one.
-    const { assigned, revoking } = this.members.get(memberId)?.current ?? NOTHING_YET;
+    const { assigned, revoking } = this.members.get(memberId)?.current ?? INITIAL_ASSIGNMENT;
     const exist = without(owned, union(assigned, revoking)).entries().every(([key, partitions]) => {
       const taskCount = subtopologies.get(parseTaskKey(key).subtopologyId)?.taskCount ?? 0;
       return partitions.values().every((partition) => partition >= 0 && partition < taskCount);

@@ -3,7 +3,7 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import { streamsGroupHeartbeatRequest } from "../../../protocol/messages/streams_group_heartbeat.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
-import { clientAfter, commonProblem, type MemberHeartbeat } from "../membership/heartbeat.ts";
+import { clientMetadataAfter, commonProblem, type MemberHeartbeat } from "../membership/heartbeat.ts";
 import { type ClientMetadata, JOINING_EPOCH } from "../membership/member.ts";
 import { type GroupRefusal, invalidRequest, refusal } from "../membership/replies.ts";
 import { MAX_ID_LENGTH, topologyProblem } from "./topology.ts";
@@ -47,7 +47,7 @@ export function streamsMetadataAfter(
   const { topology, processId, userEndpoint, clientTags, memberEpoch } = heartbeat;
   const dropsEndpoint = memberEpoch === JOINING_EPOCH && userEndpoint === null;
   return {
-    ...clientAfter(before, heartbeat),
+    ...clientMetadataAfter(before, heartbeat),
     topologyEpoch: topology?.epoch ?? before!.topologyEpoch,
     processId: processId ?? before?.processId ?? "",
     userEndpoint: dropsEndpoint ? null : latest(before?.userEndpoint ?? null, userEndpoint),

@@ -13,7 +13,7 @@ import { claims, disruptionBudgets, OPERATOR, services, statefulSets } from "../
 import type { OperatorContext } from "../shared/operator_context.ts";
 import type { ClusterObject } from "./cluster_objects.ts";
 import { ownersOf } from "./field_owners.ts";
-import { inClusterTerms } from "./spec_checks.ts";
+import { explainStatefulSetError } from "./spec_checks.ts";
 
 /** Interval at which each object is reapplied, to revert external changes and deletions. */
 const APPLY_MS = 300_000;
@@ -62,7 +62,7 @@ export class ClusterApplier {
       return null;
     } catch (error) {
       if (!(error instanceof KubeError) || error.isTransient) throw error;
-      return error.status === 403 ? null : invalidSpec(inClusterTerms(error.message));
+      return error.status === 403 ? null : invalidSpec(explainStatefulSetError(error.message));
     }
   }
 

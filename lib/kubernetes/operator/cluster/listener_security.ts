@@ -7,7 +7,7 @@ import type { KubeObject } from "../../api.ts";
 import type { ClusterSpec } from "../shared/kinds.ts";
 import type { OperatorContext } from "../shared/operator_context.ts";
 import { dataOf, keyPairProblem, secretData, SecretError, secretProblem, Secrets } from "../shared/secrets.ts";
-import { bootstrapName, external, type ExternalService, type Listener } from "./listeners.ts";
+import { bootstrapName, externalListeners, type ExternalService, type Listener } from "./listeners.ts";
 
 export const CERTIFICATES_VOLUME = "kaas-certificates";
 const FOLDER = "/etc/kaas/certificates";
@@ -112,7 +112,7 @@ export class BrokerCertificates {
       name,
     ) => [`${name}.${namespace}.svc`, `${name}.${namespace}.svc.cluster.local`]);
     const nodeIds = [...Array(spec.replicas).keys(), ...services.flatMap(({ nodeId }) => nodeId ?? [])];
-    const outside = external(spec).flatMap(({ advertisedHost, bootstrap }) => [
+    const outside = externalListeners(spec).flatMap(({ advertisedHost, bootstrap }) => [
       bootstrap?.host,
       ...nodeIds.map((nodeId) => advertisedHost?.replaceAll("$(POD_INDEX)", String(nodeId))),
     ]);

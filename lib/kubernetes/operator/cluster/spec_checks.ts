@@ -56,7 +56,7 @@ function settingProblems({ cluster, checkSettings }: OperatorContext, spec: Clus
 }
 
 /** Rewrites the API server's refusal of the StatefulSet in terms of the KafkaCluster's fields. */
-export function inClusterTerms(message: string): string {
+export function explainStatefulSetError(message: string): string {
   const rewritten = message
     .replace(/^failed to create typed patch object \(.*?\): /, "")
     .replace(/^.*(strict decoding error|json): /s, "")

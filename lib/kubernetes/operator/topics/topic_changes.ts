@@ -177,7 +177,7 @@ export function resourceForTopic(topic: ManagedTopic, labels: Readonly<Record<st
 }
 
 /** Returns the resource with a spec that was copied from its topic. */
-export function mirroring(resource: KubeObject, spec: KafkaTopicSpec): KubeObject {
+export function withMirroredSpec(resource: KubeObject, spec: KafkaTopicSpec): KubeObject {
   const { metadata } = resource;
   const annotations = {
     ...metadata.annotations,

@@ -40,7 +40,7 @@ type ManagedUser = z.infer<typeof managedUserSchema>;
 type Stores = { readonly acls: AclStore; readonly quotas: QuotaStore; readonly users: UserStore };
 
 /** What a resource asks for. An absent part is not managed. */
-export interface WantedUser {
+export interface DesiredUser {
   readonly username: string;
   readonly acls?: readonly Acl[];
   readonly quotas?: QuotaValues;
@@ -74,7 +74,7 @@ export class ManagedUsers {
   }
 
   /** Applies a resource, and removes what it no longer asks for. */
-  async set(resource: string, wanted: WantedUser): Promise<void> {
+  async set(resource: string, wanted: DesiredUser): Promise<void> {
     const { username } = wanted;
     const managed = parts.filter((part) => wanted[part] !== undefined);
     const before = await this.#claimOf(resource);
@@ -118,7 +118,7 @@ export class ManagedUsers {
     }
   }
 
-  async #put(part: typeof parts[number], wanted: WantedUser): Promise<void> {
+  async #put(part: typeof parts[number], wanted: DesiredUser): Promise<void> {
     const { acls, quotas, users } = await this.#currentStores();
     const store = { acls, quotas, login: users }[part];
     assertNotLost(store, part);
@@ -158,21 +158,21 @@ export class ManagedUsers {
 /** Null if the store already has what is wanted. */
 type Change = (() => Promise<Refusal | null>) | null;
 
-function aclChange(store: AclStore, { username, acls = [] }: WantedUser): Change {
+function aclChange(store: AclStore, { username, acls = [] }: DesiredUser): Change {
   const { id } = userPrincipal(username);
   const present = new Set(store.acls.filter(({ principal }) => principal === id).map(aclKey));
   if (present.symmetricDifference(new Set(acls.map(aclKey))).size === 0) return null;
   return () => store.alter((all) => [...all.filter(({ principal }) => principal !== id), ...acls]);
 }
 
-function quotaChange(store: QuotaStore, { username: user, quotas = new Map() }: WantedUser): Change {
+function quotaChange(store: QuotaStore, { username: user, quotas = new Map() }: DesiredUser): Change {
   const present = store.table.valuesOf({ user });
   if (quotaKinds.every((kind) => present.get(kind) === quotas.get(kind))) return null;
   const changes = quotaKinds.map((key) => ({ key, value: quotas.get(key) ?? 0, remove: !quotas.has(key) }));
   return () => store.alter((table) => table.altered({ user }, changes));
 }
 
-async function loginChange(store: UserStore, { username: name, login }: WantedUser): Promise<Change> {
+async function loginChange(store: UserStore, { username: name, login }: DesiredUser): Promise<Change> {
   if (login?.password === null) return null;
   const changes: CredentialChange[] = [];
   for (const mechanism of scramMechanismNames) {

@@ -13,7 +13,7 @@
  * include the magic number in the header checksum (KIP-57); for them both forms are accepted and theirs is written.
  */
 import { malformed, RecordsFault, tooLarge } from "../fault.ts";
-import { bytesFrom, type Scratch } from "../scratch.ts";
+import { bytesFrom, type ScratchBuffer } from "../scratch_buffer.ts";
 import { LAST_LITERALS, Lz4BlockDecoder, MATCH_LIMIT } from "./lz4_block.ts";
 import { xxhash32 } from "./xxhash32.ts";
 
@@ -54,9 +54,9 @@ class Output {
   maxBytes = 0;
   /** Whether the decoders of Java and librdkafka read the input too. */
   isPortable = true;
-  #scratch: Scratch | undefined;
+  #scratch: ScratchBuffer | undefined;
 
-  begin(expected: number, maxBytes: number, scratch: Scratch | undefined): void {
+  begin(expected: number, maxBytes: number, scratch: ScratchBuffer | undefined): void {
     this.bytes = bytesFrom(scratch, Math.min(expected, maxBytes));
     this.length = 0;
     this.maxBytes = maxBytes;
@@ -105,7 +105,7 @@ export function lz4Decompress(
   bytes: Uint8Array,
   maxBytes: number,
   isMagic0 = false,
-  scratch?: Scratch,
+  scratch?: ScratchBuffer,
   onUnportable?: () => void,
 ): Uint8Array | RecordsFault {
   output.begin(bytes.length * 4, maxBytes, scratch);
@@ -201,7 +201,7 @@ function readBlocks(bytes: Uint8Array, header: FrameHeader): number | RecordsFau
 }
 
 /** Compresses `bytes` into one frame of independent blocks. `isMagic0` writes the old clients' header checksum. */
-export function lz4Compress(bytes: Uint8Array, isMagic0 = false, scratch?: Scratch): Uint8Array {
+export function lz4Compress(bytes: Uint8Array, isMagic0 = false, scratch?: ScratchBuffer): Uint8Array {
   const blocks = Math.ceil(bytes.length / BLOCK_BYTES);
   const packed = bytesFrom(scratch, 7 + bytes.length + blocks * 4 + 4);
   writeUint32(packed, 0, FRAME_MAGIC);

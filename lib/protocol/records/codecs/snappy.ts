@@ -13,7 +13,7 @@
 import { compress as compressBlock } from "snappyjs";
 import { readInt32, writeInt32 } from "../batch.ts";
 import { malformed, RecordsFault, tooLarge } from "../fault.ts";
-import { bytesFrom, type Scratch } from "../scratch.ts";
+import { bytesFrom, type ScratchBuffer } from "../scratch_buffer.ts";
 
 const MAGIC_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0x00);
 const FRAMING_HEADER_BYTES = 16;
@@ -51,7 +51,7 @@ export function snappyCompress(bytes: Uint8Array): Uint8Array {
 export function snappyDecompress(
   bytes: Uint8Array,
   maxBytes: number,
-  scratch?: Scratch,
+  scratch?: ScratchBuffer,
   onUnportable?: () => void,
 ): Uint8Array | RecordsFault {
   const blocks = isFramed(bytes, 0) ? framedBlocks(bytes, onUnportable) : [bytes];

@@ -2,7 +2,7 @@
 
 import type { Clock } from "../../../../lib/base/clock.ts";
 import { createLogger } from "../../../../lib/base/observability/logger.ts";
-import type { Internals } from "../../../../lib/broker/instruments.ts";
+import type { BrokerInternals } from "../../../../lib/broker/instruments.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
@@ -17,7 +17,7 @@ const locks = { lockForLife: () => Promise.resolve("locked" as const), isLockFre
 
 export class Site implements AsyncDisposable {
   wire!: WireBroker;
-  internals!: Internals;
+  internals!: BrokerInternals;
   /** The broker's log. */
   readonly lines: string[] = [];
   /** After so many further calls, the broker reaches neither the volume nor the store. */

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import {
   deletionCheck,
+  freeSpaceCheck,
   lockCheck,
   replacementCheck,
-  roomCheck,
 } from "../../../../lib/admin/check_volume/machine_checks.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
@@ -11,10 +11,10 @@ import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 folderTest("On a real folder a removed file leaves nothing, and locks keep others out", async (folder) => {
-  for (const check of [deletionCheck, replacementCheck, lockCheck(probeLocks), roomCheck]) {
+  for (const check of [deletionCheck, replacementCheck, lockCheck(probeLocks), freeSpaceCheck]) {
     await Deno.mkdir(`${folder}/${check.name}`);
     const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
-    if (check !== roomCheck) assert.equal(verdict, "pass", finding);
+    if (check !== freeSpaceCheck) assert.equal(verdict, "pass", finding);
     else assert.match(finding, /GiB are free/);
   }
 });
@@ -77,13 +77,13 @@ folderTest("Two different files do not share a lock, which the probe calls by it
 folderTest("Room for less than a segment is a warning, and no word on it is not tested", async (folder) => {
   const space = (freeBytes: number, totalBytes: number) =>
     faultyDisk({ space: () => Promise.resolve({ freeBytes, totalBytes }) });
-  const little = await runOne(roomCheck, folder, space(500 * 2 ** 20, 20 * 2 ** 30));
+  const little = await runOne(freeSpaceCheck, folder, space(500 * 2 ** 20, 20 * 2 ** 30));
   assert.deepEqual([little.verdict, little.finding], [
     "warn",
     "0.49 of 20 GiB are free: not enough for one full segment of 1 GiB",
   ]);
-  assert.equal((await runOne(roomCheck, folder, space(5 * 2 ** 30, 20 * 2 ** 30))).verdict, "pass");
-  assert.equal((await runOne(roomCheck, folder, space(0, 0))).verdict, "not-tested");
+  assert.equal((await runOne(freeSpaceCheck, folder, space(5 * 2 ** 30, 20 * 2 ** 30))).verdict, "pass");
+  assert.equal((await runOne(freeSpaceCheck, folder, space(0, 0))).verdict, "not-tested");
   const silent = faultyDisk({ space: (path) => Promise.reject(new DiskError("permission", "space", path)) });
-  assert.equal((await runOne(roomCheck, folder, silent)).verdict, "not-tested");
+  assert.equal((await runOne(freeSpaceCheck, folder, silent)).verdict, "not-tested");
 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import {
-  describeFound,
+  describeKubeCluster,
   findKubeCluster,
   type KubeCluster,
   reachableAddress,
@@ -117,7 +117,7 @@ Deno.test("The first address that answers is taken, those for the outside before
   assert.equal(await reachableAddress(found, () => Promise.resolve(true)), outside);
   assert.equal(await reachableAddress(found, (at) => Promise.resolve(at === inside)), inside);
   const said = "cluster kaas in namespace data, by kaas-bootstrap.data.svc:9092 (1 of 1 brokers ready)";
-  assert.equal(describeFound(found, inside), said);
+  assert.equal(describeKubeCluster(found, inside), said);
 });
 
 Deno.test("What cannot be reached is named with the reason and the remedy", async () => {

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { metricsResponse } from "../../../../lib/base/observability/exposition.ts";
-import { metricsOver } from "../../../../lib/base/observability/metric.ts";
+import { metricBuilders } from "../../../../lib/base/observability/metric.ts";
 
 Deno.test("A large metric has one head and all its series, and other work runs while it is written", async () => {
   const rows = Array.from({ length: 30_000 }, (_, row) => row);
-  const metric = metricsOver(rows, (row) => ({ row })).counter("rows_total", "Rows.", (row) => row || null);
+  const metric = metricBuilders(rows, (row) => ({ row })).counter("rows_total", "Rows.", (row) => row || null);
   const lines = rows.slice(1).map((row) => `rows_total{row="${row}"} ${row}\n`).join("");
   let hasYielded = false;
   setImmediate(() => hasYielded = true);

@@ -7,13 +7,13 @@ import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 import { BatchThread } from "../../../../lib/broker/partitions/batch_thread.ts";
 import { Compression, compressionOf } from "../../../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../../../lib/protocol/records/fault.ts";
-import type { Preparation } from "../../../../lib/protocol/records/prepare_batch.ts";
+import type { PrepareBatchParams } from "../../../../lib/protocol/records/prepare_batch.ts";
 import { buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
 import { produceRules } from "../../protocol/records/golden.ts";
 
 const MODULE = new URL("../../../support/processes/thread.ts", import.meta.url).href;
 const { nowMs } = produceRules;
-const preparation: Preparation = { rules: { ...produceRules, requiresKeys: true }, recompression: null };
+const preparation: PrepareBatchParams = { rules: { ...produceRules, requiresKeys: true }, recompression: null };
 
 /** A small batch with 3 MB of values, and records from `nowMs` on. */
 function packed(compression: Compression, { lastKey = "c" as string | null } = {}): Uint8Array {

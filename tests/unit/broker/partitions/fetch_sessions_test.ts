@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { actingFor } from "../../../../lib/base/client.ts";
+import { runAsClient } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 import {
@@ -85,7 +85,7 @@ Deno.test("The partitions of the sessions of one client are bounded", () => {
   const many = (n: number) => Array.from({ length: n }, (_, partition) => wanted(partition));
   assert(created(cache, many(100_000)) !== null);
   assert.equal(created(cache, many(50_000)), null);
-  assert(actingFor("other", () => created(cache, many(50_000))) !== null);
+  assert(runAsClient("other", () => created(cache, many(50_000))) !== null);
 });
 
 Deno.test("The epoch wraps from the largest int32 to 1", () => {
@@ -121,7 +121,7 @@ Deno.test("Idle sessions give up their partitions to a new one", () => {
 Deno.test("A client that has taken all slots gives them up to others, and takes none of theirs", () => {
   const cache = new FetchSessionCache(4, 0);
   const create = (client: string, size = 1) =>
-    actingFor(client, () => created(cache, Array.from({ length: size }, (_, at) => wanted(at))));
+    runAsClient(client, () => created(cache, Array.from({ length: size }, (_, at) => wanted(at))));
   for (let count = 0; count < 4; count++) create("greedy");
   const { id } = create("modest")!;
   for (let size = 2; size < 10; size++) create("greedy", size);

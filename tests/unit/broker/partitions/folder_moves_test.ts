@@ -37,16 +37,16 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
   const hung = new Set<string>();
-  const guard = { spaceAt: () => space, isHung: (directory: string) => hung.has(directory) };
+  const guardedDisk = { spaceAt: () => space, isHung: (directory: string) => hung.has(directory) };
   const partitions = new Partitions({
     ...base,
     folders,
-    guard: { ...guard, spaceAt: () => undefined as never },
+    guardedDisk: { ...guardedDisk, spaceAt: () => undefined as never },
     logConfigOf: () => defaultLogConfig,
   });
   const moves = new FolderMoves({
     ...base,
-    guard,
+    guardedDisk,
     config,
     folders,
     partitions,

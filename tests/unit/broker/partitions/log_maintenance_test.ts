@@ -8,7 +8,7 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
-import { logConfigOf } from "../../../../lib/storage/log_config_of_topic.ts";
+import { logConfigOf } from "../../../../lib/storage/log/log_config.ts";
 import { type AdminBroker, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { damage, failing, HookedDisk, ManualClock } from "../../storage/support.ts";

@@ -48,5 +48,5 @@ Deno.test("A worker has its own ports, and its share of a limit", () => {
   assert.equal(config.get("node.id"), 2_002_000_007);
   assert.equal(config.text("listeners"), "A://:9292,B://[::1]:0");
   assert.equal(config.text("advertised.listeners"), "A://h1:30200");
-  assert.equal(config.shareOf("metrics.max.partitions"), 2500);
+  assert.equal(config.perWorker("metrics.max.partitions"), 2500);
 });

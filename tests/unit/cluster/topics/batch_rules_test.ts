@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { preparationFor, storedCodec } from "../../../../lib/cluster/topics/batch_rules.ts";
+import { prepareParamsFor, storedCodec } from "../../../../lib/cluster/topics/batch_rules.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { effectiveSettings, type TopicOverrides } from "../../../../lib/config/topic_config.ts";
@@ -17,13 +17,13 @@ function topicWith(overrides: Record<string, unknown> = {}): Topic {
 }
 
 function prepared(records: Uint8Array | null, topic: Topic, apiVersion = 9): Uint8Array {
-  const outcome = prepareBatch(records, preparationFor(topic, 3, { apiVersion, nowMs }));
+  const outcome = prepareBatch(records, prepareParamsFor(topic, 3, { apiVersion, nowMs }));
   assert.ok(outcome.kind === "valid", outcome.kind === "refused" ? outcome.message : "");
   return outcome.batch;
 }
 
 function refusal(records: Uint8Array | null, topic: Topic, apiVersion = 9) {
-  const outcome = prepareBatch(records, preparationFor(topic, 3, { apiVersion, nowMs }));
+  const outcome = prepareBatch(records, prepareParamsFor(topic, 3, { apiVersion, nowMs }));
   assert.ok(outcome.kind === "refused");
   return outcome;
 }
@@ -98,7 +98,7 @@ Deno.test("No records are no batch", () => {
   for (const records of [null, new Uint8Array(0)]) {
     for (const version of [2, 3, 9]) {
       assert.equal(
-        prepareBatch(records, preparationFor(topicWith(), 0, { apiVersion: version, nowMs })).kind,
+        prepareBatch(records, prepareParamsFor(topicWith(), 0, { apiVersion: version, nowMs })).kind,
         "refused",
       );
     }

@@ -5,7 +5,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { ConsumerGroup } from "../../../../lib/coordinator/groups/consumer/consumer_group.ts";
 import type { ConsumerMember, ConsumerMetadata } from "../../../../lib/coordinator/groups/consumer/consumer_member.ts";
 import { readEntry, type StoredEntry } from "../../../../lib/coordinator/groups/group_store.ts";
-import { Member, NOTHING_YET } from "../../../../lib/coordinator/groups/membership/member.ts";
+import { INITIAL_ASSIGNMENT, Member } from "../../../../lib/coordinator/groups/membership/member.ts";
 import {
   PartitionsBuilder,
   type TopicPartitions,
@@ -86,7 +86,7 @@ Deno.test("Nulls stay nulls", () => {
     readEntry,
   ) as (StoredEntry & object)[];
   assert.deepEqual("metadata" in said && said.metadata, plain);
-  assert.deepEqual("current" in current && current.current, NOTHING_YET);
+  assert.deepEqual("current" in current && current.current, INITIAL_ASSIGNMENT);
 });
 
 Deno.test("A target takes four bytes for each partition, as in Kafka", () => {
@@ -140,7 +140,7 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
     await join(world, "a");
     const [{ assigned }] = described(world).members;
     const thief = new Member<ConsumerMetadata>("b", { ...metadata, instanceId: null, classic: null });
-    thief.current = { ...NOTHING_YET, epoch: 1, assigned };
+    thief.current = { ...INITIAL_ASSIGNMENT, epoch: 1, assigned };
     const { entries } = groupOf(thief);
     await storedToo(world, entries.slice(0, 3));
     assert.deepEqual(described(world).members.map(({ memberId }) => memberId), ["a"]);
@@ -155,7 +155,7 @@ for (const [what, other] of [["leave", null], ["join", new Member<ConsumerMetada
     const state = new ConsumerGroup("g", topics, 0, String);
     const member = new Member<ConsumerMetadata>("a", metadata);
     member.target = new Map([[topicId, new Set(other === null ? [0] : [0, 1])]]);
-    member.current = { ...NOTHING_YET, epoch: 3, assigned: member.target };
+    member.current = { ...INITIAL_ASSIGNMENT, epoch: 3, assigned: member.target };
     for (const one of other === null ? [member] : [member, other]) state.restore(one);
     state.restored();
     assert.equal(state.phase, "Assigning");

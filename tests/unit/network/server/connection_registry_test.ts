@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { connectionLimitsOf } from "../../../../lib/network/server/connection_registry.ts";
-import { later } from "../../../../lib/network/server/handler.ts";
+import { deferReply } from "../../../../lib/network/server/handler.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { ClientQuotas } from "../../../../lib/security/quotas/client_quotas.ts";
 import { QuotaTable } from "../../../../lib/security/quotas/quota_table.ts";
@@ -76,7 +76,7 @@ Deno.test("An idle connection is closed after its time, one that sends meanwhile
 
 Deno.test("A connection that waits for a reply is not idle; it is once the reply has left", async () => {
   const reply = Promise.withResolvers<HeartbeatResponse>();
-  await using broker = toyBroker({ heartbeat: () => later(reply.promise) }, { limits: { maxIdleMs: () => 1000 } });
+  await using broker = toyBroker({ heartbeat: () => deferReply(reply.promise) }, { limits: { maxIdleMs: () => 1000 } });
   const client = await broker.connect();
   await client.send(heartbeatRequest, 4, heartbeat("1"));
   await until(() => broker.handled.length === 1, "the request");
@@ -97,7 +97,7 @@ Deno.test("Without an idle limit no connection is closed for being idle", async 
 });
 
 Deno.test("Finishing closes connections that owe nothing at once, the others when their time is over", async () => {
-  await using broker = toyBroker({ heartbeat: () => later(new Promise(() => {})) });
+  await using broker = toyBroker({ heartbeat: () => deferReply(new Promise(() => {})) });
   const idle = await broker.connect();
   const waiting = await broker.connect();
   await waiting.send(heartbeatRequest, 4, heartbeat("1"));

@@ -6,7 +6,7 @@ import {
   MAX_PENDING_BYTES,
   MAX_UNANSWERED,
 } from "../../../../lib/network/server/connection.ts";
-import { CloseConnection, later, withRelease } from "../../../../lib/network/server/handler.ts";
+import { CloseConnection, deferReply, withRelease } from "../../../../lib/network/server/handler.ts";
 import { MAX_UNWRITTEN_BYTES } from "../../../../lib/network/server/reply_queue.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
@@ -71,7 +71,7 @@ function promises() {
 
 Deno.test("Replies leave in the order of their requests, whatever order they become ready in", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
   await client.sendBytes(joined(upTo(5).map(heartbeatFrame)));
   await until(() => broker.handled.length === 5, "all requests to be handled before one is answered");
@@ -91,7 +91,8 @@ async function apiVersionsBytes(): Promise<number> {
 
 Deno.test("Thousands of pipelined requests are answered in order, on every one of several connections", async () => {
   await using broker = toyBroker({
-    heartbeat: (request) => Number(request.groupId) % 7 === 0 ? later(Promise.resolve(beat(request))) : beat(request),
+    heartbeat: (request) =>
+      Number(request.groupId) % 7 === 0 ? deferReply(Promise.resolve(beat(request))) : beat(request),
   });
   await Promise.all(
     upTo(5).map(async () => {
@@ -169,7 +170,7 @@ Deno.test("A request whose handler keeps the frame holds up the next one, and it
 
 Deno.test("A request without a reply leaves no gap in the order", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
   await client.sendBytes(heartbeatFrame(1));
   await client.send(produceRequest, 9, produceOf(0, 10));
@@ -185,10 +186,10 @@ Deno.test("A request with a large reply waits until every earlier reply has left
   let unreleased = 0;
   let most = 0;
   await using broker = toyBroker({
-    heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise),
+    heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise),
     fetch() {
       most = Math.max(most, ++unreleased);
-      return later(Promise.resolve(withRelease(fetched(2_000_000), () => unreleased--)));
+      return deferReply(Promise.resolve(withRelease(fetched(2_000_000), () => unreleased--)));
     },
   });
   const client = await broker.connect();
@@ -211,7 +212,7 @@ Deno.test("A request with a large reply waits until every earlier reply has left
 
 Deno.test("The number of requests in flight on a connection is limited", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
   await client.sendBytes(joined(upTo(3 * MAX_UNANSWERED).map(heartbeatFrame)));
   await until(() => broker.handled.length === MAX_UNANSWERED, "as many requests as may start");
@@ -224,7 +225,8 @@ Deno.test("The number of requests in flight on a connection is limited", async (
 Deno.test("The bytes of the requests in flight on a connection are limited", async () => {
   const replies: (() => void)[] = [];
   await using broker = toyBroker({
-    produce: () => later(new Promise<{ responses: [] }>((resolve) => replies.push(() => resolve({ responses: [] })))),
+    produce: () =>
+      deferReply(new Promise<{ responses: [] }>((resolve) => replies.push(() => resolve({ responses: [] })))),
   });
   const client = await broker.connect();
   const frame = requestFrame(produceRequest, 9, produceOf(-1, MAX_PENDING_BYTES / 2), { correlationId: 1 });
@@ -302,7 +304,7 @@ Deno.test("Replies that became ready behind a pending one are encoded only as th
   const name = "n".repeat(30_000);
   const responses = upTo(20).map(() => ({ name, topicId: ZERO_UUID, partitionResponses: [] }));
   await using broker = toyBroker({
-    heartbeat: () => later(replies.of(0).promise),
+    heartbeat: () => deferReply(replies.of(0).promise),
     produce: () => ({ responses, throttleTimeMs: 0 }),
   });
   const client = await broker.connect();
@@ -337,7 +339,7 @@ Deno.test("Other work runs between costly requests that arrive together", async 
 
 Deno.test("A malformed request closes its connection alone, after the replies to those before it", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const bystander = await broker.connect();
   const client = await broker.connect();
   const malformed = heartbeatFrame(3);
@@ -403,7 +405,7 @@ Deno.test("A later reply that cannot be given closes the connection, and nothing
   const fatal = Promise.withResolvers<never>();
   let released = 0;
   await using broker = toyBroker({
-    produce: () => later(fatal.promise),
+    produce: () => deferReply(fatal.promise),
     heartbeat: (request) => withRelease(beat(request), () => released++),
   });
   const client = await broker.connect();
@@ -420,7 +422,7 @@ Deno.test("A later reply that cannot be given closes the connection, and nothing
 Deno.test("No request starts behind one that has failed, though an earlier one is still pending", async () => {
   const first = Promise.withResolvers<HeartbeatResponse>();
   await using broker = toyBroker({
-    heartbeat: () => later(first.promise),
+    heartbeat: () => deferReply(first.promise),
     produce: () => Promise.reject(new CloseConnection("it did not work")),
   });
   const client = await broker.connect();
@@ -436,7 +438,7 @@ Deno.test("A client that hangs up during a long poll aborts its signal", async (
   const signals: AbortSignal[] = [];
   await using broker = toyBroker({
     fetch: (_, { signal }) =>
-      later(
+      deferReply(
         new Promise((resolve) => {
           signals.push(signal);
           signal.addEventListener("abort", () => resolve(fetched(0)));
@@ -472,7 +474,7 @@ Deno.test("A client that hangs up is noticed while a handler keeps its frame", a
 
 Deno.test("A client that closes only its sending half gets the replies to all it sent", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
   await client.sendBytes(joined(upTo(3 * MAX_UNANSWERED).map(heartbeatFrame)));
   await client.connection.closeWrite();
@@ -498,7 +500,7 @@ Deno.test("Requests without replies are all handled when their client hangs up r
 });
 
 Deno.test("A reply that never comes holds up the end of a connection for a bounded time", async () => {
-  await using broker = toyBroker({ heartbeat: () => later(new Promise(() => {})) });
+  await using broker = toyBroker({ heartbeat: () => deferReply(new Promise(() => {})) });
   const client = await broker.connect();
   const connection = broker.latest();
   await client.sendBytes(heartbeatFrame(1));
@@ -516,7 +518,7 @@ Deno.test("What replies hold is released once, also when the connection dies bef
   const replies = promises();
   await using broker = toyBroker({
     heartbeat: ({ groupId }) =>
-      later(
+      deferReply(
         replies.of(Number(groupId)).promise.then((reply) => withRelease(reply, () => releases.push(Number(groupId)))),
       ),
   });
@@ -536,7 +538,7 @@ Deno.test("What replies hold is released once, also when the connection dies bef
 
 Deno.test("A connection that finishes starts nothing more and closes when its replies have left", async () => {
   const replies = promises();
-  await using broker = toyBroker({ heartbeat: ({ groupId }) => later(replies.of(Number(groupId)).promise) });
+  await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
   const connection = broker.latest();
   await client.sendBytes(joined([heartbeatFrame(1), heartbeatFrame(2)]));

@@ -3,7 +3,7 @@ import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../../lib/base/principal.ts";
 import { ConnectionWaits } from "../../../../lib/network/server/connection_waits.ts";
 import { Dispatcher, type Exchange, type ExchangeOwner } from "../../../../lib/network/server/dispatcher.ts";
-import { CloseConnection, later, withRelease } from "../../../../lib/network/server/handler.ts";
+import { CloseConnection, deferReply, withRelease } from "../../../../lib/network/server/handler.ts";
 import { decode } from "../../../../lib/protocol/codec.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../../lib/protocol/messages/api_versions.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
@@ -172,7 +172,7 @@ Deno.test("A handler that fails is answered with UNKNOWN_SERVER_ERROR in the ask
       throw new TypeError("a bug");
     },
     () => Promise.reject(new TypeError("a bug")),
-    () => later(Promise.reject(new TypeError("a bug"))),
+    () => deferReply(Promise.reject(new TypeError("a bug"))),
   ];
   for (const fail of failures) {
     for (const version of [0, 4]) {
@@ -236,7 +236,7 @@ Deno.test("A plain promise keeps the frame until it settles, a later reply gives
   const waiting = Promise.withResolvers<ReturnType<typeof beat>>();
   const plain = setUp({ heartbeat: () => waiting.promise });
   const kept = plain.handle(frameOf(heartbeatRequest, 4, heartbeat("1")))!;
-  const pipelined = setUp({ heartbeat: () => later(waiting.promise) });
+  const pipelined = setUp({ heartbeat: () => deferReply(waiting.promise) });
   const given = pipelined.handle(frameOf(heartbeatRequest, 4, heartbeat("1")))!;
   assert.deepEqual([kept.usesFrame, kept.state], [true, "pending"]);
   assert.deepEqual([given.usesFrame, given.state], [false, "pending"]);
@@ -253,9 +253,9 @@ Deno.test("Replies come through promises and conditions in any order around each
   const reply = () => withRelease(beat(9), () => released.push("released"));
   const heartbeats: Toys["heartbeat"][] = [
     reply,
-    () => later(Promise.resolve(reply())),
+    () => deferReply(Promise.resolve(reply())),
     () => Promise.resolve(reply()),
-    () => Promise.resolve(later(Promise.resolve(reply()))),
+    () => Promise.resolve(deferReply(Promise.resolve(reply()))),
   ];
   for (const handle of heartbeats) {
     const toy = setUp({ heartbeat: handle });

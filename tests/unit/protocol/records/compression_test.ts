@@ -10,7 +10,7 @@ import {
 } from "../../../../lib/protocol/records/compression.ts";
 import { RecordsFault } from "../../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../../lib/protocol/records/record.ts";
-import { Scratch } from "../../../../lib/protocol/records/scratch.ts";
+import { ScratchBuffer } from "../../../../lib/protocol/records/scratch_buffer.ts";
 import { compressible, damaged, framesOf, javaBatch, largeValue, noise, seeded, text } from "./golden.ts";
 
 const kinds = Object.entries(Compression) as [keyof typeof Compression, Compression][];
@@ -134,7 +134,7 @@ Deno.test("zstd: a batch of very many frames is refused, one of some is taken", 
 });
 
 Deno.test("Every codec decodes into scratch memory, continues beyond it, and keeps to the limit", () => {
-  const scratch = new Scratch();
+  const scratch = new ScratchBuffer();
   for (const codec of [Compression.gzip, Compression.snappy, Compression.lz4, Compression.zstd]) {
     for (const size of [2_000_000, 1152 * 1024, 1000]) {
       const content = compressible(seeded(size), size);

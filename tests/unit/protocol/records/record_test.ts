@@ -20,7 +20,7 @@ import {
   RecordCursor,
   recordsOf,
 } from "../../../../lib/protocol/records/record.ts";
-import { Scratch } from "../../../../lib/protocol/records/scratch.ts";
+import { ScratchBuffer } from "../../../../lib/protocol/records/scratch_buffer.ts";
 import { damaged, javaBatch, seeded, smallRecords } from "./golden.ts";
 
 const kinds = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
@@ -103,7 +103,7 @@ Deno.test("forEachRecord stops when the visitor says so", () => {
 });
 
 Deno.test("A cursor opens one batch after the other, and none of a batch that cannot be opened", () => {
-  const cursor = new RecordCursor(new Scratch());
+  const cursor = new RecordCursor(new ScratchBuffer());
   const offsets = () => {
     const found: number[] = [];
     while (cursor.next()) found.push(cursor.offset);

@@ -1,7 +1,7 @@
 /** Clients take turns at the change lock. */
 
 import assert from "node:assert/strict";
-import { actingFor } from "../../../../lib/base/client.ts";
+import { runAsClient } from "../../../../lib/base/client.ts";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
@@ -12,7 +12,7 @@ Deno.test("A flood of changes, such as token renewals, does not hold up an admin
   for (const keyOf of [() => "tokens", (at: number) => `topic ${at}`]) {
     let done = 0;
     const change = (client: string, key: string) =>
-      actingFor(client, () => lock.run(key, () => Promise.resolve(done++)));
+      runAsClient(client, () => lock.run(key, () => Promise.resolve(done++)));
     const flood = Array.from({ length: 200 }, (_, at) => change("User:nobody", keyOf(at)));
     assert.ok(await change("User:admin", "tokens") <= 1);
     await Promise.all(flood);

@@ -22,7 +22,7 @@ const ROUND = { records: 20_000, bytes: 16 << 20 };
 /** The least time between two events. */
 const EVENT_MS = 250;
 /** A broker may have to open each partition whose offsets are asked for. */
-const ASKED_AT_ONCE = 100;
+const PARTITIONS_AT_ONCE = 100;
 const MAX_OPENED_BYTES = 32 << 20;
 const MAX_HEADERS = 1000;
 /** How long a search keeps the thread before it lets others run. */
@@ -70,7 +70,7 @@ async function* rangesFrom({ leaders }: Source, { topic, partition }: Search, fr
   const reader = new RecordReader(leaders, "read_committed");
   const left = partition === null ? await leaders.partitionsOf(topic) : [{ topic, partition }];
   while (left.length > 0) {
-    await reader.assign(left.splice(0, ASKED_AT_ONCE), from, "end");
+    await reader.assign(left.splice(0, PARTITIONS_AT_ONCE), from, "end");
     if (left.length > 0) yield meanwhile;
   }
   return reader.ranges.map(({ partition, offset, endOffset }) => ({ partition, start: offset, end: endOffset }));

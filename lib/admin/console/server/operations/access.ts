@@ -2,13 +2,13 @@
 
 import * as z from "zod";
 import { ErrorCode } from "../../../../base/errors.ts";
-import { Refused } from "../../../../network/client/refused.ts";
+import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
 import {
+  matchesAclFilter,
   operationCodes,
   patternCodes,
   permissionCodes,
   resourceCodes,
-  selects,
 } from "../../../../security/authorization/acl.ts";
 import { AclTable } from "../../../../security/authorization/acl_table.ts";
 import { servedAcls } from "../../../operations/acls.ts";
@@ -54,10 +54,10 @@ export const access = {
   acls: query({ topic: text.optional() }, async ({ topic }, client) => {
     try {
       return (await servedAcls(client).list()).filter((one) =>
-        topic === undefined || selects({ type: "topic", name: topic, patternType: "match" }, one)
+        topic === undefined || matchesAclFilter({ type: "topic", name: topic, patternType: "match" }, one)
       ).sort((a, b) => a.principal.localeCompare(b.principal));
     } catch (error) {
-      if (error instanceof Refused && error.code === ErrorCode.SECURITY_DISABLED) return null;
+      if (error instanceof BrokerRefusal && error.code === ErrorCode.SECURITY_DISABLED) return null;
       throw error;
     }
   }),

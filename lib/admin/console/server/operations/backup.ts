@@ -16,6 +16,6 @@ export const backup = {
   }),
   restoreBackedUpTopic: change(
     { backup: text, topic: text, newName: text, settings: textsByName.optional() },
-    (order, client) => restoreBackedUpTopic(client, { ...order, url: null, configs: configsOf(order.settings) }),
+    (params, client) => restoreBackedUpTopic(client, { ...params, url: null, configs: configsOf(params.settings) }),
   ),
 };

@@ -11,22 +11,22 @@ import type { ClusterClient } from "../../../../network/client/cluster_client.ts
 import { clusterHealth } from "../../../operations/health.ts";
 import { forgetBroker, servedBrokers, servedPlacement } from "../../../operations/served_cluster.ts";
 import type { Cluster, Volume } from "../../api.ts";
-import { known, totalRates } from "../measurements.ts";
-import type { Visitor } from "../visitor.ts";
+import type { ConsoleUser } from "../console_user.ts";
+import { nullIfUnknown, totalRates } from "../measurements.ts";
 import { byName, change, describeCluster, index, query } from "./operation.ts";
 
-const order = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
+const params = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 
 /** Includes the brokers that do not run. Empty if the user may not know of those. */
-async function reportedBrokers(client: ClusterClient, visitor: Visitor) {
-  const { rights } = await describeCluster(client, visitor);
+async function reportedBrokers(client: ClusterClient, consoleUser: ConsoleUser) {
+  const { rights } = await describeCluster(client, consoleUser);
   return brokerRows(rights.includes("DescribeConfigs") ? await servedBrokers(client) : []);
 }
 
-async function picture(_: unknown, client: ClusterClient, visitor: Visitor): Promise<Cluster> {
-  const { measurements } = visitor;
+async function picture(_: unknown, client: ClusterClient, consoleUser: ConsoleUser): Promise<Cluster> {
+  const { measurements } = consoleUser;
   const statuses = await measurements.statuses(await client.nodeIds());
-  const reported = await reportedBrokers(client, visitor);
+  const reported = await reportedBrokers(client, consoleUser);
   const { brokers, controllerId, topics } = await client.metadata(null);
   const nodeIds = [...new Set([...brokers, ...reported].map(({ nodeId }) => brokerIdOf(nodeId)))].sort((a, b) => a - b);
   const names = new Set(topics.map(({ name }) => name));
@@ -62,10 +62,10 @@ function addressOf({ addresses, host }: BrokerRow, all: readonly BrokerRow[], li
   return (addresses.find((one) => one.startsWith(`${listener}:`)) ?? addresses[0] ?? host).replace(/^.*\/\//, "");
 }
 
-async function volume(_: unknown, client: ClusterClient, visitor: Visitor): Promise<Volume> {
-  const { measurements } = visitor;
+async function volume(_: unknown, client: ClusterClient, consoleUser: ConsoleUser): Promise<Volume> {
+  const { measurements } = consoleUser;
   const statuses = [...await measurements.statuses(await client.nodeIds())].sort(([a], [b]) => a - b);
-  const away = (await reportedBrokers(client, visitor)).filter(({ nodeId }) =>
+  const away = (await reportedBrokers(client, consoleUser)).filter(({ nodeId }) =>
     !statuses.some(([one]) => one === nodeId)
   )
     .map(({ nodeId, state }) => ({
@@ -78,8 +78,8 @@ async function volume(_: unknown, client: ClusterClient, visitor: Visitor): Prom
   // Brokers may mount a folder at different paths, but they list the folders in the same order.
   const folders = (statuses[0]?.[1].folders ?? []).map(({ path, totalBytes, freeBytes }, at) => ({
     path,
-    totalBytes: known(Number(totalBytes)),
-    freeBytes: known(Number(freeBytes)),
+    totalBytes: nullIfUnknown(Number(totalBytes)),
+    freeBytes: nullIfUnknown(Number(freeBytes)),
     brokers: [
       ...away,
       ...statuses.filter(([, { folders }]) => at < folders.length).map(([nodeId, { folders }]) => {
@@ -89,8 +89,8 @@ async function volume(_: unknown, client: ClusterClient, visitor: Visitor): Prom
           nodeId,
           state,
           unwrittenBytes,
-          syncMedianMs: known(syncMedianMs),
-          syncP99Ms: known(syncP99Ms),
+          syncMedianMs: nullIfUnknown(syncMedianMs),
+          syncP99Ms: nullIfUnknown(syncP99Ms),
         } as const;
       }),
     ].sort((a, b) => a.nodeId - b.nodeId),
@@ -99,10 +99,10 @@ async function volume(_: unknown, client: ClusterClient, visitor: Visitor): Prom
 }
 
 export const cluster = {
-  account: query({}, async (_, client, visitor) => {
-    const { who: { user }, home: { isReadOnly, kcat } } = visitor;
+  account: query({}, async (_, client, consoleUser) => {
+    const { who: { user }, home: { isReadOnly, kcat } } = consoleUser;
     const login = user === null ? [] : ["-X", `sasl.username=${user}`, "-X", "sasl.password=PASSWORD"];
-    return { ...await describeCluster(client, visitor), user, version, isReadOnly, kcat: [...kcat, ...login] };
+    return { ...await describeCluster(client, consoleUser), user, version, isReadOnly, kcat: [...kcat, ...login] };
   }),
   cluster: query({}, picture),
   health: query({}, (_, client) => clusterHealth(client)),
@@ -113,7 +113,7 @@ export const cluster = {
     { nodeId: index },
     ({ nodeId }, client) => servedPlacement(client).drain({ nodeId, action: "cancel" }),
   ),
-  planRebalance: query(order, async (wanted, client) => {
+  planRebalance: query(params, async (wanted, client) => {
     const { moves, shares } = await servedPlacement(client).rebalance({ ...wanted, dryRun: true });
     const visible = new Set((await client.metadata(null)).topics.map(({ name }) => name));
     return {
@@ -122,5 +122,5 @@ export const cluster = {
         .map(({ partition, from, to }) => ({ partition, from: nodeIdOf(from), to: nodeIdOf(to) })),
     };
   }),
-  rebalance: change(order, (wanted, client) => servedPlacement(client).rebalance(wanted)),
+  rebalance: change(params, (wanted, client) => servedPlacement(client).rebalance(wanted)),
 };

@@ -4,9 +4,9 @@ import * as z from "zod";
 import { groupReport } from "../../../operations/group_report.ts";
 import { deleteGroup, listGroups } from "../../../operations/groups.ts";
 import { existingTopics, partitionsOf } from "../../../operations/partitions.ts";
-import { commitResets, committedOf, planResets, refuseActive } from "../../../operations/reset_offsets.ts";
+import { commitResets, committedOf, planResets, requireEmptyGroup } from "../../../operations/reset_offsets.ts";
 import { brokerStatus } from "../../../operations/status.ts";
-import { known } from "../measurements.ts";
+import { nullIfUnknown } from "../measurements.ts";
 import { change, list, offset, query, text, topicPartition } from "./operation.ts";
 
 const reset = {
@@ -42,7 +42,10 @@ export const groups = {
     );
     return (await listGroups(client)).map(({ groupId: name, type, state }) => {
       const partitions = measured.get(name) ?? [];
-      const lags = partitions.map(({ lag, lagMs }) => ({ lag: known(lag), lagSeconds: known(lagMs / 1000) }));
+      const lags = partitions.map(({ lag, lagMs }) => ({
+        lag: nullIfUnknown(lag),
+        lagSeconds: nullIfUnknown(lagMs / 1000),
+      }));
       return { name, type, state, topics: topicsOf(partitions), ...totals(lags) };
     });
   }),
@@ -66,7 +69,7 @@ export const groups = {
   lagHistory: query({ group: text }, async ({ group: historyOf }, client) => {
     const asked = (await client.nodeIds()).map((id) => brokerStatus(client, id, { historyOf }).catch(() => null));
     return (await Promise.all(asked)).flatMap((status) => status?.lagHistory ?? [])
-      .map(({ atMs, lag, lagMs }) => ({ atMs, lag, lagSeconds: known(lagMs / 1000) }));
+      .map(({ atMs, lag, lagMs }) => ({ atMs, lag, lagSeconds: nullIfUnknown(lagMs / 1000) }));
   }),
 
   planReset: query(reset, async ({ group, topics, to: kind, value }, client) => {
@@ -81,7 +84,7 @@ export const groups = {
   resetOffsets: change(
     { group: text, offsets: list(z.object({ ...topicPartition, newOffset: offset })) },
     async (input, client) => {
-      await refuseActive(client, input.group);
+      await requireEmptyGroup(client, input.group);
       await commitResets(client, input.group, input.offsets);
     },
   ),

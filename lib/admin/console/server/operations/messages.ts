@@ -5,9 +5,9 @@ import { systemRandom } from "../../../../base/clock.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
 import type { SearchEvent } from "../../api.ts";
+import type { ConsoleUser } from "../console_user.ts";
 import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";
-import type { Visitor } from "../visitor.ts";
 import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
 const searchSchema = z.object({
@@ -29,16 +29,16 @@ const record = {
 };
 let registry: SchemaRegistry | null = null;
 
-function sourceOf(client: ClusterClient, { home }: Visitor): Source {
+function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
   if (home.registryUrl !== null) registry ??= new SchemaRegistry(home.registryUrl);
   return { leaders: client.leaders(), registry };
 }
 
 /** Runs a search on connections of its own. */
-export async function* search(visitor: Visitor, input: unknown): AsyncGenerator<SearchEvent> {
-  const client = visitor.newClient();
+export async function* search(consoleUser: ConsoleUser, input: unknown): AsyncGenerator<SearchEvent> {
+  const client = consoleUser.newClient();
   try {
-    yield* searchEvents(sourceOf(client, visitor), searchSchema.parse(input));
+    yield* searchEvents(sourceOf(client, consoleUser), searchSchema.parse(input));
   } finally {
     client.close();
   }
@@ -47,7 +47,7 @@ export async function* search(visitor: Visitor, input: unknown): AsyncGenerator<
 export const messages = {
   message: query(
     { ...topicPartition, offset },
-    (input, client, visitor) => readMessage(sourceOf(client, visitor), input),
+    (input, client, consoleUser) => readMessage(sourceOf(client, consoleUser), input),
   ),
   produce: change(record, ({ topic, headers, ...content }, client) => {
     const writer = new RecordWriter(client.leaders(), systemRandom, topic);

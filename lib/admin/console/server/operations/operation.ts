@@ -5,12 +5,12 @@ import type { ClusterClient } from "../../../../network/client/cluster_client.ts
 import { describeClusterRequest, describeClusterResponse } from "../../../../protocol/messages/describe_cluster.ts";
 import { operationBits } from "../../../../security/authorization/acl.ts";
 import type { Changes, Input, Output, Queries, Right } from "../../api.ts";
-import type { Visitor } from "../visitor.ts";
+import type { ConsoleUser } from "../console_user.ts";
 
 export interface Operation<In, Out, IsChange = boolean> {
   readonly isChange: IsChange;
   readonly input: z.ZodType;
-  readonly run: (input: In, client: ClusterClient, visitor: Visitor) => Promise<Out>;
+  readonly run: (input: In, client: ClusterClient, consoleUser: ConsoleUser) => Promise<Out>;
 }
 
 export type Operations =
@@ -54,15 +54,15 @@ export const textsByName = z.record(z.string(), z.unknown()).transform((all): un
   .pipe(list(z.tuple([text, text]))).transform((pairs) => Object.fromEntries(pairs));
 
 /** Decodes a set of authorized operations (KIP-430). */
-export function rightsOf(bits: number, { home }: Visitor): Right[] {
+export function rightsOf(bits: number, { home }: ConsoleUser): Right[] {
   const changing: Right[] = home.isReadOnly ? [] : ["Write", "Delete", "Alter", "AlterConfigs"];
   return (["Read", "Describe", "DescribeConfigs", ...changing] as const).filter((right) => bits & operationBits(right));
 }
 
-export async function describeCluster(client: ClusterClient, visitor: Visitor) {
+export async function describeCluster(client: ClusterClient, consoleUser: ConsoleUser) {
   const request = { includeClusterAuthorizedOperations: true, includeFencedBrokers: false };
   const reply = await client.any(describeClusterRequest, describeClusterResponse, request);
-  return { clusterId: reply.clusterId, rights: rightsOf(reply.clusterAuthorizedOperations, visitor) };
+  return { clusterId: reply.clusterId, rights: rightsOf(reply.clusterAuthorizedOperations, consoleUser) };
 }
 
 export function byName(a: { readonly name: string }, b: { readonly name: string }): number {

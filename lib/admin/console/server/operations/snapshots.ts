@@ -20,20 +20,20 @@ export const snapshots = {
   deletedTopics: query({}, async (_, client) => (await listDeletedTopics(client)).reverse()),
   undeleteTopic: change(
     { ...deletedTopic, newName: text, settings: textsByName.optional() },
-    (order, client) => undeleteTopic(client, { ...order, configs: configsOf(order.settings) }),
+    (params, client) => undeleteTopic(client, { ...params, configs: configsOf(params.settings) }),
   ),
-  purgeTopic: change(deletedTopic, (order, client) => purgeTopic(client, order)),
+  purgeTopic: change(deletedTopic, (params, client) => purgeTopic(client, params)),
   snapshots: query({}, async (_, client) => (await listSnapshots(client)).reverse()),
   createSnapshot: change(
     { name: text.nullable(), topics: list(text).nullable() },
-    (order, client) => createSnapshot(client, order),
+    (params, client) => createSnapshot(client, params),
   ),
   deleteSnapshot: change({ snapshot: text }, ({ snapshot }, client) => deleteSnapshot(client, snapshot)),
   cloneTopic: change(
     { snapshot: text, topic: text, newName: text, settings: textsByName.optional() },
-    async (order, client) => {
-      if (order.topic === order.newName) throw new CommandFailure("a clone needs a new name");
-      await cloneTopic(client, { ...order, groups: [], configs: configsOf(order.settings) });
+    async (params, client) => {
+      if (params.topic === params.newName) throw new CommandFailure("a clone needs a new name");
+      await cloneTopic(client, { ...params, groups: [], configs: configsOf(params.settings) });
     },
   ),
 };

@@ -4,9 +4,9 @@ import * as z from "zod";
 import { withoutUnit } from "../../../../base/units.ts";
 import { brokerSetting } from "../../../../config/settings.ts";
 import { topicSetting } from "../../../../config/topic_settings.ts";
+import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
-import { Refused } from "../../../../network/client/refused.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../protocol/messages/delete_topics.ts";
@@ -14,16 +14,16 @@ import { describeConfigsRequest, describeConfigsResponse } from "../../../../pro
 import { metadataRequest, metadataResponse } from "../../../../protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../protocol/schema.ts";
 import { alterConfigs, describeConfigs, ResourceType } from "../../../operations/configs.ts";
-import { cutPartitions, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
+import { deleteRecordsBefore, existingTopics, partitionsOf } from "../../../operations/partitions.ts";
 import type { Retention, Topic } from "../../api.ts";
-import { known, totalRates } from "../measurements.ts";
-import type { Visitor } from "../visitor.ts";
+import type { ConsoleUser } from "../console_user.ts";
+import { nullIfUnknown, totalRates } from "../measurements.ts";
 import { byName, change, index, list, offset, query, rightsOf, text, textsByName } from "./operation.ts";
 
 const owner = { kind: z.enum(["topic", "broker"]), name: text };
 
 function check([first]: readonly { name: string | null; errorCode: number; errorMessage?: string | null }[]): void {
-  if (first.errorCode !== 0) throw new Refused(`topic ${first.name}`, first.errorCode, first.errorMessage);
+  if (first.errorCode !== 0) throw new BrokerRefusal(`topic ${first.name}`, first.errorCode, first.errorMessage);
 }
 
 async function retentionsOf(client: ClusterClient, names: readonly string[]): Promise<Map<string, Retention>> {
@@ -41,7 +41,7 @@ async function retentionsOf(client: ClusterClient, names: readonly string[]): Pr
 }
 
 /** Describes one topic, or all. */
-async function describe(name: string | null, client: ClusterClient, visitor: Visitor): Promise<Topic[]> {
+async function describe(name: string | null, client: ClusterClient, consoleUser: ConsoleUser): Promise<Topic[]> {
   const metadata = await client.any(metadataRequest, metadataResponse, {
     topics: name === null ? null : [{ name, topicId: ZERO_UUID }],
     allowAutoTopicCreation: false,
@@ -51,10 +51,10 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
   const topics = metadata.topics.map((one) => ({
     ...one,
     name: one.name!,
-    rights: rightsOf(one.topicAuthorizedOperations, visitor),
+    rights: rightsOf(one.topicAuthorizedOperations, consoleUser),
   }));
   const [statuses, retentions] = await Promise.all([
-    visitor.measurements.statuses(await client.nodeIds(), { includeSizes: true }),
+    consoleUser.measurements.statuses(await client.nodeIds(), { includeSizes: true }),
     retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
   ]);
   const sizes = new Map(
@@ -63,14 +63,14 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
   const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
   return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
     const sizeOf = (partition: number, unit: "bytes" | "offsets") =>
-      known(sizes.get(`${name}/${partition}`)?.[unit] ?? -1);
+      nullIfUnknown(sizes.get(`${name}/${partition}`)?.[unit] ?? -1);
     const partitions = topic.partitions.map((
       { partitionIndex: partition, leaderId: leader, leaderEpoch: epoch, replicaNodes: replicas },
     ) => (
       { partition, leader, epoch, replicas, bytes: sizeOf(partition, "bytes") }
     ));
     const total = (unit: "bytes" | "offsets") =>
-      known(partitions.reduce((sum, { partition }) => sum + (sizeOf(partition, unit) ?? -Infinity), 0));
+      nullIfUnknown(partitions.reduce((sum, { partition }) => sum + (sizeOf(partition, unit) ?? -Infinity), 0));
     return {
       name,
       isInternal,
@@ -88,10 +88,13 @@ async function describe(name: string | null, client: ClusterClient, visitor: Vis
 export const topics = {
   topics: query(
     {},
-    async (_, client, visitor) =>
-      (await describe(null, client, visitor)).map(({ partitions: _, rights: __, ...summary }) => summary),
+    async (_, client, consoleUser) =>
+      (await describe(null, client, consoleUser)).map(({ partitions: _, rights: __, ...summary }) => summary),
   ),
-  topic: query({ topic: text }, async ({ topic }, client, visitor) => (await describe(topic, client, visitor))[0]),
+  topic: query(
+    { topic: text },
+    async ({ topic }, client, consoleUser) => (await describe(topic, client, consoleUser))[0],
+  ),
   offsets: query(
     { topic: text, partitions: list(index).refine(({ length }) => length <= 100) },
     async ({ topic, partitions }, client) => {
@@ -128,7 +131,7 @@ export const topics = {
     async ({ topic, partition, beforeOffset = LATEST }, client) => {
       const all = partitionsOf(await existingTopics(client, [topic]));
       const keys = partition === undefined ? all : [{ topic, partition }];
-      const { failure } = await cutPartitions(client, keys.map((key) => ({ ...key, offset: beforeOffset })));
+      const { failure } = await deleteRecordsBefore(client, keys.map((key) => ({ ...key, offset: beforeOffset })));
       if (failure) throw failure;
     },
   ),

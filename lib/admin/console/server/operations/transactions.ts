@@ -1,8 +1,8 @@
 /** Open and hanging transactions. */
 
 import { ClusterClient } from "../../../../network/client/cluster_client.ts";
-import { abortHanging, hangingIn } from "../../../operations/hanging_transactions.ts";
-import { unlessAway } from "../../../operations/health.ts";
+import { abortHanging, findHangingTransactions } from "../../../operations/hanging_transactions.ts";
+import { nullIfUnreachable } from "../../../operations/health.ts";
 import { partitionsOf } from "../../../operations/partitions.ts";
 import { describeTransaction, fenceProducer, listTransactions } from "../../../operations/transactions.ts";
 import type { Transaction } from "../../api.ts";
@@ -20,7 +20,7 @@ async function transactionsOf(client: ClusterClient, nodeId: number): Promise<Tr
 export const transactions = {
   transactions: query({}, async (_, client) => {
     const nodeIds = await client.nodeIds();
-    const answers = await Promise.all(nodeIds.map((nodeId) => unlessAway(transactionsOf(client, nodeId))));
+    const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(transactionsOf(client, nodeId))));
     return {
       all: answers.flatMap((one) => one ?? []).sort((a, b) => (b.openMs ?? -1) - (a.openMs ?? -1)),
       missing: nodeIds.filter((_, at) => answers[at] === null),
@@ -29,7 +29,7 @@ export const transactions = {
   hangingTransactions: query(
     { olderThanMs: offset },
     async ({ olderThanMs }, client) =>
-      await hangingIn(client, partitionsOf((await client.metadata(null)).topics), olderThanMs),
+      await findHangingTransactions(client, partitionsOf((await client.metadata(null)).topics), olderThanMs),
   ),
   abortTransaction: change(
     { transactionalId: text },

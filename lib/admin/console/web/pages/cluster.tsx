@@ -4,10 +4,10 @@ import { useState } from "preact/hooks";
 import type { Cluster, Move, Rates } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
 import { Chart } from "../parts/chart.tsx";
-import { Check, Choice, Form, Opener } from "../parts/forms.tsx";
+import { ClusterDiagram } from "../parts/cluster_diagram.tsx";
+import { Check, Choice, DialogButton, Form } from "../parts/forms.tsx";
 import { ClusterVerdict, Verdict } from "../parts/health.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section, State } from "../parts/layout.tsx";
-import { Picture } from "../parts/picture.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
@@ -20,9 +20,9 @@ export function ClusterPage() {
     <Page
       title="Cluster"
       actions={mayAlter && (
-        <Opener label="Rebalance">
+        <DialogButton label="Rebalance">
           <Rebalance />
-        </Opener>
+        </DialogButton>
       )}
     >
       <ClusterVerdict />
@@ -48,7 +48,7 @@ function Overview({ cluster }: { cluster: Cluster }) {
           "Unavailable": <span class={offline > 0 ? "bad" : "good"}>{count(offline)}</span>,
         }}
       />
-      <Picture cluster={cluster} />
+      <ClusterDiagram cluster={cluster} />
 
       <Moves moves={moves} />
       <div class="columns">
@@ -119,10 +119,10 @@ function Moves({ moves }: { moves: Move[] }) {
 function Rebalance() {
   const [by, setBy] = useState<"" | "count" | "load">("");
   const [release, setRelease] = useState(false);
-  const order = { by: by || undefined, release };
-  const plan = useQuery("planRebalance", order, 5000);
+  const params = { by: by || undefined, release };
+  const plan = useQuery("planRebalance", params, 5000);
   return (
-    <Form submit="Rebalance" isDisabled={!plan.data} run={() => change("rebalance", order)}>
+    <Form submit="Rebalance" isDisabled={!plan.data} run={() => change("rebalance", params)}>
       <Choice
         label="Balance by"
         options={{ "": "The current policy", count: "Number of partitions", load: "Throughput" }}

@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import type { Group, Reset, ResetTarget } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
 import { Chart } from "../parts/chart.tsx";
-import { Action, Choice, Field, Form, Opener } from "../parts/forms.tsx";
+import { Action, Choice, DialogButton, Field, Form } from "../parts/forms.tsx";
 import { Badge, Bar, Figures, Loaded, Page, Section } from "../parts/layout.tsx";
 import { Table } from "../parts/table.tsx";
 import { change, useQuery } from "../server.ts";
@@ -73,9 +73,9 @@ export function GroupPage({ name }: { name: string }) {
       <Action label="Delete" subject={name} isDangerous run={remove}>
         <p>This deletes the group and its committed offsets. It cannot be undone.</p>
       </Action>
-      <Opener label="Reset offsets">
+      <DialogButton label="Reset offsets">
         <ResetForm group={answer.data} />
-      </Opener>
+      </DialogButton>
     </>
   );
   return (

@@ -13,7 +13,7 @@ import { bytes, count, counted, dateTime, localTime } from "../words.ts";
 const MAX_ROWS = 1000;
 const MAX_LIVE_ROWS = 200;
 /** A search opens every partition. For a topic with more, the initial view reads only the first partition. */
-const MAX_UNASKED_PARTITIONS = 500;
+const MAX_DEFAULT_PARTITIONS = 500;
 const starts = { newest: "Newest", live: "Live", oldest: "Oldest", offset: "An offset", time: "A time" };
 const scopes = { anywhere: "Anywhere", key: "Key", value: "Value", header: "Header", expression: "Expression" };
 
@@ -71,7 +71,7 @@ function useSearch(wanted: Search) {
 }
 
 export function Messages({ topic, partitionCount }: { topic: string; partitionCount: number }) {
-  const unasked = partitionCount > MAX_UNASKED_PARTITIONS ? "partition=0" : "";
+  const unasked = partitionCount > MAX_DEFAULT_PARTITIONS ? "partition=0" : "";
   const addressed = () =>
     searchOf(topic, Object.fromEntries(new URLSearchParams(location.hash.split("?")[1] ?? unasked)));
   const [wanted, setWanted] = useState(addressed);

@@ -3,7 +3,7 @@
 import { useState } from "preact/hooks";
 import type { Topic } from "../../api.ts";
 import { link, useAccount } from "../navigation.ts";
-import { Action, Check, Choice, Field, pairs } from "../parts/forms.tsx";
+import { Action, Check, Choice, Field, parseKeyValueLines } from "../parts/forms.tsx";
 import { Badge, Figures, Loaded, Page } from "../parts/layout.tsx";
 import { Settings } from "../parts/settings.tsx";
 import { Table } from "../parts/table.tsx";
@@ -23,7 +23,7 @@ const retentions: Record<string, Record<string, string>> = {
 };
 
 async function create({ topic, partitions, keep, more }: Record<string, string>) {
-  const settings = { ...retentions[keep], ...Object.fromEntries(pairs(more)) };
+  const settings = { ...retentions[keep], ...Object.fromEntries(parseKeyValueLines(more)) };
   await change("createTopic", { topic, partitions: Number(partitions || -1), settings });
   location.assign(link("topics", topic));
 }
@@ -138,7 +138,7 @@ function TopicActions({ topic: { name: topic, rights, partitionCount } }: { topi
       partition: optional(partition),
       key: key || null,
       value: tombstone ? null : value,
-      headers: pairs(headers),
+      headers: parseKeyValueLines(headers),
     });
   return (
     <>

@@ -130,7 +130,7 @@ interface OpenerProps {
 }
 
 /** A button that opens a dialog. */
-export function Opener({ label, subject, isPrimary, children }: OpenerProps) {
+export function DialogButton({ label, subject, isPrimary, children }: OpenerProps) {
   const [isOpen, setOpen] = useState(false);
   const title = subject === undefined ? label : `${label} ${subject}`;
   return (
@@ -146,14 +146,14 @@ export function Opener({ label, subject, isPrimary, children }: OpenerProps) {
 /** A button that opens a form in a dialog. */
 export function Action(props: OpenerProps & Omit<FormProps, "submit"> & { submit?: string }) {
   return (
-    <Opener {...props}>
+    <DialogButton {...props}>
       <Form submit={props.label} {...props} />
-    </Opener>
+    </DialogButton>
   );
 }
 
 /** Parses lines of `name=value`. @throws {Error} */
-export function pairs(text: string): [string, string][] {
+export function parseKeyValueLines(text: string): [string, string][] {
   return text.split(/\r?\n/).filter((line) => line.trim() !== "").map((line) => {
     const equals = line.indexOf("=");
     if (equals < 1) throw new Error(`Expected name=value, but found: ${line}`);

@@ -9,10 +9,10 @@ import { Table } from "./table.tsx";
 
 /** Shows nothing to a user who may not ask. */
 export function ClusterVerdict() {
-  return useAccount().rights.includes("DescribeConfigs") ? <AskedVerdict /> : null;
+  return useAccount().rights.includes("DescribeConfigs") ? <FetchedVerdict /> : null;
 }
 
-function AskedVerdict() {
+function FetchedVerdict() {
   const { data, error } = useQuery("health", {});
   // An old verdict must not outlive the broker that gave it.
   return error || !data ? <Problem error={error} /> : <Verdict subject="The cluster" {...data} />;

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { link } from "../navigation.ts";
-import type { Answer } from "../server.ts";
+import type { QueryResult } from "../server.ts";
 
 interface Titled {
   title: string;
@@ -54,7 +54,7 @@ export function Problem({ error }: { error: Error | undefined }) {
 }
 
 /** Shows an answer. After a failure, the last data stays below the error. */
-export function Loaded<T>({ answer, children }: { answer: Answer<T>; children: (data: T) => ComponentChildren }) {
+export function Loaded<T>({ answer, children }: { answer: QueryResult<T>; children: (data: T) => ComponentChildren }) {
   return (
     <>
       <Problem error={answer.error} />

@@ -5,7 +5,7 @@ import type { Message, Payload } from "../../api.ts";
 import { save, saveCsv } from "../download.ts";
 import { consumeLine, produceLine } from "../kcat.ts";
 import { useAccount } from "../navigation.ts";
-import { type Answer, query } from "../server.ts";
+import { query, type QueryResult } from "../server.ts";
 import { bytes, dateTime } from "../words.ts";
 import { Dialog } from "./forms.tsx";
 import { Badge, Loaded } from "./layout.tsx";
@@ -169,7 +169,7 @@ export function MessageDialog({ topic, messages, opened, open }: {
 
 function MessageView({ topic, listed }: { topic: string; listed: Message }) {
   const { kcat } = useAccount();
-  const [answer, setAnswer] = useState<Answer<Message>>({});
+  const [answer, setAnswer] = useState<QueryResult<Message>>({});
   useEffect(() => void whole(topic, listed).then((data) => setAnswer({ data }), (error) => setAnswer({ error })), []);
   const { partition, offset } = listed;
   const again = useMemo(() => answer.data && produceLine(kcat, topic, answer.data), [answer]);

@@ -1,6 +1,6 @@
 /** The settings of a topic that is undeleted, cloned or restored. */
 
-import { Field, pairs } from "./forms.tsx";
+import { Field, parseKeyValueLines } from "./forms.tsx";
 
 export function RestoredSettings() {
   return (
@@ -16,5 +16,5 @@ export function RestoredSettings() {
 
 /** Parses the field of {@link RestoredSettings}. @throws {Error} */
 export function settingsOf(text: string): Record<string, string> {
-  return Object.fromEntries(pairs(text));
+  return Object.fromEntries(parseKeyValueLines(text));
 }

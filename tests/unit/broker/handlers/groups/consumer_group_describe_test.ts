@@ -4,7 +4,7 @@ import { consumerGroupDescribeHandler } from "../../../../../lib/broker/handlers
 import { consumerGroupHeartbeatHandler } from "../../../../../lib/broker/handlers/groups/consumer_group_heartbeat.ts";
 import { describeGroupsHandler } from "../../../../../lib/broker/handlers/groups/describe_groups.ts";
 import { listGroupsHandler } from "../../../../../lib/broker/handlers/groups/list_groups.ts";
-import { NOT_ASKED } from "../../../../../lib/broker/handlers/shared/authorized_operations.ts";
+import { AUTHORIZED_OPERATIONS_OMITTED } from "../../../../../lib/broker/handlers/shared/authorized_operations.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
@@ -79,7 +79,7 @@ Deno.test("ConsumerGroupDescribe tells members, epochs and assignments, and who 
       includeAuthorizedOperations: false,
     });
     assert.equal(before.groups[0].members[0].memberType, -1);
-    assert.equal(before.groups[0].authorizedOperations, NOT_ASKED);
+    assert.equal(before.groups[0].authorizedOperations, AUTHORIZED_OPERATIONS_OMITTED);
   }));
 
 Deno.test("ListGroups tells the types of groups and keeps to those asked for", () =>

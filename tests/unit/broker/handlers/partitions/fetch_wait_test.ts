@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { type WaitedFor, waitForBytes } from "../../../../../lib/broker/handlers/partitions/fetch_wait.ts";
+import { type DelayedFetchPartition, waitForBytes } from "../../../../../lib/broker/handlers/partitions/fetch_wait.ts";
 import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
 import type { PartitionWatcher } from "../../../../../lib/broker/partitions/readable_partition.ts";
 import { SimulatedClock } from "../../../../simulation/machine/simulated_clock.ts";
@@ -28,7 +28,7 @@ class WatchedPartition {
     for (const watcher of this.watchers) watcher.partitionChanged(this as unknown as Partition);
   }
 
-  read(): WaitedFor {
+  read(): DelayedFetchPartition {
     return { partition: this as unknown as Partition, highWatermark: this.openLog.highWatermark };
   }
 }
@@ -39,7 +39,7 @@ interface Wait {
   readonly gone: AbortController;
 }
 
-function wait(waitedFor: readonly WaitedFor[], missingBytes: number): Wait {
+function wait(waitedFor: readonly DelayedFetchPartition[], missingBytes: number): Wait {
   const clock = new SimulatedClock();
   const gone = new AbortController();
   const waiting = waitForBytes(waitedFor, { missingBytes, timeoutMs: 500, clock, signal: gone.signal });

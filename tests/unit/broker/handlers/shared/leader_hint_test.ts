@@ -4,7 +4,7 @@ import {
   checkLeaderEpoch,
   currentLeader,
   nodeEndpoints,
-  notLedReason,
+  notLeaderError,
 } from "../../../../../lib/broker/handlers/shared/leader_hint.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import type { PartitionLeadership } from "../../../../../lib/broker/partitions/assignment_view.ts";
@@ -51,9 +51,9 @@ Deno.test("A broker that has closed a partition does not send clients back to it
 
 Deno.test("A partition that is led elsewhere is told from one that there is none of", () => {
   const broker = brokerThatKnows(null);
-  for (const index of [0, 2]) assert.equal(notLedReason(broker, "t", index), ErrorCode.NOT_LEADER_OR_FOLLOWER);
-  for (const index of [-1, 3]) assert.equal(notLedReason(broker, "t", index), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
-  assert.equal(notLedReason(broker, "other", 0), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  for (const index of [0, 2]) assert.equal(notLeaderError(broker, "t", index), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  for (const index of [-1, 3]) assert.equal(notLeaderError(broker, "t", index), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
+  assert.equal(notLeaderError(broker, "other", 0), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
 });
 
 Deno.test("A reply carries the address of each leader that it names once, on the listener that was asked", () => {

@@ -8,7 +8,7 @@ import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 
 const messages = { request: metadataRequest, response: metadataResponse };
-const NOT_ASKED = -2147483648;
+const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 type Request = InputOf<typeof metadataRequest>;
 
@@ -133,8 +133,8 @@ Deno.test("Authorized operations are told only when asked for", async () => {
     await getOrCreateTopic(broker, "t");
     const silent = await metadata(broker, 8, { topics: named("t") });
     assert.deepEqual([silent.clusterAuthorizedOperations, silent.topics[0].topicAuthorizedOperations], [
-      NOT_ASKED,
-      NOT_ASKED,
+      AUTHORIZED_OPERATIONS_OMITTED,
+      AUTHORIZED_OPERATIONS_OMITTED,
     ]);
     const told = await metadata(broker, 8, {
       topics: named("t"),

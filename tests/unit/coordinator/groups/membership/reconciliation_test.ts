@@ -1,7 +1,7 @@
 /** One step of a member towards its target. */
 
 import assert from "node:assert/strict";
-import { type Current, NOTHING_YET } from "../../../../../lib/coordinator/groups/membership/member.ts";
+import { type CurrentAssignment, INITIAL_ASSIGNMENT } from "../../../../../lib/coordinator/groups/membership/member.ts";
 import { reconcile } from "../../../../../lib/coordinator/groups/membership/reconciliation.ts";
 import {
   PartitionsBuilder,
@@ -14,13 +14,13 @@ function of(...indexes: number[]): TopicPartitions {
   return builder.build();
 }
 
-function current(epoch: number, assigned: TopicPartitions, more: Partial<Current> = {}): Current {
-  return { ...NOTHING_YET, epoch, previousEpoch: epoch - 1, assigned, ...more };
+function current(epoch: number, assigned: TopicPartitions, more: Partial<CurrentAssignment> = {}): CurrentAssignment {
+  return { ...INITIAL_ASSIGNMENT, epoch, previousEpoch: epoch - 1, assigned, ...more };
 }
 
 const free = () => false;
 
-function shown({ epoch, previousEpoch, state, assigned, revoking }: Current) {
+function shown({ epoch, previousEpoch, state, assigned, revoking }: CurrentAssignment) {
   const list = (partitions: TopicPartitions) => [...partitions.get("t") ?? []].sort();
   return [epoch, previousEpoch, state, list(assigned), list(revoking)];
 }
@@ -82,7 +82,7 @@ Deno.test("A member that waits can be told to give up what it has", () => {
 
 Deno.test("A second revocation forgets since when the partitions of the first were owned", () => {
   const first = reconcile(
-    reconcile(NOTHING_YET, { epoch: 2, partitions: of(1, 2, 3) }, null, free),
+    reconcile(INITIAL_ASSIGNMENT, { epoch: 2, partitions: of(1, 2, 3) }, null, free),
     { epoch: 3, partitions: of(1, 2) },
     null,
     free,

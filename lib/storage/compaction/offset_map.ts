@@ -14,8 +14,8 @@
 
 import type { Pace } from "./cleaner_pace.ts";
 
-/** Returned by {@link KeyOffsets.put} if a new key does not fit. */
-export const NO_ROOM = -2;
+/** Returned by {@link OffsetMap.put} if a new key does not fit. */
+export const MAP_FULL = -2;
 
 const SLOT_BYTES = 4 * 4 + 8;
 const SLOT_WORDS = SLOT_BYTES / 4;
@@ -37,7 +37,7 @@ export interface KeyOffsetsOptions {
   readonly secret: readonly [number, number];
 }
 
-export class KeyOffsets {
+export class OffsetMap {
   readonly #maxSlots: number;
   readonly #maxKeys: number;
   readonly #k0: number;
@@ -80,7 +80,7 @@ export class KeyOffsets {
 
   /**
    * Records `offset` for the key `bytes[start, start + length)`. Returns the key's previous offset, −1 for a new key,
-   * or {@link NO_ROOM} if a new key does not fit.
+   * or {@link MAP_FULL} if a new key does not fit.
    */
   put(bytes: Uint8Array, start: number, length: number, offset: number): number {
     this.#hash(bytes, start, length);
@@ -88,7 +88,7 @@ export class KeyOffsets {
     const at = slot * SLOT_DOUBLES + OFFSET;
     const before = this.#doubles[at] - 1;
     if (before === -1) {
-      if (this.#size >= this.#maxKeys || this.#size + 1 >= this.#slots) return NO_ROOM;
+      if (this.#size >= this.#maxKeys || this.#size + 1 >= this.#slots) return MAP_FULL;
       this.#size++;
       this.#take(slot);
     }

@@ -6,7 +6,7 @@ import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 const UNREAD_MS = 15 * 60_000;
 
 /** Holds the latest result of a repeated measurement. */
-export class OnDemand<T> {
+export class OnDemandMeasurement<T> {
   #latest: T | null = null;
   #readAtMs = 0;
   #timer: Timer | null = null;

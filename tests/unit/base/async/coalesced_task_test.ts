@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { Coalesced } from "../../../../lib/base/async/coalesced.ts";
+import { CoalescedTask } from "../../../../lib/base/async/coalesced_task.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 
 /** A folder whose syncs end when the test says so. */
@@ -9,7 +9,7 @@ function slowFolder() {
     syncs.push(Promise.withResolvers<void>());
     return syncs.at(-1)!.promise;
   };
-  return { syncs, shared: new Coalesced(syncFolder) };
+  return { syncs, shared: new CoalescedTask(syncFolder) };
 }
 
 /** Everything that can happen without the volume has happened. */

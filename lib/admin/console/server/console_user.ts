@@ -7,9 +7,9 @@ import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import type { Connect } from "../../../network/client/connection.ts";
 import { connectInterBroker } from "../../../network/client/transport.ts";
-import { credentialsOnBehalf } from "../../../security/authentication/cluster_secret.ts";
+import { impersonationCredentials } from "../../../security/authentication/cluster_secret.ts";
 import { authenticate } from "../../../security/sasl/client.ts";
-import type { Home, Identity } from "../gateway/calls.ts";
+import type { HostBroker, Identity } from "../gateway/calls.ts";
 import { Measurements } from "./measurements.ts";
 
 const TIMEOUT_MS = 30_000;
@@ -17,28 +17,28 @@ const IDLE_MS = 120_000;
 const MAX_IDLE_CLIENTS = 8;
 const loopbackOf: Record<string, string> = { "": "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1" };
 
-export class Visitor {
-  static readonly #all = new Map<string, Visitor>();
+export class ConsoleUser {
+  static readonly #all = new Map<string, ConsoleUser>();
   readonly measurements: Measurements = new Measurements((run) => this.use(run));
   /** A client serves one caller at a time. */
   readonly #idle: ClusterClient[] = [];
   #expiry: ReturnType<typeof setTimeout> | undefined;
   #isGone = false;
 
-  private constructor(readonly who: Identity, public home: Home) {}
+  private constructor(readonly who: Identity, public home: HostBroker) {}
 
-  static of(who: Identity, home: Home): Visitor {
+  static of(who: Identity, home: HostBroker): ConsoleUser {
     const key = JSON.stringify(who);
-    const visitor = Visitor.#all.get(key) ?? new Visitor(who, home);
-    Visitor.#all.set(key, visitor);
-    visitor.home = home;
-    clearTimeout(visitor.#expiry);
-    visitor.#expiry = setTimeout(() => {
-      Visitor.#all.delete(key);
-      visitor.#isGone = true;
-      for (const client of visitor.#idle.splice(0)) client.close();
+    const consoleUser = ConsoleUser.#all.get(key) ?? new ConsoleUser(who, home);
+    ConsoleUser.#all.set(key, consoleUser);
+    consoleUser.home = home;
+    clearTimeout(consoleUser.#expiry);
+    consoleUser.#expiry = setTimeout(() => {
+      ConsoleUser.#all.delete(key);
+      consoleUser.#isGone = true;
+      for (const client of consoleUser.#idle.splice(0)) client.close();
     }, IDLE_MS);
-    return visitor;
+    return consoleUser;
   }
 
   /** Lends `run` a client that knows the current brokers. */
@@ -75,7 +75,7 @@ export class Visitor {
     }, signal);
     if (brokersKey === null) return { socket, hasTls };
     const user = this.who.user ?? ANONYMOUS_PRINCIPAL.name;
-    const credentials = credentialsOnBehalf(user, this.who.clientHost, brokersKey, serverCertificate);
+    const credentials = impersonationCredentials(user, this.who.clientHost, brokersKey, serverCertificate);
     return { socket, hasTls, logIn: (exchange) => authenticate(exchange, credentials) };
   };
 }

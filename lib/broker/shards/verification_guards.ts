@@ -8,16 +8,16 @@
 import type { TopicPartition } from "../../base/topic_partition.ts";
 
 /** The guard of one in-flight verification. */
-export interface TransactionGuard {
+export interface VerificationGuard {
   readonly isTripped: boolean;
   release(): void;
 }
 
 /** The active guards, by partition and producer id. */
-export class TransactionGuards {
+export class VerificationGuards {
   readonly #taken = new Map<string, Set<{ isTripped: boolean }>>();
 
-  take(participant: TopicPartition, producerId: number): TransactionGuard {
+  take(participant: TopicPartition, producerId: number): VerificationGuard {
     const key = keyOf(participant, producerId);
     let taken = this.#taken.get(key);
     if (taken === undefined) this.#taken.set(key, taken = new Set());

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
-import { TransactionGuards } from "../../../../lib/broker/shards/transaction_guards.ts";
+import { VerificationGuards } from "../../../../lib/broker/shards/verification_guards.ts";
 
 const participant = { topic: "t", partition: 0 };
 
 Deno.test("A guard is tripped by the end of its producer's transaction in its place, and by no other", () => {
-  const guards = new TransactionGuards();
+  const guards = new VerificationGuards();
   const guard = guards.take(participant, 7);
   guards.trip({ topic: "t", partition: 1 }, 7);
   guards.trip(participant, 8);
@@ -14,7 +14,7 @@ Deno.test("A guard is tripped by the end of its producer's transaction in its pl
 });
 
 Deno.test("Guards that are taken afterwards, or were released, are not tripped", () => {
-  const guards = new TransactionGuards();
+  const guards = new VerificationGuards();
   const released = guards.take(participant, 7);
   const held = guards.take(participant, 7);
   released.release();

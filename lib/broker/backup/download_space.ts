@@ -9,7 +9,7 @@ const FREE_FRACTION = 0.1;
 const MAX_SPARED_BYTES = 2 ** 31;
 
 /** Returns whether the volume at `folder` can spare so many bytes. @throws {DiskError} */
-export async function hasRoom(disk: Disk, config: BrokerConfig, folder: string, bytes: number): Promise<boolean> {
+export async function hasFreeSpace(disk: Disk, config: BrokerConfig, folder: string, bytes: number): Promise<boolean> {
   const { freeBytes, totalBytes } = await disk.space(folder);
   const sparedBytes = Math.min(FREE_FRACTION * totalBytes, MAX_SPARED_BYTES) + reserveOf(config, totalBytes);
   return totalBytes === 0 || freeBytes >= bytes + sparedBytes;

@@ -2,7 +2,7 @@
  * Verifies transactional writes with the local or remote coordinator, and adds partitions to the transaction if the
  * request calls for it (KIP-890).
  *
- * The result is an {@link Admission}, which must be checked immediately before the write: the transaction may have
+ * The result is an {@link VerificationResult}, which must be checked immediately before the write: the transaction may have
  * ended meanwhile, and nothing may be written after its end marker.
  */
 
@@ -15,10 +15,10 @@ import {
   addPartitionsToTxnResponse,
 } from "../../protocol/messages/add_partitions_to_txn.ts";
 import type { TransactionContext } from "./transaction_context.ts";
-import type { TransactionGuard } from "./transaction_guards.ts";
+import type { VerificationGuard } from "./verification_guards.ts";
 
 /** The result of verifying a transactional write. */
-export interface Admission {
+export interface VerificationResult {
   /** Returns NONE if the partition may be written to now, or else the error. */
   refusalOf(participant: TopicPartition): ErrorCode;
   /** Must be called after all writes. */
@@ -33,21 +33,21 @@ interface Verification {
 
 type ParticipatingBroker = Pick<
   TransactionContext,
-  "transactions" | "cluster" | "links" | "guards" | "nodeId" | "partitions" | "groups"
+  "transactions" | "cluster" | "links" | "verificationGuards" | "nodeId" | "partitions" | "groups"
 >;
 
 const ADD_PARTITIONS_VERSION = 5;
 
 /** Verifies or adds all partitions together. Returns synchronously if no save or remote call is needed. */
-export function participate(
+export function verifyOrAddPartitions(
   broker: ParticipatingBroker,
   transactionalId: string,
   producer: ProducerIdentity,
   participants: readonly TopicPartition[],
   joins: boolean,
-): Admission | Promise<Admission> {
+): VerificationResult | Promise<VerificationResult> {
   const unknown = participants.filter((participant) => ownVerdict(broker, producer, participant) === null);
-  const admissionWith = (asked: Verification | null): Admission => ({
+  const admissionWith = (asked: Verification | null): VerificationResult => ({
     refusalOf: (participant) =>
       ownVerdict(broker, producer, participant) ?? asked?.refusalOf(participant) ?? ErrorCode.CONCURRENT_TRANSACTIONS,
     release: () => asked?.release(),
@@ -97,13 +97,13 @@ async function verifyRemotely(
   participants: readonly TopicPartition[],
   joins: boolean,
 ): Promise<Verification> {
-  const { guards, links } = broker;
-  const taken = new Map<string, { readonly guard: TransactionGuard; readonly owner: unknown }>();
+  const { verificationGuards, links } = broker;
+  const taken = new Map<string, { readonly guard: VerificationGuard; readonly owner: unknown }>();
   const topics = new Map<string, number[]>();
   for (const participant of participants) {
     if (taken.has(partitionKey(participant))) continue;
     taken.set(partitionKey(participant), {
-      guard: guards.take(participant, producerId),
+      guard: verificationGuards.take(participant, producerId),
       owner: ownerOf(broker, participant),
     });
     if (!topics.has(participant.topic)) topics.set(participant.topic, []);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { nextTurn } from "../../../../lib/base/clock.ts";
-import { OnDemand } from "../../../../lib/broker/metrics/on_demand.ts";
+import { OnDemandMeasurement } from "../../../../lib/broker/metrics/on_demand_measurement.ts";
 import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
 
@@ -9,7 +9,7 @@ Deno.test("After a failed measurement there is no result, rather than the last o
   const clock = new SimulatedClock();
   let round = 0;
   const measure = () => ++round === 2 ? Promise.reject(new Error("a fault")) : Promise.resolve(round);
-  const measured = new OnDemand(clock, () => 1000, measure);
+  const measured = new OnDemandMeasurement(clock, () => 1000, measure);
   const results = [measured.read()];
   while (round < 3) {
     clock.advance(1000);

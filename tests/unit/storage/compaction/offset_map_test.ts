@@ -1,20 +1,20 @@
 import assert from "node:assert/strict";
-import { KeyOffsets, NO_ROOM } from "../../../../lib/storage/compaction/key_offsets.ts";
+import { MAP_FULL, OffsetMap } from "../../../../lib/storage/compaction/offset_map.ts";
 
 const encoder = new TextEncoder();
 const noPace = { moved: () => {}, isDue: () => false, pause: () => Promise.resolve() };
 
-function table(maxBytes: number, loadFactor = 0.9): KeyOffsets {
-  return new KeyOffsets({ maxBytes, loadFactor, secret: [0x1234567, 0x89abcdef] });
+function table(maxBytes: number, loadFactor = 0.9): OffsetMap {
+  return new OffsetMap({ maxBytes, loadFactor, secret: [0x1234567, 0x89abcdef] });
 }
 
-async function put(keys: KeyOffsets, key: string, offset: number): Promise<boolean> {
+async function put(keys: OffsetMap, key: string, offset: number): Promise<boolean> {
   if (keys.isCrowded) await keys.grow(noPace);
   const bytes = encoder.encode(`<${key}>`);
-  return keys.put(bytes, 1, bytes.length - 2, offset) !== NO_ROOM;
+  return keys.put(bytes, 1, bytes.length - 2, offset) !== MAP_FULL;
 }
 
-function get(keys: KeyOffsets, key: string): number {
+function get(keys: OffsetMap, key: string): number {
   const bytes = encoder.encode(`[[${key}]]`);
   return keys.get(bytes, 2, bytes.length - 4);
 }

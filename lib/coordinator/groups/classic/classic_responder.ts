@@ -18,7 +18,7 @@ export interface Generation {
 }
 
 /** Completes the JoinGroup and SyncGroup requests of one group. */
-export class ClassicAnswers {
+export class ClassicResponder {
   readonly #effects: GroupEffects;
   /** Number of members waiting for the join phase to end. */
   waitingJoins = 0;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
-import { participate } from "../../../../lib/broker/shards/transaction_participation.ts";
+import { verifyOrAddPartitions } from "../../../../lib/broker/shards/transaction_verification.ts";
 import { groupParticipant } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
@@ -34,21 +34,21 @@ Deno.test("A coordinator elsewhere takes places in, or is asked whether they are
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
     const other = elsewhere(coordinator);
-    const asked = await participate(other, "x", client.identity, participants, false);
+    const asked = await verifyOrAddPartitions(other, "x", client.identity, participants, false);
     assert.deepEqual(participants.map((participant) => asked.refusalOf(participant)), [
       ErrorCode.TRANSACTION_ABORTABLE,
       ErrorCode.TRANSACTION_ABORTABLE,
     ]);
-    const joined = await participate(other, "x", client.identity, [participants[0]], true);
+    const joined = await verifyOrAddPartitions(other, "x", client.identity, [participants[0]], true);
     assert.equal(joined.refusalOf(participants[0]), ErrorCode.NONE);
-    const again = await participate(other, "x", client.identity, participants, false);
+    const again = await verifyOrAddPartitions(other, "x", client.identity, participants, false);
     assert.deepEqual(participants.map((participant) => again.refusalOf(participant)), [
       ErrorCode.NONE,
       ErrorCode.TRANSACTION_ABORTABLE,
     ]);
     const stranger = { ...client.identity, producerEpoch: 5 };
     assert.equal(
-      (await participate(other, "x", stranger, participants, true)).refusalOf(participants[0]),
+      (await verifyOrAddPartitions(other, "x", stranger, participants, true)).refusalOf(participants[0]),
       ErrorCode.PRODUCER_FENCED,
     );
   });
@@ -59,13 +59,16 @@ Deno.test("An answer is worth nothing when the transaction ends in the place bef
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
     const { producerId } = client.identity;
-    const other = elsewhere(coordinator, ({ guards }) => guards.trip(participants[0], producerId));
-    const admission = await participate(other, "x", client.identity, participants, true);
+    const other = elsewhere(
+      coordinator,
+      ({ verificationGuards }) => verificationGuards.trip(participants[0], producerId),
+    );
+    const admission = await verifyOrAddPartitions(other, "x", client.identity, participants, true);
     assert.deepEqual(participants.map((participant) => admission.refusalOf(participant)), [
       ErrorCode.CONCURRENT_TRANSACTIONS,
       ErrorCode.NONE,
     ]);
-    other.guards.trip(participants[1], producerId);
+    other.verificationGuards.trip(participants[1], producerId);
     assert.equal(admission.refusalOf(participants[1]), ErrorCode.CONCURRENT_TRANSACTIONS);
     admission.release();
   });
@@ -80,7 +83,7 @@ Deno.test("An answer is worth nothing when the place has moved away and back mea
         await coordinator.resign(participant);
         coordinator.lead(participant, 5);
       });
-      const admission = await participate(other, "x", client.identity, [participant], true);
+      const admission = await verifyOrAddPartitions(other, "x", client.identity, [participant], true);
       assert.equal(admission.refusalOf(participant), ErrorCode.CONCURRENT_TRANSACTIONS);
       admission.release();
     });
@@ -90,7 +93,7 @@ Deno.test("An answer is worth nothing when the place has moved away and back mea
 Deno.test("A coordinator that does not answer is not available", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const other = elsewhere(coordinator, () => {}, true);
-    const admission = await participate(other, "x", { producerId: 1, producerEpoch: 0 }, participants, true);
+    const admission = await verifyOrAddPartitions(other, "x", { producerId: 1, producerEpoch: 0 }, participants, true);
     assert.equal(admission.refusalOf(participants[0]), ErrorCode.COORDINATOR_NOT_AVAILABLE);
   });
 });
@@ -101,7 +104,7 @@ Deno.test("Nobody is asked about a place where the transaction has begun, until 
     await client.init();
     await client.produce("t", 0, ["a"]);
     const other = elsewhere(coordinator, () => assert.fail("the coordinator is asked"));
-    const admission = participate(other, "x", client.identity, [participants[0]], false);
+    const admission = verifyOrAddPartitions(other, "x", client.identity, [participants[0]], false);
     assert.ok(!(admission instanceof Promise));
     assert.equal(admission.refusalOf(participants[0]), ErrorCode.NONE);
     await client.end(true);

@@ -3,7 +3,7 @@
 import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
 
 /** The message names `what` was refused, and gives the broker's reason or else explains the code. */
-export class Refused extends KafkaError {
+export class BrokerRefusal extends KafkaError {
   constructor(what: string, errorCode: number, message: string | null = null) {
     const why = message ?? sentences[errorCode] ?? errorName(errorCode);
     super(errorCode as ErrorCode, why.startsWith(`${what} `) ? why : `${what}: ${why}`);

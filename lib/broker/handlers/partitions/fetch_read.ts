@@ -14,7 +14,7 @@ import type { LegacyMagic } from "../../../protocol/records/legacy.ts";
 import type { ReadOutcome, ReadRequest } from "../../../storage/log/log_reader.ts";
 import type { FetchPartition } from "../../partitions/fetch_sessions.ts";
 import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
-import { checkLeaderEpoch, currentLeader, notLedReason } from "../shared/leader_hint.ts";
+import { checkLeaderEpoch, currentLeader, notLeaderError } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
 
 /** First Fetch version that may carry record batches as they are stored. */
@@ -34,7 +34,7 @@ const noDivergence = { epoch: -1, endOffset: -1 } as const;
 const noRecords = new Uint8Array(0);
 
 /** The parameters of a Fetch request that apply to all its partitions. */
-export interface FetchTerms {
+export interface FetchParams {
   readonly apiVersion: number;
   readonly maxBytes: number;
   readonly isolation: "readUncommitted" | "readCommitted";
@@ -62,7 +62,7 @@ export interface PartitionRead {
 }
 
 /** The results for all partitions, in request order. */
-export class FetchReading {
+export class FetchResult {
   readonly parts: PartitionRead[] = [];
   bytes = 0;
   /** Whether any existing partition has an error or a diverging epoch to report. */
@@ -83,35 +83,35 @@ export class FetchReading {
 /** Reads each partition once, without waiting for new records. */
 export function readPartitions(
   broker: Broker,
-  terms: FetchTerms,
+  params: FetchParams,
   wanted: readonly FetchPartition[],
-): FetchReading | Promise<FetchReading> {
-  const reading = new FetchReading(wanted);
+): FetchResult | Promise<FetchResult> {
+  const fetchResult = new FetchResult(wanted);
   const rest = wanted[Symbol.iterator]();
-  const proceed = (): FetchReading | Promise<FetchReading> => {
+  const proceed = (): FetchResult | Promise<FetchResult> => {
     for (let next = rest.next(); !next.done; next = rest.next()) {
-      const part = readPartition(broker, terms, next.value, reading);
+      const part = readPartition(broker, params, next.value, fetchResult);
       if (part instanceof Promise) {
         return part.then((settled) => {
-          add(reading, settled);
+          add(fetchResult, settled);
           return proceed();
         }, (error) => {
-          reading.release();
+          fetchResult.release();
           throw error;
         });
       }
-      add(reading, part);
+      add(fetchResult, part);
     }
-    return reading;
+    return fetchResult;
   };
   return proceed();
 }
 
-function add(reading: FetchReading, part: PartitionRead): void {
-  reading.parts.push(part);
-  reading.bytes += part.records.length;
-  if (isUnknown(part.errorCode)) reading.unknown++;
-  else reading.urgent ||= part.errorCode !== ErrorCode.NONE || part.divergingEpoch.endOffset !== -1;
+function add(fetchResult: FetchResult, part: PartitionRead): void {
+  fetchResult.parts.push(part);
+  fetchResult.bytes += part.records.length;
+  if (isUnknown(part.errorCode)) fetchResult.unknown++;
+  else fetchResult.urgent ||= part.errorCode !== ErrorCode.NONE || part.divergingEpoch.endOffset !== -1;
 }
 
 /** Returns the requested topic, by id or by name depending on the request version. */
@@ -126,29 +126,29 @@ export function topicOf(
 }
 
 /** Returns the error for a topic that is not found. Kafka resolves an id once per session, and then goes by the name. */
-function unknownTopic(broker: Broker, { apiVersion }: FetchTerms, wanted: FetchPartition): ErrorCode {
+function unknownTopic(broker: Broker, { apiVersion }: FetchParams, wanted: FetchPartition): ErrorCode {
   if (apiVersion < TOPIC_IDS_SINCE) return ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   if (wanted.resolvedName === undefined) return ErrorCode.UNKNOWN_TOPIC_ID;
   const isReplaced = readablePartition(broker, wanted.resolvedName, wanted.partition) !== undefined;
-  return isReplaced ? ErrorCode.INCONSISTENT_TOPIC_ID : notLedReason(broker, wanted.resolvedName, wanted.partition);
+  return isReplaced ? ErrorCode.INCONSISTENT_TOPIC_ID : notLeaderError(broker, wanted.resolvedName, wanted.partition);
 }
 
 function readPartition(
   broker: Broker,
-  terms: FetchTerms,
+  params: FetchParams,
   wanted: FetchPartition,
-  reading: FetchReading,
+  fetchResult: FetchResult,
 ): PartitionRead | Promise<PartitionRead> {
-  const topic = topicOf(broker, terms.apiVersion, wanted);
+  const topic = topicOf(broker, params.apiVersion, wanted);
   if (topic !== undefined) wanted.resolvedName = topic.name;
-  const name = terms.apiVersion >= TOPIC_IDS_SINCE ? wanted.resolvedName : wanted.topic;
-  if (name !== undefined && !terms.mayRead(name)) return refuse(wanted, null, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
-  if (topic === undefined) return refuse(wanted, null, unknownTopic(broker, terms, wanted));
+  const name = params.apiVersion >= TOPIC_IDS_SINCE ? wanted.resolvedName : wanted.topic;
+  if (name !== undefined && !params.mayRead(name)) return refuse(wanted, null, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
+  if (topic === undefined) return refuse(wanted, null, unknownTopic(broker, params, wanted));
   const partition = readablePartition(broker, topic.name, wanted.partition);
   if (partition === undefined) {
     const elsewhere = { topic: topic.name, index: wanted.partition, state: "closed" } as const;
     return {
-      ...refuse(wanted, null, notLedReason(broker, topic.name, wanted.partition)),
+      ...refuse(wanted, null, notLeaderError(broker, topic.name, wanted.partition)),
       currentLeader: currentLeader(broker, elsewhere),
     };
   }
@@ -156,40 +156,40 @@ function readPartition(
   if (refusal !== ErrorCode.NONE) return refuse(wanted, partition, refusal, broker);
   const log = partition.log();
   if (log instanceof Promise) {
-    return log.then((opened) => readLog(broker, terms, wanted, partition, opened, reading));
+    return log.then((opened) => readLog(broker, params, wanted, partition, opened, fetchResult));
   }
-  return readLog(broker, terms, wanted, partition, log, reading);
+  return readLog(broker, params, wanted, partition, log, fetchResult);
 }
 
 function readLog(
   broker: Broker,
-  terms: FetchTerms,
+  params: FetchParams,
   wanted: FetchPartition,
   partition: ReadablePartition,
   log: ReadableLog | ErrorCode,
-  reading: FetchReading,
+  fetchResult: FetchResult,
 ): PartitionRead | Promise<PartitionRead> {
-  if (typeof log === "number") return failed({ broker, terms, wanted, partition }, log);
+  if (typeof log === "number") return failed({ broker, params, wanted, partition }, log);
   const diverged = divergence(log, wanted, partition);
   if (diverged !== null) return diverged;
   if (
-    terms.apiVersion < ZSTD_SINCE && wanted.fetchOffset >= log.logStartOffset && wanted.fetchOffset <= log.logEndOffset
+    params.apiVersion < ZSTD_SINCE && wanted.fetchOffset >= log.logStartOffset && wanted.fetchOffset <= log.logEndOffset
   ) {
-    const topic = topicOf(broker, terms.apiVersion, wanted);
+    const topic = topicOf(broker, params.apiVersion, wanted);
     if (topic && storedCodec(topic.settings) === Compression.zstd) {
       return refuse(wanted, partition, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
     }
   }
-  const fetch = { broker, terms, wanted, partition, log };
+  const fetch = { broker, params, wanted, partition, log };
   const request: ReadRequest = {
     offset: wanted.fetchOffset,
-    maxBytes: Math.max(0, Math.min(wanted.maxBytes, terms.maxBytes - reading.bytes)),
-    minOneBatch: reading.bytes === 0,
-    limit: terms.isolation === "readCommitted" ? "lastStableOffset" : "highWatermark",
-    remoteWaitMs: log.isRemoteAt?.(wanted.fetchOffset) ? remoteWaitMs(broker, terms, reading) : undefined,
+    maxBytes: Math.max(0, Math.min(wanted.maxBytes, params.maxBytes - fetchResult.bytes)),
+    minOneBatch: fetchResult.bytes === 0,
+    limit: params.isolation === "readCommitted" ? "lastStableOffset" : "highWatermark",
+    remoteWaitMs: log.isRemoteAt?.(wanted.fetchOffset) ? remoteWaitMs(broker, params, fetchResult) : undefined,
   };
   const outcome = log.read(request);
-  if (terms.apiVersion < RECORD_BATCHES_SINCE) return readConverted(fetch, request, outcome);
+  if (params.apiVersion < RECORD_BATCHES_SINCE) return readConverted(fetch, request, outcome);
   return outcome instanceof Promise ? outcome.then((settled) => partOf(fetch, settled)) : partOf(fetch, outcome);
 }
 
@@ -197,25 +197,25 @@ function readLog(
  * Returns how much longer a request may wait for the object store. The first call starts the downloads of the following
  * partitions, so that their waits overlap.
  */
-function remoteWaitMs(broker: Broker, terms: FetchTerms, reading: FetchReading): number {
+function remoteWaitMs(broker: Broker, params: FetchParams, fetchResult: FetchResult): number {
   const nowMs = broker.clock.monotonicMs();
-  if (reading.remoteDeadlineMs !== null) return reading.remoteDeadlineMs - nowMs;
-  for (const wanted of reading.wanted.slice(reading.parts.length + 1).slice(0, PREFETCHED_PARTITIONS)) {
-    const topic = topicOf(broker, terms.apiVersion, wanted);
+  if (fetchResult.remoteDeadlineMs !== null) return fetchResult.remoteDeadlineMs - nowMs;
+  for (const wanted of fetchResult.wanted.slice(fetchResult.parts.length + 1).slice(0, PREFETCHED_PARTITIONS)) {
+    const topic = topicOf(broker, params.apiVersion, wanted);
     const log = topic && broker.partitions.get(topic.name, wanted.partition)?.openLog;
-    if (!log?.isRemoteAt(wanted.fetchOffset) || !terms.mayRead(topic!.name)) continue;
+    if (!log?.isRemoteAt(wanted.fetchOffset) || !params.mayRead(topic!.name)) continue;
     // No batch fits, so the result holds no buffer.
     void log.read({ offset: wanted.fetchOffset, maxBytes: 1, minOneBatch: false, limit: "highWatermark" });
   }
   const waitMs = broker.config.get("remote.fetch.max.wait.ms");
-  reading.remoteDeadlineMs = nowMs + waitMs;
+  fetchResult.remoteDeadlineMs = nowMs + waitMs;
   return waitMs;
 }
 
 /** A partition's part of a request, with its open log. */
 interface PartitionFetch {
   readonly broker: Broker;
-  readonly terms: FetchTerms;
+  readonly params: FetchParams;
   readonly wanted: FetchPartition;
   readonly partition: ReadablePartition;
   readonly log: ReadableLog;
@@ -230,7 +230,7 @@ async function readConverted(
   request: ReadRequest,
   first: ReadOutcome | Promise<ReadOutcome>,
 ): Promise<PartitionRead> {
-  const { terms: { apiVersion }, wanted: { fetchOffset } } = fetch;
+  const { params: { apiVersion }, wanted: { fetchOffset } } = fetch;
   const magic: LegacyMagic = apiVersion >= 2 ? 1 : 0;
   let outcome = await first;
   for (;;) {
@@ -246,7 +246,7 @@ async function readConverted(
 
 /** Converts to a message set batch by batch, since decompression is slow. On a fault, returns any earlier records. */
 async function convert(
-  { broker: { batchThread, yielder, clock }, terms: { signal } }: PartitionFetch,
+  { broker: { batchThread, yielder, clock }, params: { signal } }: PartitionFetch,
   batches: Uint8Array,
   magic: LegacyMagic,
   fromOffset: number,
@@ -279,17 +279,17 @@ function endOfBatches(batches: Uint8Array): number {
 
 /** Reports an error of opening or reading a log, unless its topic was deleted meanwhile. */
 function failed(
-  { broker, terms, wanted, partition }: Omit<PartitionFetch, "log">,
+  { broker, params, wanted, partition }: Omit<PartitionFetch, "log">,
   errorCode: ErrorCode,
 ): PartitionRead {
-  return topicOf(broker, terms.apiVersion, wanted) === undefined
-    ? refuse(wanted, null, unknownTopic(broker, terms, wanted))
+  return topicOf(broker, params.apiVersion, wanted) === undefined
+    ? refuse(wanted, null, unknownTopic(broker, params, wanted))
     : refuse(wanted, partition, errorCode, broker);
 }
 
 function partOf(fetch: PartitionFetch, outcome: ReadOutcome): PartitionRead {
   if (outcome.kind === "refused") return failed(fetch, outcome.errorCode);
-  const { terms, wanted, partition } = fetch;
+  const { params, wanted, partition } = fetch;
   const { bytes, abortedTransactions, release, highWatermark, lastStableOffset, logStartOffset } = outcome;
   partition.fetchedBytes += bytes.length;
   return {
@@ -301,7 +301,7 @@ function partOf(fetch: PartitionFetch, outcome: ReadOutcome): PartitionRead {
     logStartOffset,
     divergingEpoch: noDivergence,
     currentLeader: noLeader,
-    abortedTransactions: terms.isolation === "readCommitted" ? abortedTransactions : null,
+    abortedTransactions: params.isolation === "readCommitted" ? abortedTransactions : null,
     records: bytes,
     release,
   };

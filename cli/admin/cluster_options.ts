@@ -27,11 +27,11 @@ const DEFAULT_BOOTSTRAP = "localhost:9092";
 const DEFAULT_TIMEOUT_S = 15;
 
 /** Adds `--bootstrap`, the Kubernetes discovery and log-in options, `--timeout` and `--json` to a command. */
-export function connected<Args extends unknown[], Opts extends Record<string, unknown>>(
+export function withClusterOptions<Args extends unknown[], Opts extends Record<string, unknown>>(
   command: Command<Args, Opts>,
   jsonHelp = "print JSON instead of tables",
 ) {
-  return addressed(command)
+  return withConnectionOptions(command)
     .option(
       "--timeout <DURATION>",
       `how long to wait for a response (default: ${DEFAULT_TIMEOUT_S}s)`,
@@ -41,7 +41,9 @@ export function connected<Args extends unknown[], Opts extends Record<string, un
 }
 
 /** Adds only the options that say where the cluster is, and how to log in. */
-export function addressed<Args extends unknown[], Opts extends Record<string, unknown>>(command: Command<Args, Opts>) {
+export function withConnectionOptions<Args extends unknown[], Opts extends Record<string, unknown>>(
+  command: Command<Args, Opts>,
+) {
   const result = command
     .option(
       "-b, --bootstrap <HOST:PORT>",
@@ -75,7 +77,7 @@ export async function withCluster<T>(
 
 /** Works out where to connect, and how. @throws {UsageError} */
 export async function connectionOf(given: CommandContext, options: ConnectedOptions) {
-  const context = { ...given, environment: await withProfile(given.environment, options, namesCluster(options)) };
+  const context = { ...given, environment: await withProfile(given.environment, options, hasClusterFlag(options)) };
   const timeoutMs = Math.round((options.timeout ?? DEFAULT_TIMEOUT_S) * 1000);
   const file = await clientFileOf(context, options);
   const bootstrap = await bootstrapOf(context, options, timeoutMs, file["bootstrap.servers"]?.replace(/\w+:\/\//g, ""));
@@ -89,12 +91,13 @@ export async function connectionOf(given: CommandContext, options: ConnectedOpti
 }
 
 /** Reports whether a flag says which cluster to connect to. */
-export function namesCluster(options: ConnectedOptions): boolean {
-  return (options.bootstrap ?? options.profile ?? options.commandConfig) !== undefined || asksKubernetes(options);
+export function hasClusterFlag(options: ConnectedOptions): boolean {
+  return (options.bootstrap ?? options.profile ?? options.commandConfig) !== undefined ||
+    usesKubernetesDiscovery(options);
 }
 
 /** Reports whether the brokers are to be discovered through Kubernetes. */
-export function asksKubernetes({ cluster, namespace, kubeContext }: KubeSelection): boolean {
+export function usesKubernetesDiscovery({ cluster, namespace, kubeContext }: KubeSelection): boolean {
   return cluster !== undefined || namespace !== undefined || kubeContext !== undefined;
 }
 
@@ -105,7 +108,7 @@ async function bootstrapOf(
   inFile: string | undefined,
 ): Promise<readonly HostAndPort[]> {
   const { bootstrap } = options;
-  if (asksKubernetes(options)) {
+  if (usesKubernetesDiscovery(options)) {
     if (bootstrap !== undefined) {
       const problem = "--bootstrap: cannot be combined with --cluster, --namespace, --kube-context";
       throw new UsageError([problem]);
@@ -120,7 +123,7 @@ async function bootstrapOf(
 }
 
 /** Prints a result: as JSON with `--json`, otherwise formatted by `text`. */
-export function say<T>(
+export function printResult<T>(
   { terminal }: CommandContext,
   options: ConnectedOptions,
   result: T,

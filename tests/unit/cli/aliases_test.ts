@@ -2,10 +2,10 @@
 
 import assert from "node:assert/strict";
 import { Command } from "@commander-js/extra-typings";
+import { translateAliases } from "../../../cli/aliases.ts";
 import { brokerCommand } from "../../../cli/broker.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { addCommands } from "../../../cli/commands.ts";
-import { translate } from "../../../cli/habits.ts";
 import { Profiles } from "../../../cli/profiles/store.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
 import { temporaryFolder } from "../../backup/support.ts";
@@ -36,7 +36,7 @@ Deno.test("The words of other tools become those of kaas, and values stay as the
     "topics delete t --no-confirm=false": "topics delete t --no-confirm=false",
   };
   for (const [typed, meant] of Object.entries(lines)) {
-    const { path, rest } = translate(program, typed.split(" "));
+    const { path, rest } = translateAliases(program, typed.split(" "));
     assert.equal([...path, ...rest].join(" "), meant);
   }
 });

@@ -6,7 +6,7 @@
 /** Maximum size of the reused buffer. Requests that do not fit are allocated separately. */
 const BYTES = 4 * 1024 * 1024;
 
-export class Scratch {
+export class ScratchBuffer {
   #bytes = new Uint8Array(64 * 1024);
   #taken = 0;
 
@@ -30,6 +30,6 @@ export class Scratch {
 }
 
 /** Returns `length` bytes from `scratch`, or allocates them if it is undefined. */
-export function bytesFrom(scratch: Scratch | undefined, length: number): Uint8Array<ArrayBuffer> {
+export function bytesFrom(scratch: ScratchBuffer | undefined, length: number): Uint8Array<ArrayBuffer> {
   return scratch === undefined ? new Uint8Array(length) : scratch.take(length);
 }

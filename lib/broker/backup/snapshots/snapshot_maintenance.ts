@@ -15,7 +15,7 @@ const INVENTORY_MS = 60_000;
 /** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
 const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
 
-export class Housekeeping implements Component {
+export class SnapshotMaintenance implements Component {
   #timer: Timer | null = null;
   #ticking: Promise<void> = Promise.resolve();
   #inventory: { readonly snapshots: readonly Snapshot[]; readonly deletedCount: number; readonly atMs: number } | null =

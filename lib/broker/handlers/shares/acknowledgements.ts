@@ -12,8 +12,8 @@ import { type AccessRule, TOPIC_DENIED } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints } from "../shared/leader_hint.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-export type Acknowledging = ValueOf<typeof shareAcknowledgeRequest>;
-type Batch = Acknowledging["topics"][number]["partitions"][number]["acknowledgementBatches"][number];
+export type AcknowledgeRequest = ValueOf<typeof shareAcknowledgeRequest>;
+type Batch = AcknowledgeRequest["topics"][number]["partitions"][number]["acknowledgementBatches"][number];
 
 /** A partition that a request names. */
 export interface NamedPartition extends TopicIdPartition {
@@ -24,14 +24,14 @@ export interface NamedPartition extends TopicIdPartition {
 const MAX_MEMBER_ID_LENGTH = 36;
 
 /** Requires Read on the request's group, and valid IDs. */
-export const shareMember: AccessRule<Acknowledging> = (access, { groupId, memberId }) => {
+export const shareMember: AccessRule<AcknowledgeRequest> = (access, { groupId, memberId }) => {
   if (groupId === null) return ErrorCode.INVALID_REQUEST;
   const isValid = memberId !== null && memberId !== "" && memberId.length <= MAX_MEMBER_ID_LENGTH;
   return access.check("Read", "group", groupId) || (isValid ? ErrorCode.NONE : ErrorCode.INVALID_REQUEST);
 };
 
 /** Returns the partitions of a request. One that is named twice has the batches of both entries. */
-export function namedPartitions({ topics }: Acknowledging): NamedPartition[] {
+export function namedPartitions({ topics }: AcknowledgeRequest): NamedPartition[] {
   const all = topics.flatMap(({ topicId, partitions }) =>
     partitions.map((one) => ({ topicId, partition: one.partitionIndex, batches: one.acknowledgementBatches }))
   );
@@ -43,7 +43,11 @@ export function namedPartitions({ topics }: Acknowledging): NamedPartition[] {
 }
 
 /** Returns why a client cannot read a partition from this broker; null if it may try. Cheap, for long lists. */
-export function unreadable(broker: Broker, access: Access, { topicId, partition }: TopicIdPartition): Refusal | null {
+export function shareReadRefusal(
+  broker: Broker,
+  access: Access,
+  { topicId, partition }: TopicIdPartition,
+): Refusal | null {
   const topic = broker.topics.readable.getById(topicId);
   if (topic === undefined) return refuse(ErrorCode.UNKNOWN_TOPIC_ID, "No topic has this ID.");
   if (!access.allows("Read", "topic", topic.name)) return TOPIC_DENIED;
@@ -57,14 +61,14 @@ export function unreadable(broker: Broker, access: Access, { topicId, partition 
  */
 export async function acknowledge(
   broker: Broker,
-  { groupId, memberId, isRenewAck }: Acknowledging,
+  { groupId, memberId, isRenewAck }: AcknowledgeRequest,
   { connectionState: { waits } }: RequestContext,
   access: Access,
   named: readonly NamedPartition[],
 ): Promise<{ saved: Promise<(Refusal | null)[]> }> {
   const apply = async (one: NamedPartition) => {
     const isKnown = broker.topics.readable.getById(one.topicId) !== undefined;
-    const refusal = (isKnown && malformed(one.batches, isRenewAck)) || unreadable(broker, access, one);
+    const refusal = (isKnown && malformed(one.batches, isRenewAck)) || shareReadRefusal(broker, access, one);
     if (refusal !== null || one.batches.length === 0) return refusal;
     const share = await broker.shares.find(groupId!, one);
     if (share === undefined) return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has fetched nothing here.");

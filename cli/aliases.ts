@@ -105,7 +105,7 @@ export const CLUSTER_FLAGS = [
 ];
 
 /** Returns the command that a line means, and the line in that command's own words. */
-export function translate(
+export function translateAliases(
   program: Command,
   typed: readonly string[],
 ): { command: Command; path: string[]; rest: string[] } {

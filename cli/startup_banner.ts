@@ -5,7 +5,7 @@ import { shellWord } from "../lib/base/advice.ts";
 import { counted } from "../lib/base/counted.ts";
 import { version } from "../lib/base/version.ts";
 
-export interface Served {
+export interface BannerInfo {
   readonly listeners: readonly { readonly host: string; readonly port: number }[];
   readonly topicCount: number;
   readonly peerCount: number;
@@ -17,7 +17,7 @@ export interface Served {
 }
 
 /** Returns four lines. `kaas` is what the user types to run kaas. */
-export function greeting(served: Served, kaas = "kaas"): string {
+export function startupBanner(served: BannerInfo, kaas = "kaas"): string {
   const addresses = served.listeners.map(({ host, port }) =>
     `${["", "0.0.0.0", "::"].includes(host) ? "localhost" : host.includes(":") ? `[${host}]` : host}:${port}`
   );

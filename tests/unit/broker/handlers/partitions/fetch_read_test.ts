@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import {
-  type FetchReading,
-  type FetchTerms,
+  type FetchParams,
+  type FetchResult,
   readPartitions,
-} from "../../../../../lib/broker/handlers/partitions/fetch_reading.ts";
+} from "../../../../../lib/broker/handlers/partitions/fetch_read.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch_sessions.ts";
@@ -14,7 +14,7 @@ import { type AdminBroker, appendRecords, withAdminBroker } from "../../../../su
 import { failing, HookedDisk } from "../../../storage/support.ts";
 
 const { signal } = new AbortController();
-const terms: FetchTerms = {
+const terms: FetchParams = {
   mayRead: () => true,
   apiVersion: 12,
   maxBytes: 1 << 20,
@@ -54,8 +54,8 @@ async function topicsWith(broker: AdminBroker, names: readonly string[], configs
 function read(
   broker: AdminBroker,
   parts: FetchPartition[],
-  changes: Partial<FetchTerms> = {},
-): FetchReading | Promise<FetchReading> {
+  changes: Partial<FetchParams> = {},
+): FetchResult | Promise<FetchResult> {
   return readPartitions(broker as unknown as Broker, { ...terms, ...changes }, parts);
 }
 

@@ -12,7 +12,7 @@ import { PartitionMap } from "./partition_map.ts";
 
 const LEGEND_TOPICS = 8;
 
-export function Picture({ cluster: { brokers, topics } }: { cluster: Cluster }) {
+export function ClusterDiagram({ cluster: { brokers, topics } }: { cluster: Cluster }) {
   const canvas = useRef<HTMLCanvasElement>(null);
   const map = useRef<PartitionMap | null>(null);
   const [pointed, setPointed] = useState<ReturnType<PartitionMap["at"]>>(undefined);

@@ -37,7 +37,7 @@ export interface Operation<T> {
   run(pool: DiskPool): Promise<T>;
 }
 
-export interface ThreadShareOptions {
+export interface IoQueueOptions {
   /** The main pool. */
   readonly disk: DiskPool;
   readonly clock: Clock;
@@ -75,7 +75,7 @@ interface Task {
 }
 
 /** Runs operations in the order of arrival, as threads and scopes allow. */
-export class ThreadShare {
+export class IoQueue {
   /** How long operations waited for a thread, and how long those of each name then took. */
   readonly waits: Timings;
   readonly times: NamedTimings;
@@ -88,7 +88,7 @@ export class ThreadShare {
   #hung = 0;
   #ticker: Timer | null = null;
 
-  constructor(private readonly options: ThreadShareOptions) {
+  constructor(private readonly options: IoQueueOptions) {
     this.waits = new Timings(options.clock);
     this.times = new NamedTimings(options.clock);
     this.#pools = [{ disk: options.disk, free: options.threads }];

@@ -5,7 +5,7 @@
  * Invariant: a call is settled only by a run that started after the call.
  */
 
-export class Coalesced<T> {
+export class CoalescedTask<T> {
   readonly #running = new Map<string, Promise<unknown>>();
   /** The runs that start when the current runs have finished. */
   readonly #next = new Map<string, Promise<T>>();

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { Scratch } from "../../../../lib/protocol/records/scratch.ts";
+import { ScratchBuffer } from "../../../../lib/protocol/records/scratch_buffer.ts";
 
 Deno.test("Scratch memory is used again after it was cleared, and not before, however much is taken", () => {
-  const scratch = new Scratch();
+  const scratch = new ScratchBuffer();
   const taken = [10, 100_000, 3_000_000, 5_000_000, 20].map((length, i) => scratch.take(length).fill(i + 1));
   for (const [i, bytes] of taken.entries()) assert.ok(bytes.every((byte) => byte === i + 1), `piece ${i}`);
   scratch.clear();
