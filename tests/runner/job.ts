@@ -11,12 +11,13 @@ export interface Job {
 }
 
 export interface Result extends Outcome {
+  /** For a batch, its folder and the number of its files. */
   readonly file: string;
   readonly seconds: number;
   readonly output: string;
 }
 
-interface JobOptions {
+export interface JobOptions {
   /** For `deno test`. */
   readonly flags: readonly string[];
   readonly pauses: boolean;
@@ -29,8 +30,15 @@ const rights = ["read", "write", "net", "env", "run", "sys"].map((right) => `--a
 /** A file that prints nothing for this long is killed, so that the run ends and names the file. */
 const HUNG_MINUTES = 15;
 
-/** Never rejects because of the tests: a process that crashes or hangs counts as one failed test. */
-export async function runJob({ file, environment, isBackground }: Job, options: JobOptions): Promise<Result> {
+/**
+ * Never rejects because of the tests: a process that crashes or hangs counts as one failed test.
+ * @param target the module for `deno test`, with its arguments
+ */
+export async function runJob(
+  { file, environment, isBackground }: Job,
+  options: JobOptions,
+  target = [file],
+): Promise<Result> {
   const startMs = performance.now();
   const id = crypto.randomUUID();
   const [program, ...args] = [
@@ -38,7 +46,7 @@ export async function runJob({ file, environment, isBackground }: Job, options: 
     // `deno task check` checks the types.
     ...[Deno.execPath(), "test", "--no-check", "--no-prompt", ...rights],
     ...options.flags.filter((flag) => flag !== "--no-check"),
-    file,
+    ...target,
   ];
   const env = { ...environment, NO_COLOR: "1", KAAS_TEST_JOB: id };
   const child = new Deno.Command(program, { args, env, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();

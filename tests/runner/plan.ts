@@ -19,6 +19,16 @@ const SLOW_FILES = [
 
 const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
 
+/** In these suites, the files under one folder, such as tests/unit/storage, share a process. */
+const BATCHED_SUITES = ["unit", "broker", "simulation"];
+
+/** Files of those suites that are long, use hooks such as `beforeAll`, or measure or change their whole process. */
+export const UNBATCHED = [
+  ...SLOW_FILES,
+  CLUSTER_SWARM,
+  "tests/broker/hung_volume_memory_test.ts",
+];
+
 /** The quick tier runs round 0 of each test's seeds. The rest continues some simulations. */
 const FURTHER_ROUNDS = [
   jobOf(CLUSTER_SWARM, rounds(1, 2)),
@@ -52,6 +62,7 @@ export const LONGEST = [
   "tests/broker",
   "tests/unit/cli",
   "tests/unit/storage",
+  "tests/unit/broker",
 ];
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
@@ -63,6 +74,17 @@ export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
   const isChosen = ({ file }: Job) =>
     paths.length > 0 ? paths.some((path) => isUnder(file, path)) : tier !== "quick" || isQuick(file);
   return jobsOf(tier, files).filter(isChosen).sort((a, b) => rankOf(a.file) - rankOf(b.file));
+}
+
+/** Groups the jobs that share a process, in the order of each group's first job. */
+export function batchesOf(jobs: readonly Job[]): Job[][] {
+  const batches = Map.groupBy(jobs, (job) => {
+    const { file, environment } = job;
+    const hasMoreSeeds = Object.keys(environment).length > 0;
+    if (hasMoreSeeds || !BATCHED_SUITES.includes(suiteOf(file)) || UNBATCHED.includes(file)) return job;
+    return file.split("/").slice(0, -1).slice(0, 3).join("/");
+  });
+  return [...batches.values()];
 }
 
 /** Returns the folder of tests/ that holds a file. */

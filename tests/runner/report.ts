@@ -21,7 +21,8 @@ export function summaryOf(results: readonly Result[], elapsedSeconds: number): s
     seconds: totalOf(files, "seconds"),
   }));
   const tests = results.flatMap(({ file, tests }) =>
-    tests.map(({ name, seconds }) => ({ name: `${file}: ${name}`, seconds }))
+    // In a batch, the name of a test begins with its file.
+    tests.map(({ name, seconds }) => ({ name: name.startsWith("tests/") ? name : `${file}: ${name}`, seconds }))
   );
   const skipped = results.filter(({ skipped }) => skipped > 0).map(({ file, skipped }) => `  ${file}: ${skipped}`);
   const missing = new Set(results.flatMap(({ missing }) => missing).map((reason) => `  ${reason}`));

@@ -4,6 +4,8 @@
 export interface Outcome {
   /** Whether there is a closing line, such as `ok | 5 passed | 0 failed (3s)`. */
   readonly isComplete: boolean;
+  /** Whether a module did not load, or threw outside its tests. */
+  readonly hasUncaughtError: boolean;
   readonly passed: number;
   readonly failed: number;
   readonly skipped: number;
@@ -22,6 +24,7 @@ export function outcomeOf(output: string): Outcome {
   const number = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
   return {
     isComplete: line !== "",
+    hasUncaughtError: / \(uncaught error\)$/m.test(output),
     passed: number("passed"),
     failed: number("failed"),
     skipped: number("ignored"),

@@ -1,8 +1,9 @@
 /** The runner of the tests. */
 
 import assert from "node:assert/strict";
+import { runBatch } from "../runner/batch.ts";
 import { runJob } from "../runner/job.ts";
-import { LONGEST, planJobs, type Tier } from "../runner/plan.ts";
+import { batchesOf, LONGEST, planJobs, type Tier, UNBATCHED } from "../runner/plan.ts";
 import { summaryOf } from "../runner/report.ts";
 import { outcomeOf } from "../runner/test_output.ts";
 
@@ -14,14 +15,28 @@ const suite = `
   console.error("tests: IGNORED: a tool is missing");
 `;
 
+const passing = 'Deno.test("passes", () => {});';
+const options = { flags: ["--no-config"], pauses: false, showsOutput: false };
+
 async function runSource(source: string) {
   const file = await Deno.makeTempFile({ suffix: "_test.js" });
   try {
     await Deno.writeTextFile(file, source);
-    const options = { flags: ["--no-config"], pauses: false, showsOutput: false };
     return await runJob({ file, environment: {}, isBackground: false }, options);
   } finally {
     await Deno.remove(file);
+  }
+}
+
+/** Runs the sources as the files `0_test.js`, `1_test.js`, … of one batch. */
+async function summaryOfBatch(...sources: string[]): Promise<string> {
+  const folder = await Deno.makeTempDir();
+  try {
+    const jobs = sources.map((_, i) => ({ file: `${folder}/${i}_test.js`, environment: {}, isBackground: false }));
+    for (const [i, { file }] of jobs.entries()) await Deno.writeTextFile(file, sources[i]);
+    return summaryOf(await runBatch(jobs, options), 1);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
   }
 }
 
@@ -39,6 +54,33 @@ Deno.test("A file that does not load, or whose process dies, counts as failed", 
   }
 });
 
+Deno.test("A failure in a batch names its file and test", async () => {
+  const summary = await summaryOfBatch(passing, suite, passing);
+  assert.match(summary, /Failures:\n\n.*1_test.js: throws => [^]*\n3 passed, 2 failed, 1 skipped$/);
+});
+
+Deno.test("A file that ends its batch is named, and the other files still run", async () => {
+  const sources = [
+    'import "./none.js";',
+    'Deno.test("dies", () => Deno.kill(Deno.pid, "SIGKILL"));',
+    'Deno.test("throws later", () => new Promise(() => setTimeout(() => { throw new Error("late"); })));',
+  ];
+  for (const source of sources) {
+    assert.match(await summaryOfBatch(source, passing), /Failures:\n\n.*0_test.js[^]*\n1 passed, [12] failed$/);
+  }
+});
+
+Deno.test("A batch fails even if each of its files passes alone", async () => {
+  const source = `if (globalThis.isTaken) throw new Error("taken"); globalThis.isTaken = true; ${passing}`;
+  assert.match(await summaryOfBatch(source, source), /Error: taken[^]*\n2 passed, 1 failed$/);
+});
+
+Deno.test("Each job is in one batch, with jobs that differ only in their files", () => {
+  const jobs = planJobs("full");
+  const batched = batchesOf(jobs).flatMap((batch) => batch.map(({ file }) => ({ ...batch[0], file })));
+  assert.deepEqual(batched.map((job) => JSON.stringify(job)).sort(), jobs.map((job) => JSON.stringify(job)).sort());
+});
+
 Deno.test("The times of tests are read in each unit, without those of their steps", () => {
   const { tests } = outcomeOf("a ... ok (20ms)\n  step ... ok (1s)\nb ... FAILED (due to 1 failed step) (1m5s)\n");
   assert.deepEqual(tests, [{ name: "a", seconds: 0.02 }, { name: "b", seconds: 65 }]);
@@ -49,7 +91,7 @@ Deno.test("The quick tests and the rest make up the full run, and nothing runs t
   assert.deepEqual(jobs("quick", "rest"), [...new Set(jobs("full"))]);
 });
 
-Deno.test("A path without tests is refused, and the list of the longest files has none", () => {
+Deno.test("A path without tests is refused, and the lists of the plan have none", () => {
   assert.throws(() => planJobs("quick", ["tests/uni"]), /tests\/uni has no tests/);
-  planJobs("full", LONGEST);
+  planJobs("full", [...LONGEST, ...UNBATCHED]);
 });
