@@ -19,6 +19,9 @@ const SLOW_FILES = [
 
 const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
 
+/** This simulation runs in real time. At the lowest priority it would wait for all other tests, and then run alone. */
+const BACKUP_MODEL = "tests/simulation/backup/backup_model_test.ts";
+
 /** In these suites, the files under one folder, such as tests/unit/storage, share a process. */
 const BATCHED_SUITES = ["unit", "broker", "simulation"];
 
@@ -26,7 +29,12 @@ const BATCHED_SUITES = ["unit", "broker", "simulation"];
 export const UNBATCHED = [
   ...SLOW_FILES,
   CLUSTER_SWARM,
+  BACKUP_MODEL,
+  "tests/broker/volume_test.ts",
   "tests/broker/hung_volume_memory_test.ts",
+  // Their commands with `--data` make the real disk keep the owner of that folder from then on.
+  "tests/broker/admin_transactions_test.ts",
+  "tests/broker/authorization_test.ts",
 ];
 
 /** The quick tier runs round 0 of each test's seeds. The rest continues some simulations. */
@@ -41,7 +49,9 @@ const FURTHER_ROUNDS = [
 /** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
   CLUSTER_SWARM,
+  "tests/simulation/cluster",
   "tests/simulation/storage",
+  "tests/simulation/transactions",
   "tests/nfs",
   "tests/clients/transactions_test.ts",
   "tests/kubernetes/operator_test.ts",
@@ -58,6 +68,7 @@ export const LONGEST = [
   "tests/system",
   "tests/broker/group_limits_test.ts",
   "tests/broker/flawed_volume_test.ts",
+  BACKUP_MODEL,
   "tests/smoke",
   "tests/broker",
   "tests/unit/cli",
@@ -114,7 +125,7 @@ function jobsOf(tier: Tier, files: readonly string[]): Job[] {
 }
 
 function jobOf(file: string, environment = {}): Job {
-  return { file, environment, isBackground: suiteOf(file) === "simulation" };
+  return { file, environment, isBackground: suiteOf(file) === "simulation" && file !== BACKUP_MODEL };
 }
 
 /** See `tests/support/seeds.ts`. */

@@ -18,9 +18,13 @@ type Change =
   | { readonly kind: "write"; readonly position: number; readonly bytes: Uint8Array }
   | { readonly kind: "truncate"; readonly size: number };
 
+const NO_BYTES = new Uint8Array(0);
+
 /** Bytes that grow. */
 class Content {
-  #bytes = new Uint8Array(0);
+  #bytes = NO_BYTES;
+  /** Copies share their bytes until they change, because a crash copies every file and few change afterwards. */
+  #isShared = false;
   size = 0;
 
   get bytes(): Uint8Array {
@@ -28,6 +32,8 @@ class Content {
   }
 
   apply(change: Change): void {
+    if (this.#isShared) this.#bytes = this.#bytes.slice();
+    this.#isShared = false;
     if (change.kind === "truncate") return this.#resize(change.size);
     if (change.bytes.byteLength === 0) return;
     const end = change.position + change.bytes.byteLength;
@@ -37,7 +43,9 @@ class Content {
 
   copy(): Content {
     const copy = new Content();
-    copy.apply({ kind: "write", position: 0, bytes: this.bytes });
+    copy.#bytes = this.#bytes;
+    copy.size = this.size;
+    copy.#isShared = this.#isShared = true;
     return copy;
   }
 
@@ -195,7 +203,12 @@ export class Volume {
   /** The node at a path; null when there is none. */
   find(path: string): Node | null {
     let node: Node | undefined = this.root;
-    for (const name of namesIn(path)) {
+    // Splitting the path into an array took up to a tenth of a simulation.
+    for (let start = 0, end; start < path.length; start = end + 1) {
+      end = path.indexOf("/", start);
+      if (end < 0) end = path.length;
+      const name = path.slice(start, end);
+      if (name === "" || name === ".") continue;
       if (node === undefined || node.kind === "file") return null;
       node = node.current.get(name);
     }
@@ -204,10 +217,10 @@ export class Volume {
 
   /** Where the last name of a path belongs; null when its folder is not there. */
   place(path: string): Place | null {
-    const names = namesIn(path);
-    const name = names.at(-1);
-    if (name === undefined) return null;
-    const folder = this.find(path.slice(0, path.lastIndexOf(name)));
+    const slash = path.lastIndexOf("/");
+    const name = path.slice(slash + 1);
+    if (name === "" || name === ".") return slash < 0 ? null : this.place(path.slice(0, slash));
+    const folder = this.find(path.slice(0, slash + 1));
     return folder?.kind === "folder" ? { folder, name } : null;
   }
 
@@ -294,16 +307,4 @@ function bytesBelow(node: Node): number {
   let bytes = 0;
   for (const child of node.current.values()) bytes += bytesBelow(child);
   return bytes;
-}
-
-/** Brokers use the same few paths again and again. Splitting them each time took up to a tenth of a simulation. */
-const splitPaths = new Map<string, readonly string[]>();
-
-function namesIn(path: string): readonly string[] {
-  let names = splitPaths.get(path);
-  if (names === undefined) {
-    if (splitPaths.size >= 1000) splitPaths.clear();
-    splitPaths.set(path, names = path.split("/").filter((name) => name !== "" && name !== "."));
-  }
-  return names;
 }
