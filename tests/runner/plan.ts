@@ -31,6 +31,8 @@ export const UNBATCHED = [
   CLUSTER_SWARM,
   BACKUP_MODEL,
   "tests/broker/volume_test.ts",
+  "tests/broker/large_batches_test.ts",
+  "tests/broker/quotas_test.ts",
   "tests/broker/hung_volume_memory_test.ts",
   // Their commands with `--data` make the real disk keep the owner of that folder from then on.
   "tests/broker/admin_transactions_test.ts",
@@ -74,6 +76,7 @@ export const LONGEST = [
   "tests/unit/cli",
   "tests/unit/storage",
   "tests/unit/broker",
+  "tests/unit/kubernetes",
 ];
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
