@@ -13,17 +13,17 @@
 
 import { fileURLToPath } from "node:url";
 import { Mutex } from "../base/async/mutex.ts";
-import type { Clock, Random } from "../base/clock.ts";
-import type { Logger } from "../base/observability/logger.ts";
+import type { Random } from "../base/clock.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { ignoreLost, StoreError } from "../storage/remote/object_store.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { Fence } from "../volume/fence.ts";
+import type { Platform } from "../volume/platform.ts";
 import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
   type BackupState,
@@ -52,11 +52,7 @@ const HEALING_ROUNDS = 2;
 /** Without the right to delete, older backups are forgotten, and stay in the store. */
 const MAX_DISCARDED = 100;
 
-export interface BackupKeeperOptions {
-  readonly disk: Disk;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
+export interface BackupKeeperOptions extends Platform {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;

@@ -10,23 +10,18 @@
  * sees the other. The store needs no conditional writes.
  */
 
-import type { Clock, Random } from "../base/clock.ts";
-import type { Logger } from "../base/observability/logger.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { readIfExists } from "../volume/disk/atomic_replace.ts";
-import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
 import type { Fence } from "../volume/fence.ts";
+import type { Platform } from "../volume/platform.ts";
 import { Witness } from "../volume/state/witness.ts";
 import { type FencedBackupState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
-interface OwnershipOptions {
-  readonly disk: Disk;
+interface OwnershipOptions extends Platform {
   readonly dataFolders: readonly string[];
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
