@@ -3,7 +3,8 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
+import { steadyClock } from "../support/brokers/steady_clock.ts";
+import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
 import { removeWhileInUse, until } from "../support/processes/broker_process.ts";
 import { damage } from "../unit/storage/support.ts";
 import { backupTest, OBJECT, onRequest, sweeping } from "./backup_case.ts";
@@ -97,6 +98,17 @@ backupTest("The active segment is removed under its leader, and no offset is ski
   await admin("backup run", wire);
   await untilHealed(wire, 1);
   assert.equal(await wire.append("t", { records: [{ value: "d" }] }), 3);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+});
+
+backupTest("A write finds the active segment removed, and no offset is skipped", {}, async ({ wire }) => {
+  await backedUp(wire, "abc", {});
+  // A leader looks for its file at most once a second.
+  const writtenMs = steadyClock.monotonicMs();
+  await until(() => steadyClock.monotonicMs() - writtenMs > 1000, "the next look");
+  Deno.removeSync(segmentsOf(wire)[0]);
+  assert.equal((await wire.produce("t", batchOf(["refused"]))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  await until(async () => (await wire.produce("t", batchOf(["d"]))).errorCode === ErrorCode.NONE, "the next epoch");
   assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
 });
 
