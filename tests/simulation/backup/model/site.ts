@@ -18,8 +18,6 @@ const locks = { lockForLife: () => Promise.resolve("locked" as const), isLockFre
 export class Site implements AsyncDisposable {
   wire!: WireBroker;
   internals!: BrokerInternals;
-  /** The broker's log. */
-  readonly lines: string[] = [];
   /** After so many further calls, the broker reaches neither the volume nor the store. */
   callsUntilCrash = Infinity;
 
@@ -31,7 +29,7 @@ export class Site implements AsyncDisposable {
       monotonicMs: () => steadyClock.monotonicMs() * SPEED,
       schedule: (delayMs, fire) => steadyClock.schedule(delayMs / SPEED, fire),
     };
-    const write = (line: string) => isReplay ? console.log(line.trimEnd()) : site.lines.push(line);
+    const write = (line: string) => isReplay && console.log(line.trimEnd());
     const patient = { "broker.session.timeout.ms": 120_000, "backup.request.timeout.ms": 600_000 };
     site.wire = await WireBroker.start({ ...patient, ...settings, "log.dir": folder }, {
       clock,
