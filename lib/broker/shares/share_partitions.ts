@@ -72,7 +72,8 @@ export class SharePartitions {
   }
 
   /**
-   * Returns the state to fetch from. New state starts at `share.auto.offset.reset`, and is durable first.
+   * Returns the state to fetch from. New state is durable first. It starts at `share.auto.offset.reset`, or at the
+   * beginning of a partition that was created after the group had subscribed.
    * @throws {KafkaError} @throws {DiskError}
    */
   async open(groupId: string, at: TopicIdPartition): Promise<SharePartition> {
@@ -81,9 +82,10 @@ export class SharePartitions {
     this.#admit(present);
     return present ?? await home.changes.run(groupId, async () => {
       if (!home.groups.has(groupId)) {
-        const startOffset = await this.#initialOffset(home.log, groupId);
-        await this.#verify(groupId, home.partition.topic);
-        await this.#reset(home, groupId, startOffset);
+        const resetOffset = await this.#initialOffset(home.log, groupId);
+        const initial = await this.#verify(groupId, home.partition.topic);
+        const isAdded = initial && (at.topicId !== initial.topicId || at.partition >= initial.partitionCount);
+        await this.#reset(home, groupId, isAdded ? home.log.logStartOffset : resetOffset);
       }
       return home.groups.get(groupId)!;
     });
@@ -191,14 +193,14 @@ export class SharePartitions {
     return (await log.offsetForTimestamp(Math.max(0, this.context.clock.wallMs() - ageMs)))?.offset ?? highWatermark;
   }
 
-  async #verify(groupId: string, topic: string): Promise<void> {
+  /** Asks the coordinator whether the group uses the topic. Returns its initial partitions. @throws {KafkaError} */
+  async #verify(groupId: string, topic: string) {
     const { nodeId, groups, links } = this.context;
     const coordinatorId = this.#coordinatorOf(groupId) ?? nodeId;
-    const errorCode = coordinatorId === nodeId
+    const reply = coordinatorId === nodeId
       ? groups.of(groupId).shareTopics.verify(groupId, topic)
-      : (await links.call(coordinatorId, verifyShareTopicRequest, verifyShareTopicResponse, 0, { groupId, topic }))
-        ?.errorCode;
-    if (errorCode === ErrorCode.NONE) return;
+      : await links.call(coordinatorId, verifyShareTopicRequest, verifyShareTopicResponse, 0, { groupId, topic });
+    if (reply?.errorCode === ErrorCode.NONE) return reply.initialPartitions.at(0);
     // Clients retry this error, and have no other for a coordinator that is away.
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group is not known to subscribe to this topic.");
   }

@@ -104,7 +104,11 @@ export const consumerTypes = {
 };
 
 export const shareTypes = {
-  group: entryType(1010, "ShareGroup", groupKey, { ...epochs, usedTopics: array(string()) }),
+  group: entryType(1010, "ShareGroup", groupKey, {
+    ...epochs,
+    usedTopics: array(string()),
+    initialPartitions: array(struct({ name: string(), topicId: uuid(), partitionCount: int32() })).tagged(0, 0),
+  }),
   member: entryType(1011, "ShareMember", memberKey, subscriber),
   ...assignmentTypes(1012, 1013),
 };

@@ -4,15 +4,19 @@
  */
 
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { type TopicPartition } from "../../base/topic_partition.ts";
 import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
 import { memoryOfTexts } from "./membership/member.ts";
-import { ShareGroup } from "./share/share_group.ts";
+import { type InitialPartitions, ShareGroup } from "./share/share_group.ts";
 
 /** A group from which {@link ShareTopics.whileEmpty} keeps members out. */
 export interface EmptyShareGroup {
   readonly topics: ReadonlySet<string>;
-  /** Stores the group's topics durably. */
-  setTopics(topics: ReadonlySet<string>): Promise<void>;
+  /**
+   * Stores the group's topics durably. As in Kafka, the partitions of a topic that gets offsets this way count as added.
+   * @param initial those that are to start at `share.auto.offset.reset` instead
+   */
+  setTopics(topics: ReadonlySet<string>, initial?: readonly TopicPartition[]): Promise<void>;
 }
 
 export class ShareTopics {
@@ -24,11 +28,14 @@ export class ShareTopics {
     return group?.type === "share" ? group.usedTopics : undefined;
   }
 
-  /** Returns NONE if the group may get state in this topic. */
-  verify(groupId: string, topic: string): ErrorCode {
+  /** Returns NONE if the group may get state in this topic, and the initial partitions if they are known. */
+  verify(groupId: string, topic: string): { errorCode: ErrorCode; initialPartitions: InitialPartitions[] } {
     const group = this.registry.get(groupId)?.group;
     const isUsed = group?.type === "share" && !group.isResetting && group.usedTopics.includes(topic);
-    return this.registry.availability || (isUsed ? ErrorCode.NONE : ErrorCode.GROUP_ID_NOT_FOUND);
+    return {
+      errorCode: this.registry.availability || (isUsed ? ErrorCode.NONE : ErrorCode.GROUP_ID_NOT_FOUND),
+      initialPartitions: isUsed ? group.initialPartitions.filter(({ name }) => name === topic) : [],
+    };
   }
 
   /** Records that a restored topic has brought a group's state along, and brings a deleted group back. Durable at the end. */
@@ -63,10 +70,13 @@ export class ShareTopics {
     }
     if (!group.isIdle) throw new KafkaError(ErrorCode.NON_EMPTY_GROUP, "The group has members.");
     if (group.isResetting) throw new KafkaError(ErrorCode.COORDINATOR_LOAD_IN_PROGRESS);
-    const setTopics = async (topics: ReadonlySet<string>) => {
+    const setTopics: EmptyShareGroup["setTopics"] = async (topics, initial = []) => {
       this.#admit(entry, [...topics.difference(new Set(group.usedTopics))]);
       const outcome = registry.writability ||
-        await this.#save(entry, () => group.use(topics));
+        await this.#save(entry, () => {
+          group.use(topics, () => 0);
+          group.includeAsInitial(initial);
+        });
       if (outcome) throw new KafkaError(outcome);
     };
     group.isResetting = true;

@@ -123,6 +123,8 @@ export const verifyShareTopicResponse = message(
   { name: "VerifyShareTopicResponse", apiKey: 931, type: "response", versions: "0", flexible: "0+" },
   {
     errorCode: int16(),
+    // What the topic was when it was new to the group. Empty if that is not known.
+    initialPartitions: array(struct({ topicId: uuid(), partitionCount: int32() })).tagged(0, 0),
   },
 );
 

@@ -12,9 +12,10 @@ import {
   deleteShareGroupOffsetsRequest,
   deleteShareGroupOffsetsResponse,
 } from "../../../lib/protocol/messages/share_offsets.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
-import { Queue, type Verdict } from "../../support/groups/share_client.ts";
+import { Queue, Sharer, type Verdict } from "../../support/groups/share_client.ts";
 import { DEAD_LETTERS, ShareWorld } from "./share_world.ts";
 
 const exactly = (maxRecords: number) => ({ maxRecords, shareAcquireMode: AcquireMode.recordLimit });
@@ -412,3 +413,52 @@ shareTest("Records that get the offsets of a lost tail are delivered", {}, async
   await world.restart();
   assert.equal(await world.member().take(), "0-2#1");
 });
+
+/** Writes five records to a partition, and returns what a new member of the group `new` then gets there. */
+async function firstDelivery({ server, clock }: ShareWorld, topic: string, partition: number): Promise<string> {
+  const log = await server.broker.partitions.get(topic, partition)!.log();
+  assert.ok(typeof log === "object");
+  log.append(buildBatch({ records: new Array(5).fill({ value: "v" }), timestamp: clock.wallMs() }), clock.wallMs());
+  await log.flush();
+  assert.equal(await new Queue(() => server, topic, "new").heartbeat("b"), 0);
+  const member = new Sharer(server, server.topicIdOf(topic), "b", "new");
+  member.partition = partition;
+  return await member.take();
+}
+
+for (const restarts of [false, true]) {
+  const subscribed = (name: string, topic: string, test: (world: ShareWorld, queue: Queue) => Promise<void>) =>
+    shareTest(name + (restarts ? ", also after a restart" : ""), {}, async (world) => {
+      const queue = new Queue(() => world.server, topic, "new");
+      assert.equal(await queue.heartbeat("a"), 0);
+      await test(world, queue);
+    });
+
+  subscribed("Only the partitions that a group found at first start at their end", "t", async (world) => {
+    const { topics } = world.server.broker;
+    await topics.addPartitions(topics.get("t")!, 2, () => ({ leaders: new Map() }));
+    if (restarts) await world.restart();
+    assert.deepEqual([await firstDelivery(world, "t", 1), await firstDelivery(world, "t", 0)], ["0-4#1", ""]);
+  });
+
+  subscribed("A group gets all records of a topic that is created again", "t", async (world) => {
+    const { topics } = world.server.broker;
+    await topics.delete(topics.get("t")!);
+    await world.create("t", {});
+    if (restarts) await world.restart();
+    assert.equal(await firstDelivery(world, "t", 0), "0-4#1");
+  });
+
+  for (const waits of [true, false]) {
+    subscribed(
+      `A late topic starts at its ${waits ? "beginning if a member" : "end if no member"} waits`,
+      "late",
+      async (world, queue) => {
+        if (!waits) await queue.heartbeat("a", -1);
+        await world.create("late", {});
+        if (restarts) await world.restart();
+        assert.equal(await firstDelivery(world, "late", 0), waits ? "0-4#1" : "");
+      },
+    );
+  }
+}

@@ -86,6 +86,7 @@ export class Queue {
 /** A member with a share session. */
 export class Sharer {
   epoch = 0;
+  partition = 0;
 
   constructor(readonly server: Server, readonly topicId: string, readonly memberId = "a", readonly groupId = "q") {}
 
@@ -140,7 +141,7 @@ export class Sharer {
       memberId,
       shareSessionEpoch: this.epoch++,
       isRenewAck: verdicts.flat().includes("renew"),
-      topics: [{ topicId, partitions: [{ partitionIndex: 0, acknowledgementBatches }] }],
+      topics: [{ topicId, partitions: [{ partitionIndex: this.partition, acknowledgementBatches }] }],
     };
   }
 }

@@ -35,7 +35,7 @@ export function verifyShareTopicHandler(
     request: verifyShareTopicRequest,
     response: verifyShareTopicResponse,
     betweenBrokers: true,
-    handle: ({ groupId, topic }) => ({ errorCode: broker.groups.of(groupId).shareTopics.verify(groupId, topic) }),
+    handle: ({ groupId, topic }) => broker.groups.of(groupId).shareTopics.verify(groupId, topic),
   };
 }
 

@@ -112,7 +112,10 @@ export function alterShareGroupOffsetsHandler(
         const existing = positions.filter(({ topic, partition }) =>
           partition < broker.topics.get(topic)!.partitionCount
         );
-        await group.setTopics(group.topics.union(new Set(existing.map(({ topic }) => topic))));
+        await group.setTopics(
+          group.topics.union(new Set(existing.map(({ topic }) => topic))),
+          existing.filter(({ startOffset }) => startOffset < 0),
+        );
         const statusOf = await statuses(broker, groupId, positions, { resets: true });
         const responses = checked.map(({ partitions, errorCode, ...topic }) => ({
           ...topic,

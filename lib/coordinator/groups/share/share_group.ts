@@ -4,6 +4,7 @@
  */
 
 import { ErrorCode } from "../../../base/errors.ts";
+import { type TopicPartition } from "../../../base/topic_partition.ts";
 import type { Assignor } from "../membership/assignor.ts";
 import type { GroupPhase, MembershipSettings } from "../membership/group_membership.ts";
 import {
@@ -13,7 +14,7 @@ import {
   type HeartbeatContext,
   type MemberHeartbeat,
 } from "../membership/heartbeat.ts";
-import { JOINING_EPOCH, LEAVING_EPOCH, memoryOfTexts } from "../membership/member.ts";
+import { JOINING_EPOCH, LEAVING_EPOCH, type Member, memoryOfTexts } from "../membership/member.ts";
 import {
   type GroupRefusal,
   type HeartbeatReply,
@@ -24,6 +25,7 @@ import {
 import type { Subscriber } from "../membership/subscribed_topics.ts";
 import { SubscribingGroup, subscriptionProblem, topicNamesAfter } from "../membership/subscribing_group.ts";
 import { NO_PARTITIONS, type TopicPartitions } from "../membership/topic_partitions.ts";
+import { type TopicInfo } from "../membership/topic_view.ts";
 import { assignSimply } from "./simple_assignor.ts";
 
 export interface ShareHeartbeat extends MemberHeartbeat {
@@ -43,22 +45,67 @@ export function shareHeartbeatProblem(heartbeat: ShareHeartbeat): GroupRefusal |
   return commonProblem(heartbeat) ?? subscriptionProblem(topicNames);
 }
 
+/**
+ * The partitions that a topic had when it was new to a group. `share.auto.offset.reset` is only for those. Any other
+ * partition under that name is younger than the subscription, so the group is owed all its records.
+ */
+export type InitialPartitions = TopicInfo;
+
 /** One share group. */
 export class ShareGroup extends SubscribingGroup<Subscriber> {
   readonly type = "share";
   /** The topics whose partitions may have state of the group. By name, since a restored topic brings its state back. */
   usedTopics: readonly string[] = [];
-  /** Whether that state is being reset. Members have to wait meanwhile. */
+  /** Of the used topics. */
+  initialPartitions: readonly InitialPartitions[] = [];
+  /** The subscribed topics that did not exist at the last assignment. */
+  #awaited = new Set<string>();
+  /** Whether the state is being reset. Members have to wait meanwhile. */
   isResetting = false;
 
   override get bytes(): number {
-    return super.bytes + memoryOfTexts(this.usedTopics);
+    return super.bytes + 2 * memoryOfTexts(this.usedTopics);
   }
 
-  /** Changes {@link usedTopics}. */
-  use(topics: ReadonlySet<string>): void {
+  /**
+   * Changes {@link usedTopics}.
+   * @param initialCount returns the number of initial partitions of a topic that is new to the group
+   */
+  use(topics: ReadonlySet<string>, initialCount = (topic: TopicInfo) => topic.partitionCount): void {
+    const known = new Map(this.initialPartitions.map((one) => [one.name, one]));
     this.usedTopics = [...topics];
+    this.initialPartitions = this.usedTopics.flatMap((name) => {
+      const topic = this.topics.byName(name);
+      return known.get(name) ?? (topic ? { name, topicId: topic.topicId, partitionCount: initialCount(topic) } : []);
+    });
     this.changes.group = true;
+  }
+
+  /** Makes `share.auto.offset.reset` apply to used topics up to these partitions. */
+  includeAsInitial(partitions: readonly TopicPartition[]): void {
+    const byName = new Map(this.initialPartitions.map((one) => [one.name, one]));
+    for (const { topic: name, partition } of partitions) {
+      const topicId = this.topics.byName(name)?.topicId;
+      if (topicId === undefined) continue;
+      const known = byName.get(name);
+      const count = known?.topicId === topicId ? known.partitionCount : 0;
+      byName.set(name, { name, topicId, partitionCount: Math.max(count, partition + 1) });
+    }
+    this.initialPartitions = [...byName.values()];
+    this.changes.group = true;
+  }
+
+  override restored(): void {
+    const used = new Set(this.usedTopics);
+    // Version 0.1.0 stored only the names.
+    if (this.initialPartitions.length < used.size) this.use(used);
+    if (this.epoch === this.targetEpoch) this.#awaited = this.consumedTopics().difference(used);
+    super.restored();
+  }
+
+  override remove(member: Member<Subscriber>, wallMs: number): void {
+    super.remove(member, wallMs);
+    if (this.isIdle) this.#awaited.clear();
   }
 
   override get phase(): GroupPhase {
@@ -84,9 +131,10 @@ export class ShareGroup extends SubscribingGroup<Subscriber> {
   }
 
   protected override assign(settings: MembershipSettings): ReadonlyMap<string, TopicPartitions> {
-    this.use(
-      new Set([...this.usedTopics, ...this.consumedTopics().values().filter((name) => this.topics.byName(name))]),
-    );
+    const consumed = this.consumedTopics();
+    const used = new Set([...this.usedTopics, ...consumed.values().filter((name) => this.topics.byName(name))]);
+    this.use(used, ({ name, partitionCount }) => this.#awaited.has(name) ? 0 : partitionCount);
+    this.#awaited = consumed.difference(used);
     return super.assign(settings);
   }
 
