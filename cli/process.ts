@@ -5,6 +5,7 @@
  * Commands revoke that permission before any long-running work.
  */
 
+import { readInputText } from "../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "./command_context.ts";
 import { exitCode, reportUnhandled, stopSignals } from "./exit.ts";
 import { runCommandLine } from "./program.ts";
@@ -24,7 +25,7 @@ export async function startProcess(): Promise<never> {
     streams: processStreams,
     environment,
     invocation: invocationOf(environment),
-    readTextFile: (path) => Deno.readTextFile(path),
+    readTextFile: readInputText,
     giveUp: async (...rights) => {
       for (const name of rights) await Deno.permissions.revoke({ name });
     },

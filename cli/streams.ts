@@ -3,6 +3,7 @@
 import { fstatSync } from "node:fs";
 import { CommandFailure } from "../lib/base/command_errors.ts";
 import { errorText } from "../lib/base/observability/logger.ts";
+import { inputPath, isDescriptor } from "../lib/volume/disk/input_file.ts";
 
 /** A file or standard input. It is opened when its chunks are read. */
 export interface Input {
@@ -26,9 +27,11 @@ const CHUNK_BYTES = 1024 * 1024;
 
 /** The streams of this process. */
 export const processStreams: Streams = {
-  async input(path) {
+  async input(given) {
+    const path = inputPath(given);
     const chunks = chunksOf(path);
     if (path === "-") return { name: "standard input", size: Infinity, isTerminal: Deno.stdin.isTerminal(), chunks };
+    if (isDescriptor(path)) return { name: path, size: Infinity, isTerminal: false, chunks };
     const { isFile, size } = await Deno.stat(path).catch((error) => unreadable(path, error));
     return { name: path, size: isFile ? size : Infinity, isTerminal: false, chunks };
   },

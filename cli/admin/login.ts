@@ -8,6 +8,7 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { ConfigProviders } from "../../lib/config/config_providers.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import type { Connect } from "../../lib/network/client/connection.ts";
+import { readInputText } from "../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../command_context.ts";
 import { processTerminal } from "../terminal.ts";
 
@@ -58,13 +59,16 @@ export async function clientFileOf({ environment }: CommandContext, options: Log
   const path = options.commandConfig?.toString() ?? environment.KAAS_CLIENT_CONFIG;
   const settings: ClientSettings = {};
   try {
-    const all = parseProperties(path ? await Deno.readTextFile(path) : "");
+    const all = parseProperties(path ? await readInputText(path) : "");
     const providers = new ConfigProviders((name) => all.get(name)?.value, {
       environment,
-      readTextFile: Deno.readTextFile,
+      readTextFile: readInputText,
     });
     for (const [name, { value }] of all) {
-      settings[name] = await providers.fill(value, /password|secret|jaas/.test(name));
+      // Without providers, any text is a password: a wrong one opens nothing.
+      settings[name] = all.has("config.providers")
+        ? await providers.fill(value, /password|secret|jaas/.test(name))
+        : value;
     }
   } catch (error) {
     throw new UsageError([`cannot use ${path}: ${errorText(error, { forPeople: true })}`]);
@@ -89,7 +93,8 @@ async function settingsOf(
     "sasl.mechanism": given("saslMechanism") ?? (tokenFile && !options.username ? "OAUTHBEARER" : undefined),
     "sasl.username": user,
     "sasl.password": passwordFile ? await readPassword(passwordFile) : environment.KAAS_CLIENT_PASSWORD,
-    "sasl.oauthbearer.token.endpoint.url": tokenFile && pathToFileURL(tokenFile).href,
+    "sasl.oauthbearer.token.endpoint.url": tokenFile &&
+      pathToFileURL(tokenFile === "-" ? "/dev/stdin" : tokenFile).href,
     "ssl.truststore.location": given("tlsCa"),
     "ssl.keystore.location": given("tlsCert"),
     "ssl.keystore.key.location": given("tlsKey"),
@@ -109,8 +114,7 @@ async function settingsOf(
 
 /** Reads a password from a file, or from stdin if `path` is `-`. A final newline is not part of it. */
 export async function readPassword(path: string): Promise<string> {
-  const reading = path === "-" ? new Response(Deno.stdin.readable).text() : Deno.readTextFile(path);
-  return await reading.then((text) => text.replace(/\r?\n$/, ""), (error) => {
+  return await readInputText(path).then((text) => text.replace(/\r?\n$/, ""), (error) => {
     throw new UsageError([`cannot read ${path}: ${error.message}`]);
   });
 }

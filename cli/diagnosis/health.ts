@@ -11,6 +11,7 @@ import { errorText } from "../../lib/base/observability/logger.ts";
 import { version } from "../../lib/base/version.ts";
 import { ClusterClient, type TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import { ConnectionFailure } from "../../lib/network/client/connection.ts";
+import { inputPath, isDescriptor } from "../../lib/volume/disk/input_file.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../admin/cluster_options.ts";
 import type { CommandContext } from "../command_context.ts";
 import { type ExitCode, exitCode } from "../exit.ts";
@@ -31,9 +32,13 @@ export async function checkHealth(
     context.giveUp(...rights.filter((one) => !bundle || one !== "write"));
   return await withCluster({ ...context, giveUp }, options, async (client) => {
     const health = await clusterHealth(client).catch(unreachable);
+    if (bundle === "-" || bundle === "/dev/stdout") {
+      await context.streams.write(new TextEncoder().encode(await supportBundle(client, health)));
+      return EXIT_CODES[health.verdict];
+    }
     printResult(context, options, health, (health) => withRunnableCommands(healthText(health), context.invocation));
     if (bundle !== undefined) {
-      await Deno.writeTextFile(bundle, await supportBundle(client, health), { createNew: true, mode: 0o600 }).catch(
+      await replacePrivately(bundle, await supportBundle(client, health)).catch(
         (error) => {
           throw new CommandFailure(`cannot write ${bundle}: ${error.message}`);
         },
@@ -42,6 +47,13 @@ export async function checkHealth(
     }
     return EXIT_CODES[health.verdict];
   });
+}
+
+/** Writing into an existing file would keep its mode, and follow a link that somebody has planted. */
+async function replacePrivately(path: string, text: string): Promise<void> {
+  if (isDescriptor(path)) return await Deno.writeTextFile(inputPath(path), text);
+  if ((await Deno.lstat(path).catch(() => null))?.isFile) await Deno.remove(path);
+  await Deno.writeTextFile(path, text, { createNew: true, mode: 0o600 });
 }
 
 function unreachable(error: unknown): Health {

@@ -3,6 +3,8 @@
 import { resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
+import { isProviderSetting } from "../../lib/config/config_providers.ts";
+import { isDescriptor } from "../../lib/volume/disk/input_file.ts";
 import { connectionOf, printResult, table, withConnectionOptions } from "../admin/cluster_options.ts";
 import { clientFileOf } from "../admin/login.ts";
 import type { CommandContext } from "../command_context.ts";
@@ -24,7 +26,13 @@ export function profilesCommand(context: CommandContext) {
         .option("--use", "use it from now on")
         .action(async (name, options) => {
           const { propertiesText } = await import("../../lib/admin/operations/security.ts");
-          const settings = Object.entries((await connectionOf(context, options)).settings)
+          const given = Object.entries((await connectionOf(context, options)).settings);
+          const piped = given.find(([key, value]) =>
+            /\.(location|url)$/.test(key) && isDescriptor(value?.replace("file://", "") ?? "")
+          );
+          if (piped) throw new UsageError([`a profile keeps the path of ${piped[0]}, so that cannot be a pipe`]);
+          // The placeholders are filled in already, and a password must not be taken for one.
+          const settings = given.filter(([key]) => !isProviderSetting(key))
             .map(([key, value]) => [key, value && key.endsWith(".location") ? resolve(value) : value]);
           await done(profiles.create(name, propertiesText(Object.fromEntries(settings))), `profile ${name} created`);
           if (options.use) await done(profiles.use(name), `using profile ${name}`);

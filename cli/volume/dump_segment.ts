@@ -12,6 +12,7 @@ import { RecordsFault } from "../../lib/protocol/records/fault.ts";
 import { type BatchRecord, recordsOf } from "../../lib/protocol/records/record.ts";
 import { walkSegmentFile } from "../../lib/storage/inspection/segment_walk.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { isDescriptor } from "../../lib/volume/disk/input_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
 import { exitCode } from "../exit.ts";
@@ -36,6 +37,7 @@ export function dumpSegmentCommand({ terminal, giveUp }: CommandContext, endWith
 }
 
 async function dumpFile(path: string, dump: Dump): Promise<void> {
+  if (isDescriptor(path)) throw new CommandFailure(`cannot read ${path}: expected a regular file, not a pipe`);
   try {
     // The file need not be the last of its log, so it may have gaps anywhere.
     const range = { minOffset: 0, endOffset: Number.MAX_SAFE_INTEGER };

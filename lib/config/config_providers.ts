@@ -1,6 +1,7 @@
 /**
  * Kafka's configuration providers (KIP-297, KIP-421): `${NAME:KEY}` or `${NAME:PATH:KEY}` in a value stands for a
- * variable, an entry of a properties file, or a file in a folder. Unlike in Kafka, what cannot be resolved is an error.
+ * variable, an entry of a properties file, or a file in a folder. Unlike in Kafka, what is meant for a provider but
+ * cannot be resolved is an error: it would be a password that anybody can guess.
  */
 
 import { join, resolve, sep } from "node:path";
@@ -10,6 +11,8 @@ const PLACEHOLDER = /\$\{[^}]*\}/g;
 /** Strimzi had its own class for variables before Kafka did. */
 const CLASS =
   /^(?:org\.apache\.kafka\.common\.config\.provider\.|io\.strimzi\.kafka\.)?(EnvVar|File|Directory)ConfigProvider$/;
+/** What guides and operators call their providers. */
+const USUAL_NAME = /^(env|file|dir|directory|vault|secrets?|securepass|strimzi(env|file|dir))$/;
 
 /** Returns whether a setting configures the providers themselves. */
 export function isProviderSetting(name: string): boolean {
@@ -42,8 +45,10 @@ export class ConfigProviders {
 
   async #lookUp(placeholder: string): Promise<string> {
     const [, name, path = "", key] = /^\$\{([^:]*):(?:(.*):)?(.*)\}$/s.exec(placeholder) ?? [];
-    if (!this.settingOf("config.providers")?.split(",").some((one) => one.trim() === name)) {
-      const shown = /^(env|file|dir|directory)$/.test(name) ? placeholder : "${…}";
+    const declared = this.settingOf("config.providers");
+    if (!declared && name !== undefined && !USUAL_NAME.test(name)) return placeholder;
+    if (!declared?.split(",").some((one) => one.trim() === name)) {
+      const shown = USUAL_NAME.test(name) ? placeholder : "${…}";
       throw new Error(`${shown} is not resolved; replace it, or name its provider in config.providers`);
     }
     const own = (setting: string) => this.settingOf(`config.providers.${name}.${setting}`);

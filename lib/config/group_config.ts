@@ -42,11 +42,15 @@ const times = ["assignment.interval.ms", "heartbeat.interval.ms", "session.timeo
 /** All group settings by name. */
 export const groupSettings = named({
   ...overriding(
+    "group.streams.acceptable.recovery.lag",
     "group.streams.initial.rebalance.delay.ms",
     "group.streams.num.standby.replicas",
+    "group.streams.num.warmup.replicas",
     "group.streams.rack.aware.assignment.tags",
+    "group.streams.task.offset.interval.ms",
   ),
   "streams.assignor.name": string("sticky", oneOf("sticky"), "The task assignor, out of group.streams.assignors."),
+  ...overriding(...types.map((type) => `group.${type}.assignor.offload.enable` as const)),
   ...overriding(...types.flatMap((type) => times.map((time) => `group.${type}.${time}` as const))),
   ...overriding(
     "group.share.delivery.count.limit",

@@ -6,6 +6,7 @@ import {
   boolean,
   int,
   list,
+  long,
   named,
   NO_LIMIT_INT,
   type SettingSpec,
@@ -102,6 +103,21 @@ export const groupBrokerSettings = named({
     2,
     atLeast(0),
     "Upper bound of group.streams.num.standby.replicas and of a group's own value.",
+  ),
+  "group.streams.acceptable.recovery.lag": long(
+    10000,
+    atLeast(0),
+    "Given to members: the lag up to which a task's state counts as caught up.",
+  ),
+  "group.streams.task.offset.interval.ms": int(
+    60000,
+    atLeast(1),
+    "Given to members: how often they report their changelog offsets.",
+  ),
+  "group.streams.min.task.offset.interval.ms": int(
+    15000,
+    atLeast(1),
+    "Lower bound of group.streams.task.offset.interval.ms and of a group's own value.",
   ),
   "group.streams.num.standby.replicas": int(0, atLeast(0), "Number of standby tasks for each task that has state."),
   "group.streams.rack.aware.assignment.tags": list(

@@ -167,7 +167,10 @@ async function startAuthentication(
 securityTest("An HTTP header names a principal, and hashing leaves the event loop free", async (pki) => {
   const { jwks, sign } = await signer("one");
   await using stack = new AsyncDisposableStack();
-  const authentication = await startAuthentication(stack, pki.folder, oauthSettings(pki.write("jwks", jwks)));
+  const authentication = await startAuthentication(stack, pki.folder, {
+    ...oauthSettings(pki.write("jwks", jwks)),
+    "sasl.enabled.mechanisms": "OAUTHBEARER,SCRAM-SHA-512",
+  });
   const mechanism = "SCRAM-SHA-512";
   const hashing = saltPassword(mechanism, `${PASSWORD}:`, undefined, 16384);
   let isHashed = false;
@@ -188,6 +191,25 @@ securityTest("Over HTTP, a credential of a disabled mechanism does not count", a
   const authentication = await startAuthentication(stack, pki.folder, { "sasl.enabled.mechanisms": "SCRAM-SHA-512" });
   for (const [mechanism, id] of [["SCRAM-SHA-256", undefined], ["SCRAM-SHA-512", "User:alice"]] as const) {
     const credential = credentialOf(mechanism, await saltPassword(mechanism, PASSWORD));
+    await authentication.users.alter(() => [{ name: "alice", mechanism, credential }]);
+    assert.equal((await keepAlive(authentication.httpPrincipal(`Basic ${btoa(`alice:${PASSWORD}`)}`, "::1")))?.id, id);
+  }
+});
+
+securityTest("Over HTTP, no password counts unless a mechanism with passwords is enabled", async (pki) => {
+  const mechanism = "SCRAM-SHA-512";
+  const credential = credentialOf(mechanism, await saltPassword(mechanism, PASSWORD));
+  const oauth = oauthSettings(pki.write("jwks", (await signer("one")).jwks));
+  const listeners = "PLAINTEXT://127.0.0.1:0";
+  for (
+    const [settings, id] of [
+      [{ ...oauth, "sasl.enabled.mechanisms": "OAUTHBEARER" }, undefined],
+      [{ listeners }, undefined],
+      [{ listeners, "sasl.enabled.mechanisms": mechanism }, "User:alice"],
+    ] as const
+  ) {
+    await using stack = new AsyncDisposableStack();
+    const authentication = await startAuthentication(stack, pki.folder, settings);
     await authentication.users.alter(() => [{ name: "alice", mechanism, credential }]);
     assert.equal((await keepAlive(authentication.httpPrincipal(`Basic ${btoa(`alice:${PASSWORD}`)}`, "::1")))?.id, id);
   }

@@ -70,7 +70,9 @@ clusterTest("A cluster is run by its profile, through a drain and the loss of it
   );
 
   await judges(0);
+  await Deno.writeTextFile(`${home}/bundle.json`, "an earlier bundle", { mode: 0o644 });
   await kaas(`health --bundle ${home}/bundle.json`);
+  assert.equal(Deno.statSync(`${home}/bundle.json`).mode! & 0o077, 0);
   const bundle = await Deno.readTextFile(`${home}/bundle.json`);
   for (
     const part of ['"log.retention.ms": "259200000"', '"ssl.key.password": null', "kaas_session_valid 1", "2097152"]
@@ -80,6 +82,7 @@ clusterTest("A cluster is run by its profile, through a drain and the loss of it
   assert.doesNotMatch(bundle, /cheddar|"error":/);
   assert.match(await says("partitions orders --states"), /\norders +0 .*Z/);
 
+  assert.match((await kaas("drain 77 --status")).err, /no broker 77 has ever registered/);
   assert.match(await says("drain 2 --timeout 2m"), /^broker 2 is drained/);
   await says("rebalance --by load");
   assert.match(await says("rebalance --dry-run"), /^by load/);

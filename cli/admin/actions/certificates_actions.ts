@@ -7,6 +7,7 @@ import { issueCertificate, type KeyPair } from "../../../lib/security/tls/issuin
 import { certificatesIn, identityIn, storeAsPem } from "../../../lib/security/tls/key_stores.ts";
 import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
 import { readIfExists } from "../../../lib/volume/disk/atomic_replace.ts";
+import { readInput } from "../../../lib/volume/disk/input_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { printResult, table } from "../cluster_options.ts";
@@ -64,7 +65,7 @@ export async function show(
   const password = options.passwordFile === undefined ? null : await readPassword(options.passwordFile);
   try {
     const nameOf = principalMapper(options.rules);
-    const rows = certificatesIn(storeAsPem(await Deno.readFile(file), password)).map(
+    const rows = certificatesIn(storeAsPem(await readInput(file), password)).map(
       ({ subject, issuer, notAfterMs }) => {
         const name = nameOf(subject);
         return { principal: name && `User:${name}`, subject, issuer, expires: new Date(notAfterMs).toISOString() };

@@ -13,6 +13,7 @@ import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { type Acl, WILDCARD } from "../../../lib/security/authorization/acl.ts";
 import { randomText } from "../../../lib/security/sasl/scram.ts";
+import { isDescriptor } from "../../../lib/volume/disk/input_file.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { askPassword, readPassword } from "../login.ts";
@@ -147,6 +148,9 @@ async function writeClientFile(path: string, { settings }: Session, user: string
     user,
     password,
   });
+  if (isDescriptor(path) || path === "/dev/stdout") {
+    throw new CommandFailure(`cannot create ${path}: expected a new file, not a pipe`);
+  }
   await Deno.writeTextFile(path, text, { createNew: true, mode: 0o600 }).catch((error) => {
     throw new CommandFailure(`cannot create ${path}: ${errorText(error, { forPeople: true })}`);
   });

@@ -274,6 +274,8 @@ group.share.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.share.assignor.offload.enable:
+  type: "boolean"
 group.share.assignors:
   type: "list"
   wanted: "a list of words out of simple"
@@ -364,10 +366,16 @@ group.share.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.streams.acceptable.recovery.lag:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
 group.streams.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.streams.assignor.offload.enable:
+  type: "boolean"
 group.streams.assignors:
   type: "list"
   wanted: "a list of words out of sticky"
@@ -400,6 +408,10 @@ group.streams.max.standby.replicas:
   type: "int"
   wanted: "at least 0"
   least: 0
+group.streams.max.warmup.replicas:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
 group.streams.min.assignment.interval.ms:
   type: "int"
   wanted: "at least 0"
@@ -412,13 +424,25 @@ group.streams.min.session.timeout.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
+group.streams.min.task.offset.interval.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
 group.streams.num.standby.replicas:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+group.streams.num.warmup.replicas:
   type: "int"
   wanted: "at least 0"
   least: 0
 group.streams.rack.aware.assignment.tags:
   type: "list"
 group.streams.session.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+group.streams.task.offset.interval.ms:
   type: "int"
   wanted: "at least 1"
   least: 1
@@ -582,8 +606,6 @@ log.remote.copy.lag.ms:
   least: -1
 log.retention.bytes:
   type: "long"
-  wanted: "at least -1"
-  least: -1
 log.retention.check.interval.ms:
   type: "long"
   wanted: "at least 1"
@@ -835,7 +857,7 @@ replica.high.watermark.checkpoint.interval.ms:
 replica.lag.time.max.ms:
   type: "long"
 replica.selector.class:
-  type: "class"
+  type: "string"
   wanted: "left out, because kaas supports only the default"
   words: [""]
 replica.socket.receive.buffer.bytes:
@@ -906,6 +928,50 @@ security.inter.broker.protocol:
   type: "string"
   wanted: "one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL"
   words: ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"]
+share.coordinator.append.linger.ms:
+  type: "int"
+  wanted: "at least -1"
+  least: -1
+share.coordinator.cached.buffer.max.bytes:
+  type: "int"
+  wanted: "at least 524288"
+  least: 524288
+share.coordinator.load.buffer.size:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.snapshot.update.records.per.snapshot:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
+share.coordinator.state.topic.compression.codec:
+  type: "int"
+share.coordinator.state.topic.min.isr:
+  type: "short"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.state.topic.num.partitions:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.state.topic.replication.factor:
+  type: "short"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.state.topic.segment.bytes:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.threads:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+share.coordinator.write.timeout.ms:
+  type: "int"
+  wanted: "at least 1"
+  least: 1
+share.fetch.purgatory.purge.interval.requests:
+  type: "int"
 snapshot.interval.ms:
   type: "long"
   wanted: "0 or at least 1000"

@@ -16,7 +16,7 @@ import { commitKey, commitValue, decodeRecord, transactionValue } from "./record
 const PREPARE_COMMIT = 2;
 
 /** A committed offset of a group. */
-export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue>;
+export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue> & { readonly topicId?: string };
 
 /**
  * Returns the producers whose commit was decided, and acknowledged, but whose markers may be missing.

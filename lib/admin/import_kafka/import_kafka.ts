@@ -132,7 +132,7 @@ class Import {
         () => this.#copy(topic, logs.get(topic.name)!, (bytes) => advance(bytes, topic.name)),
       );
     }
-    await this.#copyOffsets(logs.get(OFFSETS_TOPIC) ?? []);
+    await this.#copyOffsets(logs.get(OFFSETS_TOPIC) ?? [], copied);
     await disk.syncFolder(dataFolder);
     await disk.remove(marker);
     await disk.syncFolder(dataFolder);
@@ -306,7 +306,7 @@ class Import {
     }));
   }
 
-  async #copyOffsets(logs: readonly Replica[]): Promise<void> {
+  async #copyOffsets(logs: readonly Replica[], topics: readonly KafkaTopic[]): Promise<void> {
     const { disk, clock, dataFolder } = this.options;
     const found: Commit[][] = [];
     for (const log of logs) {
@@ -315,7 +315,11 @@ class Import {
       await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, () => this.#withSpares(log, read));
     }
     const imported = new Set(this.#report.topics.map(({ topic }) => topic));
-    const commits = found.flat().filter(({ topic }) => imported.has(topic));
+    const ids = new Map(topics.map(({ name, topicId }) => [name, topicId]));
+    const commits = found.flat().filter(({ topic }) => imported.has(topic)).map((one) => ({
+      ...one,
+      topicId: ids.get(one.topic),
+    }));
     await writeCommits(disk, dataFolder, commits, clock.wallMs());
     this.#report.groups = new Set(commits.map(({ groupId }) => groupId)).size;
   }

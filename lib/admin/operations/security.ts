@@ -6,6 +6,7 @@ import { connectTcp } from "../../network/client/transport.ts";
 import { authenticate, type SaslCredentials } from "../../security/sasl/client.ts";
 import { jaasOptions } from "../../security/sasl/jaas.ts";
 import { isScramMechanism } from "../../security/sasl/scram.ts";
+import { readInputText } from "../../volume/disk/input_file.ts";
 
 /** As in Kafka's `client.properties`. `sasl.username` and `sasl.password` replace the options of `sasl.jaas.config`. */
 export type ClientSettings = Record<string, string | undefined>;
@@ -78,7 +79,7 @@ function saslOf(settings: ClientSettings): () => Promise<SaslCredentials> {
 async function tokenOf(settings: ClientSettings, jaas: ReadonlyMap<string, string>): Promise<string> {
   const url = settings["sasl.oauthbearer.token.endpoint.url"];
   if (!url) throw new Error("OAUTHBEARER needs --token-file or sasl.oauthbearer.token.endpoint.url");
-  if (url.startsWith("file:")) return (await Deno.readTextFile(fileURLToPath(url))).trim();
+  if (url.startsWith("file:")) return (await readInputText(fileURLToPath(url))).trim();
   const id = settings["sasl.oauthbearer.client.credentials.client.id"] ?? jaas.get("clientId") ?? "";
   const secret = settings["sasl.oauthbearer.client.credentials.client.secret"] ?? jaas.get("clientSecret") ?? "";
   const scope = settings["sasl.oauthbearer.scope"] ?? jaas.get("scope");

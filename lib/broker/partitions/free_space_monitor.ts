@@ -1,6 +1,7 @@
 /** Watches the free space of a broker's data folders, and keeps their ballast. */
 
 import type { Component } from "../../base/lifecycle.ts";
+import { brokerIdOf, workerOf } from "../../cluster/membership/worker_ids.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
@@ -8,6 +9,8 @@ import type { Partitions } from "./partitions.ts";
 
 export interface FreeSpaceMonitorOptions {
   readonly nodeId: number;
+  /** How many workers the broker has now. */
+  readonly workers: number;
   readonly spaces: readonly FolderSpace[];
   readonly folders?: DataFolders;
   readonly partitions: Partitions;
@@ -15,11 +18,12 @@ export interface FreeSpaceMonitorOptions {
 }
 
 export function freeSpaceMonitor(
-  { nodeId, spaces, folders, partitions, resources }: FreeSpaceMonitorOptions,
+  { nodeId, workers, spaces, folders, partitions, resources }: FreeSpaceMonitorOptions,
 ): Component {
   const start = (space: FolderSpace) =>
     space.start({
       nodeId,
+      isRetired: (other) => brokerIdOf(other) === nodeId && workerOf(other) >= workers,
       isMounted: async () => await folders?.isUsable(space.folder) ?? true,
       unwrittenBytes: () => resources.unwrittenBytes(space.folder),
       flush: () =>

@@ -39,7 +39,7 @@ const RETRY_MS = 500;
 export interface CoordinatorListener {
   /** This broker now owns the shard. */
   lead(kind: string, shard: number, epoch: number): void;
-  /** This broker no longer owns the shard. Resolves when nothing more is written to it. */
+  /** This broker no longer owns the shard. Resolves when nothing more is acknowledged for it. */
   resign(kind: string, shard: number): Promise<void>;
 }
 
@@ -129,11 +129,8 @@ export class Leadership implements TopicListener, MembershipListener {
     void this.options.membership.topicChanged(name);
   }
 
-  async nameFreed(name: string): Promise<void> {
-    // A broker that still leads the former topic would write into the folder of the next.
-    for (const former of this.options.assignment.topicsInAnyCase(name)) {
-      if (this.options.topics.getById(former.topicId) === undefined) await this.options.propagation.deleted(former);
-    }
+  nameFreed(name: string, timeoutMs: number): Promise<void> {
+    return this.options.propagation.nameFreed(name, this.options.topics, timeoutMs);
   }
 
   /** Reapplies the assignment, which may have arrived before this broker's write of its new lease returned. */
@@ -166,6 +163,7 @@ export class Leadership implements TopicListener, MembershipListener {
     await membership.confirm();
     const before = this.options.assignment.partitions;
     this.options.assignment.update(assignment);
+    this.options.propagation.noteRemovals(changed);
     this.options.propagation.reconcile(changed, topics);
     const known = new Set(
       assignment.topics?.filter(({ name, topicId }) => topics.get(name)?.topicId === topicId).map(({ name }) => name),
@@ -301,16 +299,20 @@ export class Leadership implements TopicListener, MembershipListener {
     this.options.assignment.notify();
   }
 
-  /** Closes a partition cleanly and releases it. */
+  /** Closes a partition, cleanly unless it hangs, and releases it. */
   #handOver({ topic, partition, epoch }: PartitionAssignment): void {
     const { partitions, membership, logger } = this.options;
     const led = partitions.get(topic, partition);
     if (led === undefined || led.leaderEpoch !== epoch || led.isLeaving) return;
-    void led.relinquish({ hasSuccessor: true }).catch((error) => {
+    const closing = led.relinquish({ hasSuccessor: true }).catch((error) => {
       if (!(error instanceof DiskError)) throw error;
       logger.error("failed to close partition cleanly", { topic, partition, error: errorText(error) });
-    }).then(() => {
-      const { closedMs: endedMs, syncedOffset, topicId } = led;
+    });
+    void led.unlessHung(closing).then((isClosed) => {
+      // The successor fences a hung write, as it does that of a broker without a session.
+      if (!isClosed) void led.abandon();
+      const syncedOffset = isClosed ? led.syncedOffset : undefined;
+      const { closedMs: endedMs, topicId } = led;
       return membership.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
     });
   }

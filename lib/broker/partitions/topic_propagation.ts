@@ -7,12 +7,14 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
 import { stateOf, Topics } from "../../cluster/topics/topic_registry.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import { ChangeTimeoutError } from "../../volume/state/change_lock.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 
 /** Interval at which the progress of the other brokers is polled. */
 const POLL_MS = 10;
-/** Longest time that a response waits for the other brokers. The client's next request may go to any of them. */
+/** Longest time that a creation waits for the other brokers. The client's next request may go to any of them. */
 const RESPONSE_WAIT_MS = 1000;
+const REMEMBERED_REMOVALS = 10_000;
 const RECONCILE_BACKOFF = { minMs: 1000, maxMs: 60_000 };
 
 export interface TopicPropagationOptions {
@@ -26,6 +28,8 @@ export interface TopicPropagationOptions {
 export class TopicPropagation {
   /** Deleted topics whose files may still be open on some broker, by topic id. */
   readonly #closing = new Map<string, Promise<void>>();
+  /** By name, oldest first: the version of the assignment in which a topic was found to be gone. */
+  readonly #removedIn = new Map<string, number>();
   /** The topics that differed from the last assignment. */
   #suspects = new Set<string>();
   readonly #backoff = new Backoff(RECONCILE_BACKOFF);
@@ -49,9 +53,31 @@ export class TopicPropagation {
     return closing;
   }
 
-  /** Like {@link closedEverywhere}, but waits no longer than a response may. */
-  async deleted(topic: TopicIdentity): Promise<void> {
-    await finishesWithin(this.options.clock, RESPONSE_WAIT_MS, this.closedEverywhere(topic));
+  /**
+   * Resolves when no live broker takes records or offsets for a deleted topic of this name any more.
+   * @throws {ChangeTimeoutError} if that is not certain after `timeoutMs`, or when the session ends
+   */
+  async nameFreed(name: string, topics: Topics, timeoutMs: number): Promise<void> {
+    const { clock, assignment } = this.options;
+    const waits = [...assignment.topicsInAnyCase(name)].filter(({ topicId }) => topics.getById(topicId) === undefined)
+      .map((former) => this.closedEverywhere(former));
+    const version = this.#removedIn.get(name);
+    if (version !== undefined) waits.push(this.#appliedEverywhere(version, timeoutMs + RESPONSE_WAIT_MS));
+    if (waits.length === 0) return;
+    if (!await finishesWithin(clock, timeoutMs, Promise.all(waits)) || !this.#mayWait) {
+      throw new ChangeTimeoutError(name, "tell all brokers of the deletion of");
+    }
+    this.#removedIn.delete(name);
+  }
+
+  /** Notes which of these changed topics the latest assignment no longer has. */
+  noteRemovals(names: Iterable<string>): void {
+    const { assignment } = this.options;
+    for (const name of names) {
+      this.#removedIn.delete(name);
+      if (!assignment.topicOf(name)) this.#removedIn.set(name, assignment.latest!.assignmentVersion);
+      if (this.#removedIn.size > REMEMBERED_REMOVALS) this.#removedIn.delete(this.#removedIn.keys().next().value!);
+    }
   }
 
   /**
@@ -86,12 +112,18 @@ export class TopicPropagation {
   }
 
   async #propagate(topic: TopicIdentity, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
-    const { clock, membership, heartbeats, assignment } = this.options;
-    const mayWait = () => !this.#stopped && membership.confirm() !== false;
+    const { membership, assignment } = this.options;
     await membership.topicChanged(topic.name);
-    while (!isApplied() && mayWait()) await assignment.nextChange();
-    const version = assignment.latest?.assignmentVersion ?? 0;
-    const poll = () => !mayWait() || heartbeats.haveApplied(version);
-    await until(clock, poll, { intervalMs: POLL_MS, timeoutMs: othersTimeoutMs });
+    while (!isApplied() && this.#mayWait) await assignment.nextChange();
+    await this.#appliedEverywhere(assignment.latest?.assignmentVersion ?? 0, othersTimeoutMs);
+  }
+
+  async #appliedEverywhere(version: number, timeoutMs: number): Promise<void> {
+    const { clock, heartbeats } = this.options;
+    await until(clock, () => !this.#mayWait || heartbeats.haveApplied(version), { intervalMs: POLL_MS, timeoutMs });
+  }
+
+  get #mayWait(): boolean {
+    return !this.#stopped && this.options.membership.confirm() !== false;
   }
 }

@@ -8,7 +8,8 @@ import { errorText } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
 import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
-import { type Topic, Topics } from "../../cluster/topics/topic_registry.ts";
+import { Topics } from "../../cluster/topics/topic_registry.ts";
+import { type TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { groupSettingValue } from "../../config/group_config.ts";
 import {
@@ -24,6 +25,7 @@ import type { TopicView } from "../../coordinator/groups/membership/topic_view.t
 import type { StreamsSettings } from "../../coordinator/groups/streams/streams_group.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
 import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
 
@@ -39,6 +41,7 @@ export interface GroupCoordinatorsOptions {
 /** The owned group shards. */
 export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListing> {
   readonly #partitions = new WeakMap<Journal, OffsetsPartition>();
+  readonly #options: GroupCoordinatorsOptions;
 
   constructor(options: GroupCoordinatorsOptions) {
     const common = coordinatorOptions(options);
@@ -47,10 +50,16 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
       shardOf: groupShardOf,
       create: (journal, ready) => new GroupCoordinator({ ...common, journal, ready }),
     });
+    this.#options = options;
     options.topics.subscribe({
       topicDeleted: async (topic) =>
         void await Promise.all(Array.from(this.owned, ([shard, one]) => dropOffsets(options, shard, one, topic))),
     });
+  }
+
+  override lead(shard: number, epoch: number): void {
+    super.lead(shard, epoch);
+    void dropMissedDeletions(this.#options, shard, this.owned.get(shard)!);
   }
 
   /** Returns a shard as a partition of `__consumer_offsets`; undefined unless it is served here. */
@@ -62,12 +71,32 @@ export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListin
   }
 }
 
+/** Drops the offsets of the topics that were deleted while a shard had no coordinator. */
+async function dropMissedDeletions(
+  options: GroupCoordinatorsOptions,
+  shard: number,
+  coordinator: GroupCoordinator,
+): Promise<void> {
+  await coordinator.loaded;
+  const names = new Map<string, string>();
+  for (const { groupId } of coordinator.list()) {
+    for (const { topic, topicId } of coordinator.offsetsOf(groupId)?.all() ?? []) {
+      if (topicId) names.set(topicId, topic);
+    }
+  }
+  for (const [topicId, name] of names) {
+    const wasDeleted = await options.topics.wasDeleted({ name, topicId }).catch(ignoreDiskError);
+    if (coordinator.journal === null) return;
+    if (wasDeleted) await dropOffsets(options, shard, coordinator, { name, topicId });
+  }
+}
+
 /** Moves the offsets of a deleted topic from a coordinator into that topic's folder. */
 async function dropOffsets(
   { deleted, shards: { logger } }: GroupCoordinatorsOptions,
   shard: number,
   coordinator: GroupCoordinator,
-  { name, topicId }: Topic,
+  { name, topicId }: TopicIdentity,
 ): Promise<void> {
   await coordinator.loaded;
   const offsets = coordinator.list().flatMap(({ groupId }) =>

@@ -2,6 +2,7 @@
  * The coordinator shards that this broker owns. A shard whose state cannot be read or written is reported, and
  * reassigned under a new epoch.
  */
+import { unlessHung } from "../../base/async/unless_hung.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
@@ -55,6 +56,8 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   readonly #shards = new Map<number, C>();
   /** Coordinators that are stopping. A successor on this broker waits for them. */
   readonly #ending = new Map<number, Promise<void>>();
+  /** Coordinators that hung while they were stopping. Another broker may own their shards. */
+  readonly #abandoned = new WeakSet<C>();
 
   constructor(private readonly options: OwnedShardsOptions, private readonly kind: ShardKind<C>) {}
 
@@ -99,21 +102,21 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     const session = this.options.session.current?.() ?? this.options.session;
     const folder = this.options.folderOf(shard);
     const ready = this.resign(shard);
-    const coordinator = this.kind.create({
+    const coordinator: C = this.kind.create({
       disk,
       epoch,
       folder,
       clock: this.options.clock,
       witness: this.options.witnessOf?.(shard),
       onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
-      mayAcknowledge: () => session.confirm(),
+      mayAcknowledge: () => !this.#abandoned.has(coordinator) && session.confirm(),
       onRepaired: (file) => this.options.logger.warn("replaced a damaged file", { file }),
       onFailure: () => this.#stalled(shard, epoch),
     }, ready);
     this.#shards.set(shard, coordinator);
   }
 
-  /** Gives a shard up. Resolves when its state is durable and nothing more is written. */
+  /** Gives a shard up. Resolves when its state is durable and nothing more is written, or else when it hangs. */
   resign(shard: number): Promise<void> {
     const coordinator = this.#shards.get(shard);
     this.#shards.delete(shard);
@@ -125,9 +128,12 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       const folder = this.options.folderOf(shard);
       this.options.logger.error("failed to save coordinator state", { folder, error: errorText(error) });
     });
-    const ending = Promise.all([before, stopped]).then(() => {
-      if (this.#ending.get(shard) === ending) this.#ending.delete(shard);
-    });
+    const ending = unlessHung(this.options.clock, () => this.isHung(shard), Promise.all([before, stopped])).then(
+      (isStopped) => {
+        if (!isStopped) this.#abandoned.add(coordinator);
+        if (this.#ending.get(shard) === ending) this.#ending.delete(shard);
+      },
+    );
     this.#ending.set(shard, ending);
     return ending;
   }

@@ -52,7 +52,18 @@ export function controllerAccess(
   const { clock, logger } = stateFiles;
   const audit = new Audit(clock, logger, config.get("audit.log.level"));
   const authorizer = new Authorizer(config, audit);
-  const authentication = new Authentication({ clock, logger, stateFiles, config, secret, audit, tls: [] });
+  const brokerMechanisms = () =>
+    brokers.latestRecords().flatMap(({ security = [] }) => security.map((name) => name.toUpperCase()));
+  const authentication = new Authentication({
+    clock,
+    logger,
+    stateFiles,
+    config,
+    secret,
+    audit,
+    tls: [],
+    brokerMechanisms,
+  });
   let acls: AclStore | undefined;
   const followAcls = async () => {
     if (authorizer.mode !== "off") acls = await AclStore.load(stateFiles, (all) => authorizer.use(all));

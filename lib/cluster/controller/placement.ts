@@ -93,9 +93,11 @@ export class StoredPlacement implements Placement {
 
   async drain({ nodeId, action, partitionTimeoutMs }: DrainParams): Promise<DrainState> {
     const { disk, folder } = this;
-    if (action === "start") checkDrainable(await this.brokers(), nodeId);
     const wasOrdered = (await readDrainRequests(disk, folder)).has(nodeId);
     const assignment = await this.known.assignment();
+    const isKnown = wasOrdered || assignment?.brokers.some(({ id }) => brokerIdByName(id) === nodeId);
+    if (action === "start") checkDrainable(await this.brokers(), nodeId);
+    else if (!isKnown) checkRegistered(await this.brokers(), nodeId);
     if (action === "start") await requestDrain(disk, folder, nodeId, { partitionTimeoutMs });
     if (action === "cancel") await cancelDrain(disk, folder, nodeId);
     const ledOf = (entries: readonly PartitionAssignment[] = []) =>
@@ -135,11 +137,15 @@ export class StoredPlacement implements Placement {
   }
 }
 
-function checkDrainable(brokers: readonly ReportedBroker[], nodeId: number): void {
+function checkRegistered(brokers: readonly ReportedBroker[], nodeId: number): void {
   if (workerOf(nodeId) > 0) throw new CommandFailure(`node ${nodeId} is a worker; drain broker ${brokerIdOf(nodeId)}`);
   if (!brokers.some((one) => one.nodeId === nodeId)) {
     throw new CommandFailure(`no broker ${nodeId} has ever registered`);
   }
+}
+
+function checkDrainable(brokers: readonly ReportedBroker[], nodeId: number): void {
+  checkRegistered(brokers, nodeId);
   if (!brokers.some((one) => brokerIdOf(one.nodeId) !== nodeId && one.state === "up" && !one.draining)) {
     throw new CommandFailure("no other live broker can take over");
   }

@@ -21,6 +21,8 @@ const partitionAt = z.object({
 
 const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
+  /** Whether the node id comes from a setting or the host's name, so that the broker needs it again after a crash. */
+  hasFixedId: z.boolean().optional(),
   rack: z.string().nullable(),
   listeners: z.array(z.looseObject({
     name: z.string(),

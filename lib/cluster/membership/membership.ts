@@ -116,7 +116,7 @@ export class Membership implements Session {
 
   /**
    * Starts the first session. If no node id is requested, uses the preferred one, that of a predecessor with the same
-   * addresses, or the lowest free one.
+   * addresses, that of a broker that has crashed, or the lowest free one.
    * @throws {NodeIdInUseError} if a live broker holds the requested node id
    * @throws {DiskError}
    */
@@ -125,7 +125,7 @@ export class Membership implements Session {
       const lock = await options.locks.lockForLife(lockPath(options.dataFolder, options.nodeId), LOCK_TIMEOUT_MS);
       return await Membership.#joinAs(options, options.nodeId, lock === "locked");
     }
-    for (const nodeId of await candidates(options)) {
+    for await (const nodeId of candidates(options)) {
       const lock = await options.locks.lockForLife(lockPath(options.dataFolder, nodeId), LOCK_TIMEOUT_MS);
       if (lock === "held") continue;
       try {
@@ -336,6 +336,7 @@ export class Membership implements Session {
     return {
       revision: this.#revision,
       nodeId: this.nodeId,
+      hasFixedId: this.nodeId === (this.options.nodeId ?? this.options.preferredNodeId),
       rack: this.options.rack,
       listeners: this.options.listeners,
       workers: this.options.workers,
@@ -438,15 +439,17 @@ export function holdsLockOn(machine: MachineIdentity, { process }: LeaseRecord):
   return process.locked !== false && sameBoot(machine, process);
 }
 
-/** Returns the node ids to try, in order. */
-async function candidates({ disk, dataFolder, listeners, preferredNodeId }: MembershipOptions): Promise<number[]> {
+/** Yields the node ids to try, in order. */
+async function* candidates(
+  { disk, dataFolder, listeners, locks, preferredNodeId }: MembershipOptions,
+): AsyncGenerator<number> {
+  const leaseOf = async (nodeId: number) =>
+    (await new JsonFile(disk, `${brokersFolder(dataFolder)}/${nodeId}.json`, parseLease).read()).value ?? null;
   const address = listeners.map(({ host, port }) => `${host}:${port}`).join();
   const taken = new Map<number, LeaseRecord | null>();
   for (const { name } of await disk.list(brokersFolder(dataFolder))) {
     const match = /^(\d{1,9})\.json$/.exec(name);
-    if (match === null) continue;
-    const path = `${brokersFolder(dataFolder)}/${name}`;
-    taken.set(Number(match[1]), (await new JsonFile(disk, path, parseLease).read()).value ?? null);
+    if (match !== null) taken.set(Number(match[1]), await leaseOf(Number(match[1])));
   }
   const mine = [...taken].filter(([, lease]) => lease?.process.address === address).map(([nodeId]) => nodeId);
   const free = [...taken].filter(([, lease]) => lease?.released !== false).map(([nodeId]) => nodeId);
@@ -454,5 +457,13 @@ async function candidates({ disk, dataFolder, listeners, preferredNodeId }: Memb
   for (let nodeId = 0; unused.length < 8; nodeId++) if (!taken.has(nodeId)) unused.push(nodeId);
   const rest = [...taken.keys()].filter((nodeId) => !mine.includes(nodeId) && !free.includes(nodeId));
   const preferred = preferredNodeId === null ? [] : [preferredNodeId];
-  return [...new Set([...preferred, ...mine, ...[...free, ...unused].sort((a, b) => a - b), ...rest])];
+  yield* new Set([...preferred, ...mine]);
+  for (const nodeId of rest) {
+    const { hasFixedId, renewals, process } = taken.get(nodeId)!;
+    if (hasFixedId || (process.locked !== false && !await locks.isLockFree(lockPath(dataFolder, nodeId)))) continue;
+    // Where locks do not reach other machines, an attempt lasts until the next renewal. The others renew meanwhile.
+    if ((await leaseOf(nodeId))?.renewals === renewals) yield nodeId;
+  }
+  yield* [...free, ...unused].sort((a, b) => a - b);
+  yield* rest;
 }

@@ -77,8 +77,8 @@ export interface TopicListener {
   topicVanished?(topic: Topic): void;
   /** A request to create the topic found that it exists. Another broker may have created it a moment ago. */
   topicFound?(topic: Topic): void | Promise<void>;
-  /** The name is free on the volume, and may be reused when this resolves. */
-  nameFreed?(name: string): void | Promise<void>;
+  /** The name is free on the volume, and may be reused when this resolves. @throws {ChangeTimeoutError} */
+  nameFreed?(name: string, timeoutMs: number): void | Promise<void>;
   /** The values in effect may have changed. */
   topicConfigured?(topic: Topic): void;
   /** The topic's overrides changed here, a failed change may have taken effect, or a late reload found a change. */
@@ -344,6 +344,12 @@ export class Topics {
     return this.#inDoubt.has(name);
   }
 
+  /** Returns whether a topic is known to have been deleted, rather than lost or not read yet. @throws {DiskError} */
+  async wasDeleted(topic: TopicIdentity): Promise<boolean> {
+    const isGone = () => this.readable.getById(topic.topicId) === undefined && !this.isInDoubt(topic.name);
+    return isGone() && await this.#options.store.wasDeleted(topic) && isGone();
+  }
+
   /** Returns all topics, in no particular order. */
   all(): Iterable<Topic> {
     return this.#byName.values();
@@ -373,7 +379,7 @@ export class Topics {
       await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
       const planned = plan();
       if (isRefusal(planned)) return planned;
-      await this.#notify((listener) => listener.nameFreed?.(name));
+      await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
       const write = () => this.#writeExclusively(planned, leftMs);
       // Skip the barrier for chosen leaders: a controller in this process could assign the topic without them.
       const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
@@ -452,7 +458,7 @@ export class Topics {
   delete(topic: Topic, timeoutMs?: number): Promise<Refusal | null> {
     return this.#request(topic.name, timeoutMs, async (leftMs) => {
       const refusal = await this.#change(topic, leftMs(), (fence, present) => this.#delete(fence, present));
-      if (refusal === null) await this.#notify((listener) => listener.nameFreed?.(topic.name));
+      if (refusal === null) await this.#notify((listener) => listener.nameFreed?.(topic.name, leftMs()));
       return refusal;
     });
   }

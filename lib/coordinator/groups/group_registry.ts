@@ -84,6 +84,8 @@ export class GroupRegistry {
   /** The highest sequence number of any offset. */
   sequence = 0;
   readonly memory: StateMemory;
+  /** The blank groups that stand in for those whose deletion is being written. */
+  readonly #deleting = new WeakSet<AnyGroup>();
   #waitingBytes = 0;
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
@@ -234,7 +236,7 @@ export class GroupRegistry {
 
   /** Saves a group that exists only in memory or through its offsets, so that it outlives them. */
   saveExistence(entry: GroupEntry): void {
-    if (!entry.isSaved && !hasMembers(entry.group)) entry.effects.save();
+    if (!entry.isSaved && !hasMembers(entry.group) && !this.#deleting.has(entry.group)) entry.effects.save();
   }
 
   /** Handles the group's expired deadlines, then runs `command`. */
@@ -287,7 +289,9 @@ export class GroupRegistry {
     // A concurrent join or commit starts a new group, which is saved after the tombstones.
     const fresh = entry.group = this.newClassicGroup(entry);
     entry.isSaved = false;
+    this.#deleting.add(fresh);
     const apply = () => {
+      this.#deleting.delete(fresh);
       if (entry.group !== fresh || entry.isSaved || !isBlank(entry)) return;
       entry.timer?.cancel();
       this.#groups.delete(entry.groupId);

@@ -14,7 +14,7 @@ export interface CommittedOffset {
   readonly expiresAtMs: number;
   /** Orders the commits of a shard. */
   readonly sequence: number;
-  /** Missing if the offset was imported from Kafka. */
+  /** Missing if version 0.1.0 imported the offset from Kafka. */
   readonly topicId?: string | undefined;
 }
 

@@ -45,6 +45,8 @@ export interface AuthenticationOptions {
   readonly secret: ClusterSecret;
   /** The TLS files of the listeners that have TLS. */
   readonly tls: readonly ListenerTls[];
+  /** In a dedicated controller: returns the SASL mechanisms that the brokers enable. */
+  brokerMechanisms?(): readonly string[];
 }
 
 /** Authenticates the clients of a process. Nobody can log in before `start`. */
@@ -166,9 +168,15 @@ export class Authentication {
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
     // PLAIN accepts any stored credential. Without PLAIN, a disabled mechanism's credential opens no listener.
-    const enabled = new Set(listeners.flatMap(({ mechanisms }) => mechanisms));
-    const scram = [...enabled].filter(isScramMechanism);
-    const only = scram.length === 1 && !enabled.has("PLAIN") ? scram[0] : undefined;
+    const enabled = [...listeners.flatMap(({ mechanisms }) => mechanisms), ...this.options.brokerMechanisms?.() ?? []];
+    // Where clients have only certificates, the setting alone lets a scraper log in.
+    const { config } = this.options;
+    if (enabled.length === 0 && config.given()["sasl.enabled.mechanisms"]) {
+      enabled.push(...config.get("sasl.enabled.mechanisms"));
+    }
+    const accepted = scramMechanismNames.filter((one) => enabled.includes(one) || enabled.includes("PLAIN"));
+    if (accepted.length === 0) throw new LoginFailure("no listener takes passwords");
+    const only = accepted.length === 1 ? accepted[0] : undefined;
     return await this.#failures.attempt(
       clientHost,
       () => this.accounts.checkPassword(name, password, configured, { clientHost }, only),

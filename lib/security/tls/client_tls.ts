@@ -9,6 +9,7 @@ import { connectWithProof } from "../../network/client/broker_tls.ts";
 import type { Socket } from "../../network/server/connection.ts";
 import { UntrustedBroker } from "../../network/server/login.ts";
 import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
+import { readInput } from "../../volume/disk/input_file.ts";
 import { hostNamesOf, isForHost } from "./certificate_names.ts";
 import { Certificate, verifiedPath } from "./certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "./key_stores.ts";
@@ -165,7 +166,7 @@ async function readStore<T>(settings: Settings, store: string, inline: string[],
   const own = (...names: string[]) => names.flatMap((name) => settings[`ssl.${store}.${name}`] || []);
   const paths = own("location", "key.location");
   try {
-    const files = await Promise.all(paths.map((path) => Deno.readFile(path)));
+    const files = await Promise.all(paths.map(readInput));
     const texts = paths.length > 0 ? files.map((file) => storeAsPem(file, own("password")[0] ?? null)) : own(...inline);
     return texts.length > 0 ? parse(texts.join("\n")) : undefined;
   } catch (cause) {

@@ -32,6 +32,15 @@ export class Ballast {
     }
   }
 
+  /** Removes the ballasts of the nodes that will not return. */
+  static async removeRetired(disk: Disk, folder: string, isRetired: (nodeId: number) => boolean): Promise<void> {
+    for (const { name } of await disk.list(folder)) {
+      if (name.startsWith(PREFIX) && isRetired(Number(name.slice(PREFIX.length)))) {
+        await disk.remove(`${folder}/${name}`);
+      }
+    }
+  }
+
   /** Returns the ballast's size in bytes: 0 if it was released, null if it does not exist. */
   async size(): Promise<number | null> {
     try {

@@ -45,6 +45,8 @@ export interface FolderSpaceOptions {
 /** The broker that writes records to the folder. */
 export interface FolderWriter {
   readonly nodeId: number;
+  /** Returns whether another node's ballast is left over, and for this writer to remove. */
+  isRetired(nodeId: number): boolean;
   /** Returns false if the folder is only a mount point now. */
   isMounted(): Promise<boolean>;
   /** Returns the bytes that the writer has accepted but not written yet. */
@@ -103,6 +105,7 @@ export class FolderSpace {
     const first = this.#measure().then(async () => {
       const wasFull = await ballast.size().catch(ignoreDiskError) === 0;
       const resizing = resizeBallast();
+      await Ballast.removeRetired(disk, folder, writer.isRetired).catch(ignoreDiskError);
       if (wasFull) await resizing;
     });
     await finishesWithin(clock, CHECK_INTERVAL_MS, first);

@@ -34,8 +34,8 @@ const MAX_POLL_MS = 100;
 
 /** A change did not get the lock in time, or lost it. It writes nothing more. */
 export class ChangeTimeoutError extends DiskError {
-  constructor(path: string) {
-    super("io", "hold the change lock", path);
+  constructor(path: string, operation = "hold the change lock") {
+    super("io", operation, path);
   }
 }
 

@@ -9,7 +9,7 @@ import type { ClusterNode } from "../../../lib/broker/join_cluster.ts";
 import { stateOf, type Topic, type Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import { loadState } from "../../support/brokers/cluster_state.ts";
 import { forEachSeed, isReplay } from "../../support/seeds.ts";
-import { ClusterWorld } from "./cluster_world.ts";
+import { ClusterWorld, commitOffset } from "./cluster_world.ts";
 
 const SESSION_MS = 1000;
 const NODES = [0, 1, 2];
@@ -118,4 +118,53 @@ Deno.test("A change that its broker did not live to report reaches the others", 
   world.kill(world.processes.get(2)!);
   await world.pass(5 * SESSION_MS);
   assert.deepEqual(Array.from(world.processes.values(), ({ node }) => counterOf(node!.topics.get("t")!)), [7, 7]);
+});
+
+/** Three brokers, a topic `t`, and an offset in it of the group `g`. */
+async function withOffset() {
+  const world = new ClusterWorld(1, SESSION_MS, {}, { isOneMachine: true });
+  await world.prepare();
+  for (const nodeId of NODES) world.start(nodeId);
+  await world.pass(3 * SESSION_MS);
+  world.createTopic(world.processes.get(0)!, "t", 3);
+  await world.pass(3 * SESSION_MS);
+  const nodes = NODES.map((nodeId) => world.processes.get(nodeId)!.node!);
+  const coordinator = nodes.find(({ groups }) => groups.of("g").availability === ErrorCode.NONE)!;
+  const topic = coordinator.topics.get("t")!;
+  assert.deepEqual(await commitOffset(coordinator.groups, "g", topic), [ErrorCode.NONE]);
+  return { world, nodes, coordinator, topic };
+}
+
+Deno.test("A deletion is confirmed, and its name used again, only when no broker serves the topic", async () => {
+  const { world, nodes, topic } = await withOffset();
+  const slow = nodes.find(({ assignment, membership }) => assignment.controllerId !== membership.nodeId)!;
+  const [first, second] = nodes.filter((node) => node !== slow);
+  const caughtUp = Promise.withResolvers<void>();
+  const reloadEach = slow.topics.reloadEach.bind(slow.topics);
+  slow.topics.reloadEach = (names) => caughtUp.promise.then(() => reloadEach(names));
+  const deleting = first.topics.delete(topic, 3000);
+  await world.pass(4000);
+  assert.equal((await deleting)?.errorCode, ErrorCode.REQUEST_TIMED_OUT);
+  world.createTopic(world.processes.get(second.membership.nodeId)!, "t", 1);
+  await world.pass(3000);
+  assert.deepEqual([slow.topics.get("t")?.topicId, second.topics.get("t")], [topic.topicId, undefined]);
+  caughtUp.resolve();
+  await world.pass(2000);
+  assert.deepEqual(nodes.map(({ topics }) => topics.get("t")?.partitionCount), [1, 1, 1]);
+});
+
+Deno.test("The offsets of a topic that was deleted while their group had no coordinator are dropped", async () => {
+  const { world, nodes, coordinator, topic } = await withOffset();
+  const others = nodes.filter((node) => node !== coordinator);
+  world.kill(world.processes.get(coordinator.membership.nodeId)!);
+  const deleting = others[0].topics.delete(topic);
+  await world.pass(5 * SESSION_MS);
+  assert.equal(await deleting, null);
+  assert.deepEqual(others.flatMap(({ groups }) => groups.of("g").offsetsOf("g")?.size ?? []), [0]);
+});
+
+Deno.test("A group that is deleted together with its topic is gone", async () => {
+  const { coordinator: { groups }, topic } = await withOffset();
+  await Promise.all([groups.of("g").deleteGroup("g"), groups.of("g").topicDeleted("t", topic.topicId)]);
+  assert.deepEqual(groups.list(), []);
 });

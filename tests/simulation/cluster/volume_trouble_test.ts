@@ -5,9 +5,13 @@
 
 import assert from "node:assert/strict";
 import { sleep } from "../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { exists } from "../../../lib/volume/disk/exists.ts";
+import { Ballast } from "../../../lib/volume/isolation/ballast.ts";
 import { forEachSeed, isReplay } from "../../support/seeds.ts";
-import { ClusterWorld, type WorldOptions } from "./cluster_world.ts";
+import { ClusterWorld, commitOffset, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;
 
@@ -269,4 +273,30 @@ simulation("A topic that cannot be reread stays in doubt through all retries", {
   }
   topics.reload = reload;
   await world.until("the reread", () => !topics.isInDoubt("sick"));
+});
+
+simulation("A drain moves hung partitions and shards, whose writes are then never acknowledged", {}, async (world) => {
+  if (world.nodeIds.length === 1) return;
+  await world.create("sick", 6);
+  const { assignment, membership, groups } = world.processes.get(0)!.node!;
+  const groupId = [..."abcdefghijkl"].find((id) => groups.of(id).availability === ErrorCode.NONE)!;
+  world.trouble.hangs = /\/sick\/\d\/.*log|\/groups\//;
+  for (let index = 0; index < 6; index++) world.produce(world.processes.get(0)!, "sick", index);
+  const committing = commitOffset(groups, groupId, { name: "sick" });
+  await world.pass(100);
+  world.trouble.hangs = null;
+  void membership.drain(true);
+  await world.until("the drain", () => assignment.duties().length === 0);
+  await world.until("the new leaders", async () => await world.write("sick", 6) === 6);
+  const after = world.acknowledged;
+  world.trouble.end();
+  await world.pass(500);
+  assert.deepEqual([world.acknowledged, await committing], [after, ErrorCode.COORDINATOR_NOT_AVAILABLE]);
+});
+
+simulation("A broker removes the ballast of the workers that it no longer has", {}, async (world) => {
+  const paths = [workerId(0, 1), workerId(9, 1), 9].map((nodeId) => Ballast.of(world.disk, "/data", nodeId).path);
+  for (const path of paths) await (await world.disk.open(path, "create")).close();
+  await world.startAll();
+  assert.deepEqual(await Promise.all(paths.map((path) => exists(world.disk, path))), [false, true, true]);
 });

@@ -310,3 +310,16 @@ Deno.test("--secure closes every listener, or names the setting that keeps one o
     assert.match((await problemsOf(gather({ secure: true, set: [setting] }, {}))).join(), /--secure/);
   }
 });
+
+Deno.test("Without providers, a password may look like a placeholder", async () => {
+  const { config } = await fromFile("ssl.keystore.password=x${a:b}");
+  assert.equal(config.get("ssl.keystore.password"), "x${a:b}");
+  await problemsOf(fromFile(["ssl.keystore.password=${a:b}", ...providers].join("\n")));
+});
+
+Deno.test("Kafka's stock settings of the share coordinator are accepted in YAML", async () => {
+  const { config } = await fromFile(
+    "share.coordinator.state.topic.replication.factor: 1\nshare.coordinator.state.topic.min.isr: 1",
+  );
+  assert.equal(config.get("share.coordinator.state.topic.replication.factor"), 1);
+});

@@ -7,6 +7,7 @@ import { within } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import { internalTopicRefusal, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import { MAX_PARTITIONS_PER_REQUEST, planTopic } from "../../../cluster/topics/topic_plan.ts";
+import { groupSettingValue } from "../../../config/group_config.ts";
 import { listTasks, taskSetOf } from "../../../coordinator/groups/streams/tasks.ts";
 import {
   type InternalTopic,
@@ -29,8 +30,6 @@ import { memberClientOf, requireDescribe } from "./managed_groups.ts";
 
 type Dependencies = Pick<Broker, "clock" | "cluster" | "config" | "groups" | "quotas" | "topics">;
 
-/** When members report their changelog offsets. In Kafka, only internal settings change these values. */
-const PROGRESS_REPORTS = { taskOffsetIntervalMs: 60_000, acceptableRecoveryLag: 10_000 };
 /** A heartbeat waits this long for its topics, so that it can report a failure. */
 const CREATION_WAIT_MS = 1000;
 /** Bounds the work that a small request can cause. */
@@ -67,11 +66,13 @@ export function streamsGroupHeartbeatHandler(
           if (details === undefined) return common;
           const problem = missing.length > 0 &&
             await createInternalTopics(broker, missing, creating, access, broker.quotas.mutations(context, "strict"));
+          const own = broker.config.groupOverrides.get(request.groupId);
           return {
             ...common,
             ...details,
             ...assignment && listTasks(assignment),
-            ...PROGRESS_REPORTS,
+            taskOffsetIntervalMs: groupSettingValue("streams.task.offset.interval.ms", own, broker.config),
+            acceptableRecoveryLag: groupSettingValue("streams.acceptable.recovery.lag", own, broker.config),
             heartbeatIntervalMs: coordinator.settingsOf(request.groupId).streams.heartbeatIntervalMs,
             status: details.status!.map((one) =>
               problem && one.statusCode === StreamsStatusCode.MISSING_INTERNAL_TOPICS

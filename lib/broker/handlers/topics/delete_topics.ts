@@ -1,5 +1,5 @@
 /**
- * DeleteTopics: by name or, since version 6, by topic id. Responds once the names can be reused. Since version 5, a
+ * DeleteTopics: by name or, since version 6, by topic id. Responds once no broker serves them. Since version 5, a
  * client over its mutation quota is rejected (KIP-599). Older clients are throttled afterwards.
  */
 

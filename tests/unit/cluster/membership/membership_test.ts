@@ -243,3 +243,18 @@ Deno.test("What a broker says of itself is on the volume when it has said it, an
   assert.deepEqual([changes.count, changes.latest.length, changes.latest.at(-1)], [1_072, 1_000, "u1001"]);
   await membership.leave();
 });
+
+for (
+  const [predecessor, nodeId] of [["crashed", 0], ["crashed, with a fixed id", 1], ["alive, without locks", 1]] as const
+) {
+  Deno.test(`A broker at a new address becomes node ${nodeId} if node 0 is ${predecessor}`, async () => {
+    const world = await World.make();
+    // A process whose clock stands still renews nothing.
+    const clock = predecessor.startsWith("crashed") ? new SimulatedClock() : world.clock;
+    await world.join("a", { clock, nodeId: predecessor.includes("fixed") ? 0 : null });
+    world.held.clear();
+    const joining = world.join("b");
+    await world.pass(SESSION_MS + 1000);
+    assert.equal((await joining).nodeId, nodeId);
+  });
+}

@@ -140,7 +140,13 @@ for (
     const { disk: { spaces: [space] }, volume } = await world(settings);
     volume.capacityBytes = totalBytes;
     const succeed = () => Promise.resolve(true);
-    await space.start({ nodeId: 0, isMounted: succeed, flush: succeed, unwrittenBytes: () => 100 });
+    await space.start({
+      nodeId: 0,
+      isRetired: () => false,
+      isMounted: succeed,
+      flush: succeed,
+      unwrittenBytes: () => 100,
+    });
     assert.equal(space.admit(totalBytes - reserveBytes - 100), null);
     assert.match(space.admit(1)!, /is full/);
   });
