@@ -4,8 +4,10 @@ package main
 
 import (
 	"maps"
+	"math"
 	"reflect"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -16,16 +18,20 @@ const (
 	lastHeld  = 2000
 )
 
+// finished takes the place of the delivery count of an offset that a member has accepted or rejected.
+const finished = math.MaxInt16
+
 // A sharer is a member with a share session.
 type sharer struct {
 	id    string
 	epoch int32
 }
 
-// withQueues adds this area to others. It does not suit restarts, which end every session and lock.
+// withQueues adds the areas that fetch from queues to others. They do not suit restarts, which end every session and lock.
 func withQueues(areas map[string]func(*gen) []Step) map[string]func(*gen) []Step {
 	areas = maps.Clone(areas)
 	areas["queues"] = (*gen).queues
+	areas["changes"] = (*gen).changes
 	return areas
 }
 
@@ -94,8 +100,10 @@ func configureGroup(pairs ...string) Step {
 	return Step{Version: 1, Req: &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{group}}}
 }
 
-func (g *gen) enqueue() Step {
-	return g.produce("$t", 0, desc(Batch{Recs: slices.Repeat([]Rec{{T: now, V: ptr("v")}}, 1+g.Intn(5))}))
+func (g *gen) enqueue() Step { return g.enqueueTo("$t", 0) }
+
+func (g *gen) enqueueTo(topic string, partition int32) Step {
+	return g.produce(topic, partition, desc(Batch{Recs: slices.Repeat([]Rec{{T: now, V: ptr("v")}}, 1+g.Intn(5))}))
 }
 
 func alterStart(group, topic string, partition int32, offset int64) Step {
@@ -197,6 +205,9 @@ func (s *session) acquired(req kmsg.Request, r *kmsg.ShareFetchResponse) {
 		for i, p := range t.Partitions {
 			var runs []kmsg.ShareFetchResponseTopicPartitionAcquiredRecord
 			for _, run := range p.AcquiredRecords {
+				for offset := run.FirstOffset; offset <= run.LastOffset; offset++ {
+					s.deliveries[offset] = run.DeliveryCount
+				}
 				if n := len(runs) - 1; n >= 0 && runs[n].LastOffset+1 == run.FirstOffset && runs[n].DeliveryCount == run.DeliveryCount {
 					runs[n].LastOffset = run.LastOffset
 				} else {
@@ -210,7 +221,7 @@ func (s *session) acquired(req kmsg.Request, r *kmsg.ShareFetchResponse) {
 	}
 }
 
-// resolveHeld gives a request with the offsets that firstHeld and lastHeld stand for.
+// resolveHeld gives a request with the offsets that firstHeld and lastHeld stand for, and notes which it would finish.
 func (s *session) resolveHeld(req kmsg.Request) kmsg.Request {
 	if !(Step{Req: req}).is(kmsg.ShareFetch, kmsg.ShareAcknowledge) {
 		return req
@@ -219,9 +230,36 @@ func (s *session) resolveHeld(req kmsg.Request) kmsg.Request {
 		r.MaxWaitMillis = map[bool]int32{true: 1000, false: 100}[r.ShareSessionEpoch == 0]
 	}
 	held := s.held[append(valuesOf[string](req, "MemberID"), "")[0]]
+	var first, last int64
 	return clone(reflect.ValueOf(req), "", func(field string, v reflect.Value) {
 		if (field == "FirstOffset" || field == "LastOffset") && v.Int() >= firstHeld {
 			v.SetInt(held[min(v.Int()/lastHeld, 1)] + v.Int()%firstHeld)
 		}
+		const release, renew = 2, 4
+		switch {
+		case field == "FirstOffset":
+			first = v.Int()
+		case field == "LastOffset":
+			last = v.Int()
+		case field == "AcknowledgeTypes" && v.Int() != release && v.Int() != renew:
+			for offset := range s.deliveries {
+				if offset >= first && offset <= last {
+					s.deliveries[offset] = finished
+				}
+			}
+		}
 	}).Interface().(kmsg.Request)
+}
+
+func (p *pair) deliveryLimit() int16 {
+	for _, step := range p.script {
+		if r, ok := step.Req.(*kmsg.IncrementalAlterConfigsRequest); ok && len(r.Resources) > 0 {
+			for _, c := range r.Resources[0].Configs {
+				if c.Name == "share.delivery.count.limit" && c.Value != nil {
+					return int16(must(strconv.Atoi(*c.Value)))
+				}
+			}
+		}
+	}
+	return 5
 }

@@ -6,7 +6,7 @@ import { freePort } from "../support/processes/ports.ts";
 
 /** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
 export const setups = {
-  single: { brokers: 1, share: 0.45, recorded: 200 },
+  single: { brokers: 1, share: 0.45, recorded: 220 },
   cluster: { brokers: 3, share: 0.15, recorded: 24 },
   restart: { brokers: 1, share: 0.1, recorded: 16 },
   kill: { brokers: 1, share: 0.1, recorded: 24 },
@@ -28,10 +28,7 @@ const commonSettings = {
   // Members must outlast the wait for a restart.
   ...forGroupTypes("session.timeout.ms", "600000"),
   ...forGroupTypes("max.session.timeout.ms", "600000"),
-};
-
-const kafkaSettings = {
-  ...commonSettings,
+  // These have an effect only on Kafka.
   ...forGroupTypes("assignor.offload.enable", "false"),
   "group.streams.topology.description.plugin.class":
     "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
@@ -134,7 +131,7 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
   // By default, a kill undoes the DeleteRecords of the last minute.
   const saving = setup === "kill" &&
     { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
-  const settings = { ...kafkaSettings, ...setupSettings(setup), ...joining, ...saving };
+  const settings = { ...commonSettings, ...setupSettings(setup), ...joining, ...saving };
   return { apacheKafka: true, port, environment, settings };
 }
 

@@ -48,7 +48,7 @@ func usesConsumerProtocol(m consumerMember) bool { return m.MemberType == 1 }
 
 // isLeftOut says whether a step meets a known situation.
 func (p *pair) isLeftOut(step Step) bool {
-	if !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID,
+	if step.Converge || !slices.Contains([]kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.LeaveGroup, kmsg.ConsumerGroupHeartbeat, kmsg.InitProducerID,
 		kmsg.StreamsGroupHeartbeat, kmsg.ShareGroupHeartbeat}, kmsg.Key(step.Req.Key())) {
 		return false
 	}
@@ -238,8 +238,11 @@ func (p *pair) streaming(r *kmsg.StreamsGroupHeartbeatRequest) string {
 		return len(m.TargetAssignment.ActiveTasks) > 0
 	}
 	for _, m := range group.Members {
+		if m.MemberID != r.MemberID && r.InstanceID != nil && reflect.DeepEqual(m.InstanceID, r.InstanceID) && r.MemberEpoch > 0 {
+			return "a streams member sends the instance id of another"
+		}
 		if m.MemberID != r.MemberID && r.MemberEpoch == 0 && !slices.ContainsFunc(group.Members, hasTask) {
-			return "several assignments are equally good"
+			return "several assignments are equally good, and the step does not converge"
 		}
 		if m.MemberID == r.MemberID && r.MemberEpoch == 0 && r.InstanceID != nil && m.MemberEpoch > 0 {
 			return "a static member rejoins without having left"
@@ -252,7 +255,7 @@ func (p *pair) sharing(r *kmsg.ShareGroupHeartbeatRequest) string {
 	offsets := must(p.s[1].ask(-1, &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: r.GroupID}}}, 0))
 	for _, topic := range r.SubscribedTopicNames {
 		if len(p.s[1].partitions(0, topic)) > 0 && !slices.Contains(valuesOf[string](offsets, "Topic"), topic) {
-			return "a share group subscribes to a topic in which it has no state"
+			return "a share group subscribes to a topic in which it has no state, and the step does not converge"
 		}
 	}
 	return ""
@@ -267,7 +270,7 @@ func assignment(others []consumerMember, id string, instance *string, assignor s
 		}
 	}
 	if randomIDs > 1 || len(others) > 0 && assignor != "range" {
-		return "several assignments are equally good"
+		return "several assignments are equally good, and the step does not converge"
 	}
 	return ""
 }

@@ -58,6 +58,7 @@ func (g *gen) streams() []Step {
 		s.out = append(s.out, create("$log", 1))
 	}
 	setting := pick(g, [2]string{"num.standby.replicas", "1"}, [2]string{"num.standby.replicas", "2"}, [2]string{"num.standby.replicas", "0"},
+		[2]string{"task.offset.interval.ms", "20000"}, [2]string{"acceptable.recovery.lag", "5"},
 		[2]string{"rack.aware.assignment.tags", "zone"}, [2]string{"heartbeat.interval.ms", "6000"}, [2]string{"initial.rebalance.delay.ms", "600000"})
 	s.out = append([]Step{configureGroup("streams."+setting[0], setting[1])}, s.out...)
 	for i, m := range s.members {
