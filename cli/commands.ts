@@ -28,6 +28,7 @@ import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
 import { profilesCommand } from "./profiles/command.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
+import { downgradeCommand } from "./volume/downgrade.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
 import { importKafkaCommand } from "./volume/import_kafka.ts";
@@ -62,7 +63,14 @@ export function addCommands(
       rebalanceCommand,
     ],
     "Copies and imports:": [snapshotsCommand, backupCommand, restoreCommand, importKafkaCommand, importStrimziCommand],
-    "The volume:": [checkVolumeCommand, repairCommand, freeSpaceCommand, inspectPartitionCommand, dumpSegmentCommand],
+    "The volume:": [
+      checkVolumeCommand,
+      repairCommand,
+      freeSpaceCommand,
+      downgradeCommand,
+      inspectPartitionCommand,
+      dumpSegmentCommand,
+    ],
   };
   for (const [heading, commands] of Object.entries(groups)) {
     for (const parent of parents) {

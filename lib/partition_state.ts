@@ -5,6 +5,7 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
+ *     <leader epoch>-<node>-<folder>-<WAL>-<member>.wal     empty; the newest records may be in that write-ahead log
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
@@ -48,6 +49,16 @@ export interface SegmentName {
   readonly baseOffset: number;
 }
 
+/** Where a leader has committed records that its last segment may lack. See `storage/wal/wal_folder.ts`. */
+export interface WalPointer {
+  readonly epoch: number;
+  readonly nodeId: number;
+  readonly folderId: string;
+  readonly walId: string;
+  /** Identifies the log in the WAL. No other topic or leader epoch has the same. */
+  readonly memberId: number;
+}
+
 /** One file of a folder; `size` in bytes. */
 export interface NamedFile {
   readonly name: string;
@@ -80,6 +91,7 @@ export interface PartitionState {
   readonly live: readonly SegmentState[];
   /** Highest epoch of any segment; −1 when there is none. The manifest may know a higher one. */
   readonly epoch: number;
+  readonly walPointers: readonly WalPointer[];
   /** The side files that exist. */
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
@@ -107,6 +119,23 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
+export function walPointerName({ epoch, nodeId, folderId, walId, memberId }: WalPointer): string {
+  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${folderId}-${walId}-${memberId}.wal`;
+}
+
+/** The inverse of {@link walPointerName}. Returns null for any other name. */
+export function parseWalPointer(name: string): WalPointer | null {
+  const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal$/.exec(name);
+  if (match === null) return null;
+  const [, epoch, nodeId, folderId, walId, memberId] = match;
+  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), folderId, walId, memberId: Number(memberId) };
+}
+
+/** Returns the pointers whose entries a takeover would replay. A segment of a higher epoch is begun after the replay. */
+export function pendingWalPointers(state: PartitionState): WalPointer[] {
+  return state.walPointers.filter(({ epoch }) => epoch >= state.epoch);
+}
+
 /** Returns whether this is the name of a temporary file, in use or left by a crash. */
 export function isTemporaryName(name: string): boolean {
   return /^\..*\.[0-9a-zA-Z]+-[0-9a-z]+\.tmp$/.test(name);
@@ -121,6 +150,7 @@ export function cutAsideName(logFileName: string, leaderEpoch: number): string {
 export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   const bySegment = new Map<string, SegmentFiles>();
   const kept = { sideFiles: [] as NamedFile[], cutAside: [] as NamedFile[], temporaries: [] as NamedFile[] };
+  const walPointers: WalPointer[] = [];
   const foreign: string[] = [];
   for (const file of files) {
     const parsed = parseSegmentFileName(file.name);
@@ -132,6 +162,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     } else if ((SIDE_FILES as readonly string[]).includes(file.name) || file.name.startsWith(SHARE_PREFIX)) {
       kept.sideFiles.push(file);
     } else if (isCutAside(file.name)) kept.cutAside.push(file);
+    else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
     else if (file.name !== BEGUN_NAME) foreign.push(file.name);
   }
@@ -143,6 +174,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
     segments,
     live: segments.filter((segment) => segment.live),
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), -1),
+    walPointers,
     sideFiles: kept.sideFiles.sort(byName),
     orphans: orphans.sort(byName),
     cutAside: kept.cutAside.sort(byName),

@@ -122,6 +122,7 @@ function sayText(
     `${inspection.foreign.length} foreign names`,
     `log start       ${inspection.logStartOffset}`,
     `high watermark  ${inspection.highWatermark ?? "not known"} (manifest)`,
+    ...inspection.wal ? [`newest records  may be only in the write-ahead log ${inspection.wal}`] : [],
     "",
   ];
   terminal.out(lines.map((line) => `${line}\n`).join(""));
@@ -168,7 +169,7 @@ function saySection(terminal: Terminal, title: string, lines: readonly string[])
 function sayVerification(terminal: Terminal, verification: PartitionVerification): void {
   const { batches, records, bytes, logEndOffset, damages, flawedBatches, gaps, vanished } = verification;
   saySection(terminal, "verification", [
-    `valid: ${batches} batches, ${records} records, ${bytes} bytes; the log ends at offset ${logEndOffset}`,
+    `valid: ${batches} batches, ${records} records, ${bytes} bytes; the segments end at offset ${logEndOffset}`,
     ...gaps.map((gap) => `GAP: offsets ${gap.firstOffset} to ${gap.endOffset - 1} are in no batch`),
     ...vanished.map((stem) => `${stem} was removed during verification`),
     ...damages.map((damage) =>

@@ -103,6 +103,8 @@ export interface FolderHealth {
   readonly isFull: boolean;
   readonly hungOperations: number;
   readonly syncP99Ms: number;
+  /** Whether producers have lately waited for the write-back from the write-ahead log. */
+  readonly isWriteBackBehind?: boolean;
 }
 
 const SLOW_SYNC_MS = 250;
@@ -166,6 +168,7 @@ export function brokerProblems(
       word !== "healthy" && `data folder ${folder.path} is ${word}${syncs}`,
       word === "hung" || word === "full",
     );
+    if (folder.isWriteBackBehind) add("volume", `data folder ${folder.path} slows producers: the write-back is behind`);
   }
   return problems;
 }

@@ -19,6 +19,7 @@ import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { Leadership } from "../partitions/leadership.ts";
 import type { PartitionStates, RecordedState } from "../partitions/partition_states.ts";
 import type { Partitions } from "../partitions/partitions.ts";
+import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
 
 /** A partition as `/partitions` shows it. */
 export interface PartitionHealth {
@@ -41,6 +42,7 @@ export interface MonitoredNode {
   readonly partitions: Partitions;
   readonly states: PartitionStates;
   readonly resources: FolderResources;
+  readonly wals: WriteAheadLogs;
   readonly lostFiles: Set<string>;
 }
 
@@ -114,7 +116,7 @@ export class BrokerHealth implements HealthSource {
 
   /** For the verdict on the cluster. Only the details name topics. */
   summary(withDetails: boolean) {
-    const { membership, lostFiles, topics, partitions, resources } = this.#node!;
+    const { membership, lostFiles, topics, partitions, resources, wals } = this.#node!;
     const nowMs = this.clock.monotonicMs();
     const problems = brokerProblems({
       ...this.#healthState(),
@@ -124,7 +126,7 @@ export class BrokerHealth implements HealthSource {
       storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
         openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
       ),
-      folders: folderStatus(this.disk, resources).map((one) => ({ ...one, path: resolve(one.path) })),
+      folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }

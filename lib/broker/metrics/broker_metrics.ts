@@ -20,6 +20,7 @@ import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { FinishedMove, PartitionMoves } from "../partitions/partition_moves.ts";
 import type { Partitions } from "../partitions/partitions.ts";
+import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import type { SharePartitions } from "../shares/share_partitions.ts";
 import { BrokerStates } from "./broker_states.ts";
@@ -47,6 +48,7 @@ export interface BrokerMetricsOptions {
   readonly topics: Topics;
   readonly partitions: Partitions;
   readonly resources: FolderResources;
+  readonly wals: WriteAheadLogs;
   readonly moves: PartitionMoves;
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;
@@ -80,7 +82,7 @@ export function createBrokerMetrics(
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
   const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, partitions } = options;
-  const { resources, moves, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { resources, wals, moves, groups, shares, lostFiles, memory, yielder, links, exported } = options;
   const { nodeId } = membership;
   const { otlp } = exported;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
@@ -101,7 +103,7 @@ export function createBrokerMetrics(
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
     for (const source of [requests, led, lag, shares, moves, states]) yield* source.metrics();
-    yield* folderMetrics(guardedDisk, resources);
+    yield* folderMetrics(guardedDisk, resources, wals);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))
       .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
@@ -123,7 +125,7 @@ export function createBrokerMetrics(
       moves: moves.latest,
       sizes: () => sizes.read(),
       groups: () => lag.groups(),
-      folders: () => folderStatus(guardedDisk, resources),
+      folders: () => folderStatus(guardedDisk, resources, wals),
     },
   };
 }

@@ -3,12 +3,13 @@
 import { type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
 
 /** The operations whose times are exported. */
 const OPERATIONS = ["sync", "write", "read", "open", "rename", "sync folder"];
 
 /** Describes each data folder. A number that is not known is -1. */
-export function folderStatus(disk: GuardedDisk, resources: FolderResources) {
+export function folderStatus(disk: GuardedDisk, resources: FolderResources, wals: WriteAheadLogs) {
   return disk.spaces.map(({ folder, size, refusal }) => {
     const threads = disk.threadsAt(folder);
     const syncs = threads.times.of("sync");
@@ -18,6 +19,7 @@ export function folderStatus(disk: GuardedDisk, resources: FolderResources) {
       freeBytes: size?.freeBytes ?? -1,
       isFull: refusal !== null,
       unwrittenBytes: resources.unwrittenBytes(folder),
+      isWriteBackBehind: wals.statusOf(folder).isBehind,
       hungOperations: threads.hungCount,
       syncMedianMs: syncs.recent(0.5) ?? -1,
       syncP99Ms: syncs.recent(0.99) ?? -1,
@@ -26,8 +28,8 @@ export function folderStatus(disk: GuardedDisk, resources: FolderResources) {
 }
 
 /** Returns the metrics of the data folders. */
-export function* folderMetrics(disk: GuardedDisk, resources: FolderResources): Iterable<Metric> {
-  const folders = folderStatus(disk, resources);
+export function* folderMetrics(disk: GuardedDisk, resources: FolderResources, wals: WriteAheadLogs): Iterable<Metric> {
+  const folders = folderStatus(disk, resources, wals);
   const { gauge, histogram } = metricBuilders(folders, ({ path }) => ({ folder: path }));
   const known = (bytes: number) => bytes < 0 ? null : bytes;
   yield gauge("kaas_volume_size_bytes", "Size of the file system.", (one) => known(one.totalBytes));
@@ -45,5 +47,21 @@ export function* folderMetrics(disk: GuardedDisk, resources: FolderResources): I
     "kaas_volume_operation_seconds",
     "Time of a sync or another operation on logs and journals.",
     ({ folder, operation }) => disk.threadsAt(folder).times.of(operation),
+  );
+  yield* walMetrics(disk, wals);
+}
+
+function* walMetrics(disk: GuardedDisk, wals: WriteAheadLogs): Iterable<Metric> {
+  const statuses = disk.spaces.map(({ folder }) => ({ folder, ...wals.statusOf(folder) }));
+  const { gauge, counter } = metricBuilders(statuses, ({ folder }) => ({ folder }));
+  yield gauge("kaas_wal_size_bytes", "Size of the write-ahead log.", (one) => one.sizeBytes);
+  yield counter("kaas_wal_commits_total", "Syncs of the write-ahead log.", (one) => one.commits);
+  yield counter("kaas_wal_written_bytes_total", "Bytes written to the write-ahead log.", (one) => one.writtenBytes);
+  yield counter("kaas_wal_write_backs_total", "Segments synced to shorten the log.", (one) => one.writeBacks);
+  yield counter("kaas_wal_failures_total", "Times that the write-ahead log failed or hung.", (one) => one.failures);
+  yield counter(
+    "kaas_wal_throttled_seconds_total",
+    "Time that producers have waited for the write-back.",
+    (one) => one.throttledMs / 1000,
   );
 }

@@ -21,6 +21,7 @@ import type { PartitionMoves } from "./partition_moves.ts";
 import type { PartitionStates } from "./partition_states.ts";
 import { type Partition, Partitions } from "./partitions.ts";
 import { StallBackoff } from "./stall_backoff.ts";
+import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 export interface CreatePartitionsOptions {
   readonly config: BrokerConfig;
@@ -31,6 +32,7 @@ export interface CreatePartitionsOptions {
   readonly store: FolderTopicStore;
   readonly topics: Topics;
   readonly resources: FolderResources;
+  readonly wals: WriteAheadLogs;
   readonly states: PartitionStates;
   readonly moves: PartitionMoves;
   /** Collects the partitions that wait to be healed. */
@@ -42,8 +44,8 @@ export async function createPartitions(
   { disk, clock, logger }: Platform,
   options: CreatePartitionsOptions,
 ): Promise<Partitions> {
-  const { config, dataFolder, folders, guardedDisk, membership, store, topics, resources, states, moves, suspects } =
-    options;
+  const { config, dataFolder, folders, guardedDisk, membership, store, topics } = options;
+  const { resources, wals, states, moves, suspects } = options;
   const stalls = new StallBackoff(clock, membership);
   if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
   return new Partitions({
@@ -56,6 +58,7 @@ export async function createPartitions(
     clock,
     logger,
     resources,
+    wals,
     guardedDisk,
     logConfigOf: logConfigLookup(topics, config),
     firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,

@@ -4,21 +4,27 @@
  *
  * 1. Copy all files to the new directory, which the location record does not point to, and sync them. A crash leaves an
  *    unused copy; the next move starts over.
- * 2. Close the partition cleanly, and copy the remaining changes. A crash has the same effect.
+ * 2. Close the partition cleanly, and copy the remaining changes, also those in a write-ahead log. A crash has the
+ *    same effect.
  * 3. Write the location record: new folder and old folder. After a crash either copy is in use; both are complete.
  * 4. Remove the old copy, then drop that from the record. A crash leaves unreferenced files for the next move.
  *
  * Each directory is changed through its fence. Every leader fences the home directory before it reads the record. The
  * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
+import type { Clock } from "../../base/clock.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { SIDE_FILES } from "../../partition_state.ts";
+import { SIDE_FILES, walPointerName } from "../../partition_state.ts";
+import { readPartitionFolder } from "../../storage/takeover/partition_folder.ts";
 import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
+import { replayWal } from "../../storage/takeover/wal_replay.ts";
+import { WalReader } from "../../storage/wal/wal_reader.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { Fence } from "../../volume/fence.ts";
 
 export interface FolderMoveOptions {
   readonly disk: Disk;
+  readonly clock: Clock;
   readonly folders: DataFolders;
   /** `HOME/<topic>/<n>`. */
   readonly homeDirectory: string;
@@ -131,7 +137,17 @@ async function copyAndClose(options: FolderMoveOptions, source: string, copy: Fo
     if (round === MAX_ROUNDS) throw new MoveAbandoned("its files keep changing");
   }
   await copy.removeOthers();
+  await replayIntoCopy(options, source, copy.fence);
   await copy.fence.sync();
+}
+
+/** Completes the copy of a log that could not be opened or written back. The WAL stays behind in the old data folder. */
+async function replayIntoCopy({ clock }: FolderMoveOptions, origin: string, fence: Fence): Promise<void> {
+  const { state } = await readPartitionFolder(fence.disk, fence.folder);
+  const { isWhole } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
+  // Only a takeover keeps the offsets of damaged records from being used again.
+  if (!isWhole) throw new MoveAbandoned("its write-ahead log is damaged");
+  await fence.remove(state.walPointers.map((pointer) => `${fence.folder}/${walPointerName(pointer)}`));
 }
 
 async function assertLeading({ mayLead }: FolderMoveOptions): Promise<void> {

@@ -151,6 +151,7 @@ export class FolderMoves {
       await partition.opened();
       const moving = moveToFolder({
         disk,
+        clock,
         folders,
         homeDirectory: folder,
         topicId,

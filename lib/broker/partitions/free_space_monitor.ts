@@ -26,8 +26,9 @@ export function freeSpaceMonitor(
       isRetired: (other) => brokerIdOf(other) === nodeId && workerOf(other) >= workers,
       isMounted: async () => await folders?.isUsable(space.folder) ?? true,
       unwrittenBytes: () => resources.unwrittenBytes(space.folder),
+      loggedBytes: () => resources.loggedBytes(space.folder),
       flush: () =>
-        Promise.all([...partitions.all()].filter((one) => one.space === space).map(({ openLog }) => openLog?.flush())),
+        Promise.all([...partitions.all()].filter((one) => one.space === space).map(({ openLog }) => openLog?.sync())),
     });
   return {
     start: async () => void await Promise.all(spaces.map(start)),

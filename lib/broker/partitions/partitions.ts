@@ -24,6 +24,7 @@ import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { LogBackup } from "../../storage/log/log_damage.ts";
+import type { WalAccess } from "../../storage/log/log_wal.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { type Handover, LEADER_ROLE } from "../../storage/takeover/takeover.ts";
@@ -35,6 +36,7 @@ import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
+import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
 const OPEN_TIMEOUT_MS = 400;
@@ -53,6 +55,8 @@ export interface PartitionsOptions {
   readonly logger: Logger;
   /** Resource limits shared by all logs. */
   readonly resources?: FolderResources;
+  /** If absent, each partition syncs by itself. */
+  readonly wals?: Pick<WriteAheadLogs, "in">;
   /** Knows which partitions are hung and which data folders are full. */
   readonly guardedDisk?: Pick<GuardedDisk, "isHung" | "spaceAt">;
   /** The data folders, if there may be more than one. */
@@ -386,6 +390,7 @@ export class Partition implements ReadablePartition {
         resources: this.options.resources?.at(directory),
         handover,
         backup: this.#logBackup(),
+        walAccess: this.#walAccess(directory),
         mayLead: this.options.mayLead,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
@@ -423,6 +428,12 @@ export class Partition implements ReadablePartition {
       if (!this.#closed) this.options.onStalled?.(this);
       return ErrorCode.KAFKA_STORAGE_ERROR;
     }
+  }
+
+  #walAccess(directory: string): WalAccess | undefined {
+    const { topic, topicId, index } = this;
+    const wal = this.options.wals?.in(folderOf(folderOf(directory)));
+    return wal && topicId !== null ? { wal, label: { topic, topicId, index } } : undefined;
   }
 
   #logBackup(): LogBackup | undefined {

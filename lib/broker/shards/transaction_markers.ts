@@ -107,8 +107,7 @@ async function writeMarker(
   partition.appendedBytes += batch.length;
   verificationGuards.trip(participant, marker.producerId);
   // Sync regardless of `flush.*`: the coordinator forgets the partition next, so a lost marker is never resent.
-  const syncing = log.durable(outcome.ticket)
-    .then((errorCode) => errorCode === ErrorCode.NONE && log.durableOffset < outcome.ticket ? log.flush() : errorCode);
+  const syncing = log.sync();
   const errorCode = await partition.unlessHung(syncing) ? await syncing : ErrorCode.KAFKA_STORAGE_ERROR;
   if (errorCode !== ErrorCode.NONE) return errorCode;
   return await session.confirm() ? ErrorCode.NONE : ErrorCode.NOT_LEADER_OR_FOLLOWER;

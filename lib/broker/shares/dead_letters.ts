@@ -100,7 +100,7 @@ export class DeadLetters {
     if (appended.kind === "refused") return appended;
     partition.appendedBytes += prepared.batch.length;
     // Sync regardless of `flush.*`: the group forgets the records next.
-    const syncing = log.flush();
+    const syncing = log.sync();
     return { errorCode: await partition.unlessHung(syncing) ? await syncing : ErrorCode.KAFKA_STORAGE_ERROR };
   }
 

@@ -31,6 +31,8 @@ const recordSchema = z.looseObject({
     /** Marks the listener at which other brokers log in. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
+  /** The highest data format that the broker knows; 1 if absent. */
+  formatVersion: z.int().optional(),
   /** How many workers this node's broker has, each with a record of its own; 1 if absent. */
   workers: z.int().positive().optional(),
   /** URL of the broker's health checks; null if it has none. */

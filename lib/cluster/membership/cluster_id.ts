@@ -12,7 +12,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, WAL_FORMAT } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
@@ -52,7 +52,9 @@ export async function clusterIdOf(
   }
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;
-  await file.write(unfenced(disk), { formatVersion: FORMAT_VERSION, clusterId });
+  // The lost file of an existing cluster may have had the higher format.
+  const isNew = inName === null || (await listIfExists(disk, `${clusterFolder}/brokers`)).length === 0;
+  await file.write(unfenced(disk), { formatVersion: isNew ? FORMAT_VERSION : WAL_FORMAT, clusterId });
   if (isFileDamaged) logger.warn("replaced a damaged file", { file: file.path });
   return clusterId;
 }

@@ -13,6 +13,7 @@ import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { adviceIfFull } from "../../volume/isolation/ballast.ts";
+import { WAL_FORMAT } from "../../volume/state/format_version.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { lastAssignment } from "./assignment_file.ts";
 import {
@@ -339,6 +340,7 @@ export class Membership implements Session {
       hasFixedId: this.nodeId === (this.options.nodeId ?? this.options.preferredNodeId),
       rack: this.options.rack,
       listeners: this.options.listeners,
+      formatVersion: WAL_FORMAT,
       workers: this.options.workers,
       health: this.options.health ?? null,
       security: this.options.security,

@@ -56,10 +56,10 @@ export class ShareStore {
   #reopenAtMs = Infinity;
   #isClosed = false;
 
-  /** @param flush makes the log's appends durable */
+  /** @param sync makes the log's appends durable */
   constructor(
     private readonly log: LogState,
-    private readonly flush: () => Promise<ErrorCode>,
+    private readonly sync: () => Promise<ErrorCode>,
     private readonly mayLead?: () => boolean | Promise<boolean>,
   ) {
     this.#shares = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : new Map();
@@ -85,7 +85,7 @@ export class ShareStore {
     try {
       const journal = await this.#opened();
       if (share !== null && endOf(share) > this.log.durableOffset) {
-        const errorCode = await this.flush();
+        const errorCode = await this.sync();
         if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode);
       }
       await journal.append([shareEntry.encode({ groupId }, share && { ...share, leaderEpoch: this.log.leaderEpoch })]);

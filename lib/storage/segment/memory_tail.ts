@@ -9,6 +9,8 @@
 /** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 8;
+/** Smaller chunks are copied together, which costs less than a write for each. */
+const JOINED_BYTES = 256 * 1024;
 
 interface Chunk {
   readonly owner: MemoryTail;
@@ -17,74 +19,81 @@ interface Chunk {
   readonly bytes: Uint8Array;
   /** Bytes used. */
   length: number;
+  /** Whether all used bytes are written, so that the chunk is only a cache. */
+  isWritten: boolean;
 }
 
 /** Limits the cached and the unwritten bytes of a set of tails. */
 export class TailMemory {
-  /** Oldest first. Chunks that could not be evicted move to the back. */
-  readonly #chunks = new Set<Chunk>();
+  /** The tails that have chunks. For {@link MemoryTail} only. */
+  holders = 0;
+  /** The unwritten bytes that are durable in the write-ahead log, which bounds them. */
+  loggedBytes = 0;
+  /** The written chunks, oldest first. */
+  readonly #cache = new Set<Chunk>();
   /** Full-size chunks for reuse, since a new one costs 256 page faults. Held weakly, so that a burst is not kept. */
   readonly #spare: WeakRef<Uint8Array>[] = [];
-  #keptBytes = 0;
-  #unwrittenBytes = 0;
-  /** Resolves when the unwritten bytes drop below their limit; null if no caller is waiting. */
+  #cachedBytes = 0;
+  #pendingBytes = 0;
+  /** Resolves when the pending bytes drop below their limit; null if no caller is waiting. */
   #full: PromiseWithResolvers<void> | null = null;
 
-  /**
-   * @param maxKeptBytes cache size; unwritten data may exceed it if the volume is slow
-   * @param maxUnwrittenBytes unwritten bytes at which {@link whenRoom} makes callers wait
-   */
-  constructor(readonly maxKeptBytes: number, readonly maxUnwrittenBytes: number) {}
+  /** @param maxPendingBytes pending bytes at which {@link whenRoom} makes callers wait */
+  constructor(readonly maxCachedBytes: number, readonly maxPendingBytes: number) {}
+
+  /** The bytes that are neither written nor logged. */
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
 
   get unwrittenBytes(): number {
-    return this.#unwrittenBytes;
+    return this.#pendingBytes + this.loggedBytes;
   }
 
   /** Returns null if appends may proceed, otherwise a promise that resolves when they may. */
   whenRoom(): Promise<void> | null {
-    if (this.#unwrittenBytes < this.maxUnwrittenBytes) return null;
+    if (this.#pendingBytes < this.maxPendingBytes) return null;
     this.#full ??= Promise.withResolvers();
     return this.#full.promise;
   }
 
-  /** Adjusts the count of unwritten bytes. For {@link MemoryTail} only. */
-  addUnwritten(bytes: number): void {
-    this.#unwrittenBytes += bytes;
-    if (bytes < 0) this.#makeRoom(null);
-    if (this.#full === null || this.#unwrittenBytes >= this.maxUnwrittenBytes) return;
+  /** Adjusts the count of pending bytes. For {@link MemoryTail} only. */
+  addPending(bytes: number): void {
+    this.#pendingBytes += bytes;
+    if (this.#full === null || this.#pendingBytes >= this.maxPendingBytes) return;
     this.#full.resolve();
     this.#full = null;
   }
 
-  /** Allocates a chunk of `size` bytes. For {@link MemoryTail} only. */
-  take(owner: MemoryTail, position: number, size: number): Chunk {
-    const bytes = size === MAX_CHUNK_BYTES ? this.#spare.pop()?.deref() ?? new Uint8Array(size) : new Uint8Array(size);
-    const chunk = { owner, position, bytes, length: 0 };
-    this.#chunks.add(chunk);
-    this.#keptBytes += size;
-    this.#makeRoom(chunk);
-    return chunk;
+  /** Returns memory for at least `needed` bytes, after a chunk of `before` bytes. For {@link MemoryTail} only. */
+  allocate(needed: number, before: number): Uint8Array {
+    // The unused ends of all tails together stay below the size of the cache.
+    const limit = Math.min(MAX_CHUNK_BYTES, Math.floor(this.maxCachedBytes / this.holders));
+    const size = Math.max(needed, MIN_CHUNK_BYTES, Math.min(limit, 2 * Math.max(before, needed)));
+    return (size === MAX_CHUNK_BYTES ? this.#spare.pop()?.deref() : undefined) ?? new Uint8Array(size);
   }
 
-  /**
-   * Releases a chunk. For {@link MemoryTail} only.
-   * @param isReusable whether it can be reused, because no write of it is in flight
-   */
-  release(chunk: Chunk, isReusable: boolean): void {
-    this.#chunks.delete(chunk);
-    this.#keptBytes -= chunk.bytes.byteLength;
-    const isFullSize = chunk.bytes.byteLength === MAX_CHUNK_BYTES;
-    if (isReusable && isFullSize) this.#spare.push(new WeakRef(chunk.bytes));
-  }
-
-  #makeRoom(newest: Chunk | null): void {
-    let stepsLeft = this.#chunks.size;
-    for (const chunk of this.#chunks) {
-      if (this.#keptBytes <= this.maxKeptBytes || stepsLeft-- === 0) return;
-      if (chunk !== newest && chunk.owner.dropThrough(chunk)) continue;
-      this.#chunks.delete(chunk);
-      this.#chunks.add(chunk);
+  /** Makes a chunk evictable, and evicts the oldest. For {@link MemoryTail} only. */
+  cache(chunk: Chunk): void {
+    chunk.isWritten = true;
+    this.#cache.add(chunk);
+    this.#cachedBytes += chunk.bytes.byteLength;
+    if (this.#cachedBytes <= this.maxCachedBytes) return;
+    // A tail's chunks are written in order, so the oldest chunk is the first of its tail.
+    for (const oldest of this.#cache) {
+      if (this.#cachedBytes <= this.maxCachedBytes) return;
+      this.uncache(oldest);
+      oldest.owner.dropFirst();
+      if (oldest.bytes.byteLength === MAX_CHUNK_BYTES) this.#spare.push(new WeakRef(oldest.bytes));
     }
+  }
+
+  /** Takes a chunk out of the cache, if it is there. For {@link MemoryTail} only. */
+  uncache(chunk: Chunk): void {
+    if (!chunk.isWritten) return;
+    chunk.isWritten = false;
+    this.#cache.delete(chunk);
+    this.#cachedBytes -= chunk.bytes.byteLength;
   }
 }
 
@@ -95,12 +104,14 @@ export class MemoryTail {
   /** Segment size, including unwritten bytes. */
   #endPosition: number;
   #writtenPosition: number;
+  #readablePosition: number;
 
   /** @param position current size of the segment's file */
   constructor(memory: TailMemory, position: number) {
     this.#memory = memory;
     this.#endPosition = position;
     this.#writtenPosition = position;
+    this.#readablePosition = position;
   }
 
   /** Bytes written to the file. Always on a batch boundary. */
@@ -108,38 +119,62 @@ export class MemoryTail {
     return this.#writtenPosition;
   }
 
-  /** Appends a copy of `bytes`. */
+  /** Bytes that are written to the file, or logged. Always on a batch boundary. */
+  get readablePosition(): number {
+    return this.#readablePosition;
+  }
+
+  /** Appends a copy of `bytes`, which stay in one chunk. */
   append(bytes: Uint8Array): void {
+    const memory = this.#memory;
     const size = bytes.byteLength;
     let chunk = this.#chunks.at(-1);
+    if (chunk === undefined) memory.holders++;
     if (chunk === undefined || chunk.length + size > chunk.bytes.byteLength) {
-      chunk = this.#memory.take(this, this.#endPosition, chunkSize(chunk?.bytes.byteLength ?? 0, size));
+      const allocated = memory.allocate(size, chunk?.bytes.byteLength ?? 0);
+      chunk = { owner: this, position: this.#endPosition, bytes: allocated, length: 0, isWritten: false };
       this.#chunks.push(chunk);
     }
+    memory.uncache(chunk);
     chunk.bytes.set(bytes, chunk.length);
     chunk.length += size;
     this.#endPosition += size;
-    this.#memory.addUnwritten(size);
+    memory.addPending(size);
+  }
+
+  /** Notes that the write-ahead log has the bytes below `position`. */
+  logged(position: number): void {
+    const bytes = Math.max(0, position - this.#readablePosition);
+    this.#readablePosition += bytes;
+    this.#memory.loggedBytes += bytes;
+    this.#memory.addPending(-bytes);
+  }
+
+  /** Lets `change` alter the unwritten append at `position`. */
+  alter(position: number, change: (bytes: Uint8Array, start: number) => void): void {
+    const chunk = this.#chunks[this.#chunkIndexAt(position)];
+    change(chunk.bytes, position - chunk.position);
   }
 
   /**
-   * Passes the unwritten data to `write`, chunk by chunk, in order. Concurrent appends are left for the next call.
+   * Passes the unwritten data to `write` in order, in pieces that begin with an append. Concurrent appends are left for
+   * the next call.
    * @throws any error from `write`; the remaining data stays unwritten
    */
   async writeOut(write: (position: number, bytes: Uint8Array) => Promise<void>): Promise<void> {
     const endPosition = this.#endPosition;
-    for (
-      const { position, bytes, length } of this.#chunks.filter((one) =>
-        one.position + one.length > this.#writtenPosition
-      )
-    ) {
-      const from = Math.max(position, this.#writtenPosition);
-      const to = Math.min(position + length, endPosition);
-      if (to <= from) continue;
-      await write(from, bytes.subarray(from - position, to - position));
+    const endOf = ({ position, length }: Chunk) => Math.min(position + length, endPosition);
+    while (this.#writtenPosition < endPosition) {
+      const from = this.#writtenPosition;
+      const [first, ...later] = this.#chunks.slice(this.#chunkIndexAt(from));
+      const joined = later.filter((chunk) => chunk.position < endPosition && endOf(chunk) - from <= JOINED_BYTES);
+      const to = endOf(joined.at(-1) ?? first);
+      let bytes = first.bytes.subarray(from - first.position, to - first.position);
+      if (joined.length > 0) this.read(from, bytes = new Uint8Array(to - from));
+      await write(from, bytes);
       if (to <= this.#writtenPosition) return; // closed meanwhile
-      this.#writtenPosition = to;
-      this.#memory.addUnwritten(from - to);
+      this.#written(to);
+      for (const chunk of [first, ...joined]) if (chunk.position + chunk.length <= to) this.#memory.cache(chunk);
     }
   }
 
@@ -152,7 +187,7 @@ export class MemoryTail {
   read(position: number, into: Uint8Array): boolean {
     const chunks = this.#chunks;
     if (!this.holds(position) || position + into.byteLength > this.#endPosition) return false;
-    let at = chunks.findLastIndex((chunk) => chunk.position <= position);
+    let at = this.#chunkIndexAt(position);
     for (let done = 0; done < into.byteLength; at++) {
       const { position: start, bytes, length } = chunks[at];
       const from = position + done - start;
@@ -163,26 +198,29 @@ export class MemoryTail {
     return true;
   }
 
-  /** Evicts a chunk and all earlier ones. Returns false if they are not fully written yet. */
-  dropThrough(chunk: Chunk): boolean {
-    if (chunk.position + chunk.length > this.#writtenPosition) return false;
-    const count = this.#chunks.indexOf(chunk) + 1;
-    for (const dropped of this.#chunks.splice(0, count)) this.#memory.release(dropped, true);
-    return true;
+  /** Evicts the first chunk. For {@link TailMemory} only. */
+  dropFirst(): void {
+    this.#chunks.shift();
+    if (this.#chunks.length === 0) this.#memory.holders--;
   }
 
   /** Drops all data, including unwritten data. */
   close(): void {
-    const unwritten = this.#endPosition - this.#writtenPosition;
-    this.#writtenPosition = this.#endPosition;
-    for (const chunk of this.#chunks) this.#memory.release(chunk, false);
+    if (this.#chunks.length > 0) this.#memory.holders--;
+    for (const chunk of this.#chunks) this.#memory.uncache(chunk);
     this.#chunks = [];
-    this.#memory.addUnwritten(-unwritten);
+    this.#written(this.#endPosition);
   }
-}
 
-/** Returns twice the previous chunk size, within the bounds, and at least `needed`. */
-function chunkSize(before: number, needed: number): number {
-  const wanted = Math.max(needed, Math.min(MAX_CHUNK_BYTES, Math.max(MIN_CHUNK_BYTES, before * 2)));
-  return wanted >= MAX_CHUNK_BYTES ? wanted : 1 << (32 - Math.clz32(wanted - 1));
+  #written(position: number): void {
+    this.logged(position);
+    this.#memory.loggedBytes -= position - this.#writtenPosition;
+    this.#writtenPosition = position;
+  }
+
+  #chunkIndexAt(position: number): number {
+    let at = this.#chunks.length - 1;
+    while (this.#chunks[at].position > position) at--;
+    return at;
+  }
 }

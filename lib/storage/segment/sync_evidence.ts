@@ -3,7 +3,8 @@
  *
  * A stored batch is a *continuation* if bytes before it may have been unsynced when it was written. The sign bit of its
  * leader epoch says so: the CRC does not cover that field, and readers clear the bit. Any other batch proves that
- * everything before it was durable. No torn sector can clear the bit alone, because the field lies between the batch's
+ * everything before it was durable, here or in the write-ahead log, which is replayed first.
+ * No torn sector can clear the bit alone, because the field lies between the batch's
  * length and magic.
  *
  * See Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018), section 3.3.3, also for why

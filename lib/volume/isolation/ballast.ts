@@ -60,7 +60,7 @@ export class Ballast {
     await this.#withFile(async (file) => {
       const chunk = new Uint8Array(CHUNK_BYTES);
       const end = bytes + spareBytes;
-      for (let at = 0; at < end; at += CHUNK_BYTES) {
+      for (let at = await file.size(); at < end; at += CHUNK_BYTES) {
         await file.write(at, fillRandom(chunk.subarray(0, end - at)));
         if (signal.aborted) return;
       }

@@ -6,7 +6,8 @@
  * - *Exhausted*: an operation found no space, whatever was reported, as with NFS quotas. The ballast is then released.
  *   This state ends only when the ballast has been written again, with room to spare.
  *
- * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by records.
+ * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by new records.
+ * The ballast grows by what a replay of the write-ahead log would need.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -51,7 +52,9 @@ export interface FolderWriter {
   isMounted(): Promise<boolean>;
   /** Returns the bytes that the writer has accepted but not written yet. */
   unwrittenBytes(): number;
-  /** Resolves when the accepted bytes are written, or their write has failed. */
+  /** Returns those of them that are acknowledged already, because the write-ahead log has them. */
+  loggedBytes(): number;
+  /** Resolves when the accepted bytes are durable, or their write has failed. */
   flush(): Promise<unknown>;
 }
 
@@ -74,6 +77,8 @@ export class FolderSpace {
   #measuring: Promise<void> | null = null;
   #releasing: Promise<void> | null = null;
   readonly #ballastMutex = new Mutex();
+  /** The most logged bytes since the folder was last exhausted. */
+  #replayBytes = 0;
   #fillAtMs = -Infinity;
   readonly #fillBackoff = new Backoff({ minMs: CHECK_INTERVAL_MS, maxMs: MAX_FILL_PAUSE_MS });
   #timer: Timer | null = null;
@@ -86,6 +91,11 @@ export class FolderSpace {
   /** The last measurement; null if the volume reported no size. */
   get size(): { readonly totalBytes: number; readonly freeBytes: number } | null {
     return this.#freeBytes === Infinity ? null : { totalBytes: this.#totalBytes, freeBytes: this.#freeBytes };
+  }
+
+  /** The bytes that are left for records. */
+  get roomBytes(): number {
+    return this.refusal === null ? this.#headroomBytes - this.#admittedBytes : 0;
   }
 
   /** Whether a write has failed with ENOSPC, and the ballast has not been rewritten since. */
@@ -162,7 +172,9 @@ export class FolderSpace {
     if (size === 0) this.#isExhausted = true;
     this.#publish();
     const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_FRACTION);
-    const wanted = Math.floor(ofBroker / config.workers);
+    const loggedBytes = ofBroker > 0 ? this.#writer!.loggedBytes() : 0;
+    this.#replayBytes = this.#isExhausted ? 0 : Math.max(this.#replayBytes, loggedBytes);
+    const wanted = Math.floor(ofBroker / config.workers) + this.#replayBytes;
     // Some file systems report a total size that varies.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;

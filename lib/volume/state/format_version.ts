@@ -7,7 +7,10 @@ import * as z from "zod";
 import type { Disk } from "../disk/disk.ts";
 import { JsonFile } from "../disk/json_file.ts";
 
+/** The format of new volumes, and of backups. */
 export const FORMAT_VERSION = 1;
+/** The same, but a partition's newest records may be in a write-ahead log. */
+export const WAL_FORMAT = 2;
 
 /** Another format may change everything else in the file. */
 const versioned = z.object({ formatVersion: z.json() });
@@ -26,12 +29,12 @@ export async function requireKnownFormat(disk: Disk, dataFolder: string): Promis
   const path = `${dataFolder}/__cluster/cluster.json`;
   const content = await new JsonFile(disk, path, versioned.or(unversioned).parse).read();
   const found = content.kind === "damaged" ? legibleVersion(await disk.readFile(path)) : content.value ?? null;
-  if (found === null || found.formatVersion === FORMAT_VERSION) return;
+  if (found === null || found.formatVersion === FORMAT_VERSION || found.formatVersion === WAL_FORMAT) return;
   const has = found.formatVersion === null
     ? "no formatVersion"
     : `formatVersion ${JSON.stringify(found.formatVersion)}`;
   throw new UnknownFormatError(
-    `unknown data format: ${path} has ${has}, and this kaas supports only ${FORMAT_VERSION}; ` +
+    `unknown data format: ${path} has ${has}, and this kaas supports only ${FORMAT_VERSION} and ${WAL_FORMAT}; ` +
       "use the version of kaas that wrote the folder",
   );
 }

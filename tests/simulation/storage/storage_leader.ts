@@ -2,6 +2,7 @@
 
 import { nextOffset, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
 import type { PartitionLog } from "../../../lib/storage/partition_log.ts";
+import type { WriteAheadLog } from "../../../lib/storage/wal/write_ahead_log.ts";
 import type { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import type { SeededRandom } from "../machine/seeded_random.ts";
 import type { SimulatedDisk } from "../machine/simulated_disk.ts";
@@ -11,6 +12,7 @@ import { transactionsOf } from "./storage_transactions.ts";
 /** A log that was taken over, whether or not somebody else has done so since. */
 export interface Leader {
   readonly log: PartitionLog;
+  readonly wal?: WriteAheadLog | undefined;
   readonly disk: SimulatedDisk;
   /** What this leader's process has open; a deposed one may hold what its successor removes. */
   readonly registry: HandleRegistry;

@@ -64,6 +64,8 @@ const EVENTS: Readonly<Record<string, Event>> = {
   }),
   zombieRetains: zombie(async (world, leader) => await world.retain(leader, 0)),
   zombieDeletes: zombie(async (world, leader) => await world.deleteRecords(leader, -1)),
+  sweep: led((world, leader) => world.sweep(leader)),
+  zombieSweeps: zombie((world, leader) => world.sweep(leader)),
   crash: async (world) => await world.crash(),
   crashSoon: (world, random) => world.disk.crashAfter(world.disk.operations + random.between(1, 40)),
   restart: async (world, random) => {
@@ -109,6 +111,8 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   zombieRelinquishes: 1,
   zombieDeletes: 0.7,
   zombieRetains: 0.5,
+  sweep: 1.5,
+  zombieSweeps: 0.7,
   crash: 1,
   crashSoon: 2,
   restart: 1.5,
@@ -141,7 +145,8 @@ export async function runSchedule(
     segmentMs: random.pick([3000, 604_800_000]),
     flushMessages: random.chance(0.1) ? random.between(2, 40) : null,
   };
-  const world = await World.create({ random, config, flaws: options.flaws });
+  const walFileBytes = random.chance(0.5) ? random.pick([500, 3000, 1_000_000]) : undefined;
+  const world = await World.create({ random, config, walFileBytes, flaws: options.flaws });
   try {
     const silent = random.pick([0.1, 0.3, 0.7]);
     const weights = Object.entries(WEIGHTS).map(([name, weight]) => ({

@@ -12,10 +12,7 @@ import type { GroupOffset, TopicDefinition } from "../../../cluster/topics/delet
 import { nextOffset } from "../../../protocol/records/batch.ts";
 import { linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
-import { defaultLogConfig } from "../../../storage/log/log_config.ts";
-import { PartitionLog } from "../../../storage/partition_log.ts";
-import { readManifest } from "../../../storage/side_files/manifest.ts";
-import { readPartitionFolder } from "../../../storage/takeover/partition_folder.ts";
+import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { readCoordinators } from "./group_offsets.ts";
 import type { Progress } from "./jobs.ts";
@@ -117,24 +114,6 @@ export class TopicHistory {
       await disk.remove(scratch, { recursive: true }).catch(ignoreDiskError);
     }
   }
-}
-
-/** Recovers a log that no broker serves, and closes it after `use`. */
-export async function withUnservedLog<T>(
-  { disk, clock, logger, resources }: SnapshotContext,
-  directory: string,
-  use: (log: PartitionLog) => Promise<T>,
-): Promise<T> {
-  const { state } = await readPartitionFolder(disk, directory);
-  const manifest = await readManifest(disk, directory);
-  const log = await PartitionLog.takeOver(disk, directory, {
-    clock,
-    logger,
-    config: defaultLogConfig,
-    resources: resources?.shared,
-    leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,
-  });
-  return await use(log).finally(() => log.abandon());
 }
 
 function topicIn({ topics }: Snapshot, name: string): TopicDefinition | undefined {

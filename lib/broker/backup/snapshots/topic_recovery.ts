@@ -23,12 +23,13 @@ import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
+import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
 import type { Progress } from "./jobs.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";
-import { type PastTopic, TopicHistory, withUnservedLog } from "./topic_history.ts";
+import { type PastTopic, TopicHistory } from "./topic_history.ts";
 import { abortTransactionsIn } from "./topic_transactions.ts";
 
 /** A topic that is to appear with records. */

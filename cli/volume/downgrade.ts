@@ -1,0 +1,44 @@
+/** `kaas admin downgrade`: returns a data folder to the format of 0.1.0. */
+
+import { Command } from "@commander-js/extra-typings";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { setFormat } from "../../lib/cluster/membership/format_upgrade.ts";
+import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
+import { hasWalFiles, WAL_FOLDER } from "../../lib/storage/wal/wal_folder.ts";
+import { listIfExists } from "../../lib/volume/disk/list_if_exists.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { FORMAT_VERSION } from "../../lib/volume/state/format_version.ts";
+import type { CommandContext } from "../command_context.ts";
+import { usedDataFolderOf } from "./data_folder.ts";
+
+export function downgradeCommand(context: CommandContext) {
+  return new Command("downgrade")
+    .description("Let kaas 0.1.0 use a data folder again. All brokers must have been stopped cleanly.")
+    .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
+    .action(async (options) => {
+      const data = await usedDataFolderOf(context, options);
+      const { readVolume } = await import("../../lib/admin/operations/volume.ts");
+      if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "up")) {
+        throw new CommandFailure("a broker is running: stop all brokers first");
+      }
+      const folders = await DataFolders.known(realDisk, data, silentLogger);
+      for (const path of folders.paths) {
+        if (!await folders.isUsable(path)) throw new CommandFailure(`the data folder ${path} is not available`);
+        await refuseWalFiles(path);
+      }
+      if (!await setFormat(realDisk, data, FORMAT_VERSION)) throw new CommandFailure(`${data} has no cluster.json`);
+      context.terminal.out(`${data} has format ${FORMAT_VERSION} now.\n`);
+    });
+}
+
+async function refuseWalFiles(dataFolder: string): Promise<void> {
+  for (const { name, isFolder } of await listIfExists(realDisk, `${dataFolder}/${WAL_FOLDER}`)) {
+    const folder = `${dataFolder}/${WAL_FOLDER}/${name}`;
+    if (isFolder && await hasWalFiles(realDisk, folder)) {
+      throw new CommandFailure(
+        `${folder} has records that 0.1.0 would lose: run a broker of this version until it is healthy, and stop it`,
+      );
+    }
+  }
+}

@@ -1,0 +1,75 @@
+/** Decides which entries in left WAL files a partition still needs, and replays those that this broker can. */
+
+import { directoryBelow } from "../../cluster/topics/data_folders.ts";
+import type { FolderTopicStore, TopicIdentity } from "../../cluster/topics/topic_store.ts";
+import { partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import { withUnservedLog } from "../../storage/unserved_log.ts";
+import { DOUBT_KEPT_MS, type EntriesNeeded, type LeftEntries } from "../../storage/wal/wal_folder.ts";
+import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../volume/disk/disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import type { Partitions } from "./partitions.ts";
+
+export interface WalNeedsOptions extends Platform {
+  /** The home folder. */
+  readonly dataFolder: string;
+  readonly store: FolderTopicStore;
+  readonly partitions: Partitions;
+  readonly resources: FolderResources;
+}
+
+/** `lost`: the topic's folder is missing without a deletion, and may be put back. */
+type TopicFate = "present" | "deleted" | "purged" | "lost";
+
+/** Returns the judge for one sweep of a WAL in `walDataFolder`. In doubt, entries are needed. */
+export function walNeeds(options: WalNeedsOptions, walDataFolder: string): EntriesNeeded {
+  const { disk, dataFolder, store, partitions } = options;
+  const verdicts = new Map<string, Promise<boolean>>();
+  const fates = new Map<string, Promise<TopicFate>>();
+
+  async function fateOf(topic: TopicIdentity): Promise<TopicFate> {
+    if (await store.isPresent(topic)) return "present";
+    // Without the lock, a topic that is being deleted may be in neither place.
+    return await store.locked(topic.name, async () => {
+      if (await store.isPresent(topic)) return "present";
+      await disk.refresh(`${dataFolder}/${DELETED_FOLDER}`).catch(ignoreGone);
+      if (await store.deleted.isKept(store.deleted.folderOf(topic))) return "deleted";
+      return await store.wasDeleted(topic) ? "purged" : "lost";
+    });
+  }
+
+  async function hasPointer(directory: string, { walId, memberId, ageMs }: LeftEntries): Promise<boolean> {
+    const entries = await disk.list(directory).catch(ignoreNotFound);
+    if (entries === undefined) return ageMs < DOUBT_KEPT_MS;
+    const state = partitionStateOf(entries.map(({ name }) => ({ name, size: 0 })));
+    return pendingWalPointers(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
+  }
+
+  async function areNeeded(entries: LeftEntries): Promise<boolean> {
+    const { topic: name, topicId, index } = entries;
+    const topic = { name, topicId };
+    const fate = await once(fates, topicId, () => fateOf(topic));
+    if (fate === "purged") return false;
+    if (fate === "lost") return entries.ageMs < DOUBT_KEPT_MS;
+    const home = `${fate === "deleted" ? store.deleted.folderOf(topic) : `${dataFolder}/${name}`}/${index}`;
+    const directory = walDataFolder === dataFolder ? home : directoryBelow(walDataFolder, home, topicId);
+    if (fate === "deleted") {
+      // An undelete that runs meanwhile has precedence.
+      const recover = () => withUnservedLog(options, directory, () => Promise.resolve(), { attempts: 1 });
+      if (await hasPointer(directory, entries)) await recover();
+      return false;
+    }
+    await partitions.get(name, index)?.opened();
+    // The listing may have been that of a namesake.
+    return await hasPointer(directory, entries) || !await store.isPresent(topic);
+  }
+
+  const judge = async (entries: LeftEntries) => await areNeeded(entries).catch(ignoreDiskError) ?? true;
+  return (entries) => once(verdicts, `${entries.walId}/${entries.memberId}`, () => judge(entries));
+}
+
+function once<T>(known: Map<string, T>, key: string, find: () => T): T {
+  if (!known.has(key)) known.set(key, find());
+  return known.get(key)!;
+}

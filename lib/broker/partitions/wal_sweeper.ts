@@ -1,0 +1,98 @@
+/**
+ * Empties the WAL files that a crash, a deletion or a stuck partition has left. Each node sweeps its own WAL folders, and
+ * the lowest live node those of the nodes that are down. While nothing is left, the volume is not asked.
+ */
+
+import { KeyedMutex } from "../../base/async/mutex.ts";
+import { onTicks, type Timer } from "../../base/clock.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import type { Membership } from "../../cluster/membership/membership.ts";
+import { hasWalFiles, WalFolder, walFolderOf } from "../../storage/wal/wal_folder.ts";
+import { FencedError } from "../../volume/fence.ts";
+import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
+import type { WriteAheadLogs } from "./write_ahead_logs.ts";
+
+const SWEEP_INTERVAL_MS = 10_000;
+
+export interface WalSweeperOptions extends WalNeedsOptions {
+  readonly dataFolders: readonly string[];
+  readonly membership: Membership;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly wals: WriteAheadLogs;
+}
+
+export class WalSweeper {
+  /** The session epoch at which each WAL folder had nothing left. */
+  readonly #emptyAt = new Map<string, number>();
+  /** By data folder, so that a hung folder does not hold up the others. */
+  readonly #sweeping = new KeyedMutex();
+  #timers: Timer[] = [];
+
+  constructor(private readonly options: WalSweeperOptions) {}
+
+  start(): void {
+    const { clock, dataFolders } = this.options;
+    this.#timers = dataFolders.map((dataFolder) => {
+      let downBefore: readonly number[] = [];
+      return onTicks(clock, SWEEP_INTERVAL_MS, () => {
+        // The successors of a node get an interval's head start, and may leave nothing to keep.
+        const down = this.#nodesToSweep();
+        const due = down.filter(({ nodeId }) => downBefore.includes(nodeId));
+        downBefore = down.map(({ nodeId }) => nodeId);
+        return this.#sweep(dataFolder, due);
+      });
+    });
+  }
+
+  /** Sweeps once more, while partitions can still be opened. */
+  async stop(): Promise<void> {
+    for (const timer of this.#timers) timer.cancel();
+    await Promise.all(this.options.dataFolders.map((dataFolder) => this.#sweep(dataFolder, this.#nodesToSweep())));
+  }
+
+  /** Ends this session's WALs, once the partitions are closed. */
+  async closeWals(): Promise<void> {
+    const { options } = this;
+    await Promise.all(Array.from(options.wals.current, ([folder, wal]) => wal.close(walNeeds(options, folder))));
+  }
+
+  #nodesToSweep(): BrokerRecord[] {
+    const { membership, brokers } = this.options;
+    const others = brokers.observations().filter(({ record }) => record.nodeId !== membership.nodeId);
+    if (others.some(({ alive, record }) => alive && record.nodeId < membership.nodeId)) return [];
+    return others.filter(({ alive }) => !alive).map(({ record }) => record);
+  }
+
+  #sweep(dataFolder: string, down: readonly BrokerRecord[]): Promise<void> {
+    const { logger, membership } = this.options;
+    return this.#sweeping.run(dataFolder, async () => {
+      for (const node of [membership.record, ...down]) {
+        if (node === null || !membership.isValid()) return;
+        await this.#sweepNode(dataFolder, node).catch((error) => {
+          if (error instanceof FencedError) return;
+          logger.warn("write-ahead log could not be swept", { folder: dataFolder, error: errorText(error) });
+        });
+      }
+    });
+  }
+
+  async #sweepNode(dataFolder: string, { nodeId, epoch }: BrokerRecord): Promise<void> {
+    const { options, options: { disk, membership, wals } } = this;
+    const path = walFolderOf(dataFolder, nodeId);
+    const own = nodeId === membership.nodeId ? wals.in(dataFolder) : undefined;
+    if (own?.hasLeftovers) return await own.sweep(walNeeds(options, dataFolder));
+    if (this.#emptyAt.get(path) === epoch) return;
+    if (await hasWalFiles(disk, path)) {
+      if (own) await own.sweep(walNeeds(options, dataFolder));
+      else {
+        // With the ended session's epoch, this fence yields to the node as soon as that returns.
+        await using folder = await WalFolder.acquire(options, path, epoch);
+        await folder.sweep(folder.files, walNeeds(options, dataFolder));
+        if (folder.files.length > 0) return;
+      }
+    }
+    this.#emptyAt.set(path, epoch);
+  }
+}

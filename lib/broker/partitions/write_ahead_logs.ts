@@ -1,0 +1,75 @@
+/** The write-ahead logs of this broker's current session, one in each data folder. */
+
+import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import { FormatUpgrade } from "../../cluster/membership/format_upgrade.ts";
+import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
+import type { FolderResources } from "../../storage/log/resources.ts";
+import { WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
+import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+
+export interface WriteAheadLogsOptions {
+  /** The home folder. */
+  readonly dataFolder: string;
+  readonly guardedDisk?: GuardedDisk;
+  readonly membership: Membership;
+  readonly brokers: LeaseWatch<BrokerRecord>;
+  readonly resources: FolderResources;
+}
+
+/** The write-back counts as behind for this long after commits have waited for it. */
+const BEHIND_MS = 10_000;
+
+export class WriteAheadLogs implements MembershipListener {
+  /** By data folder. */
+  readonly current = new Map<string, WriteAheadLog>();
+  readonly #counters = new Map<string, WalCounters>();
+  readonly #format: FormatUpgrade;
+
+  constructor(private readonly platform: Platform, private readonly options: WriteAheadLogsOptions) {
+    const { dataFolder, brokers, membership } = options;
+    this.#format = new FormatUpgrade({ ...platform, dataFolder, brokers });
+    membership.listen(this);
+  }
+
+  /** Returns the WAL of a data folder, which has no files before it is needed; undefined between sessions. */
+  in(dataFolder: string): WriteAheadLog | undefined {
+    const { guardedDisk, membership: { nodeId, record }, resources: { handles } } = this.options;
+    if (this.current.has(dataFolder) || record === null) return this.current.get(dataFolder);
+    const space = guardedDisk?.spaceAt(dataFolder);
+    const wal = new WriteAheadLog({
+      ...this.platform,
+      dataFolder,
+      nodeId,
+      brokerEpoch: record.epoch,
+      handles,
+      counters: this.#countersOf(dataFolder),
+      mayBegin: () => this.#format.upgrade(),
+      roomBytes: () => space?.roomBytes ?? Infinity,
+    });
+    this.current.set(dataFolder, wal);
+    return wal;
+  }
+
+  /** Describes the WAL of a data folder, for metrics and health checks. */
+  statusOf(dataFolder: string) {
+    const counters = this.#countersOf(dataFolder);
+    return {
+      ...counters,
+      sizeBytes: this.current.get(dataFolder)?.sizeBytes ?? 0,
+      isBehind: this.platform.clock.monotonicMs() - counters.throttledAtMs < BEHIND_MS,
+    };
+  }
+
+  async sessionLost(): Promise<void> {
+    const ended = [...this.current.values()];
+    this.current.clear();
+    await Promise.all(ended.map((wal) => wal.abandon()));
+  }
+
+  #countersOf(dataFolder: string): WalCounters {
+    if (!this.#counters.has(dataFolder)) this.#counters.set(dataFolder, new WalCounters());
+    return this.#counters.get(dataFolder)!;
+  }
+}

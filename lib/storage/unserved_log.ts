@@ -1,0 +1,39 @@
+/** Opens logs that no broker leads: those of deleted topics, and scratch copies. */
+
+import { retry } from "../base/async/retry.ts";
+import { FencedError } from "../volume/fence.ts";
+import type { Platform } from "../volume/platform.ts";
+import { defaultLogConfig } from "./log/log_config.ts";
+import type { FolderResources } from "./log/resources.ts";
+import { PartitionLog } from "./partition_log.ts";
+import { readManifest } from "./side_files/manifest.ts";
+import { readPartitionFolder } from "./takeover/partition_folder.ts";
+
+const BACKOFF = { minMs: 50, maxMs: 1000 };
+
+/**
+ * Recovers a log, and closes it after `use`.
+ * @param attempts how often to try, if another process recovers the same log meanwhile
+ * @throws {DiskError}
+ */
+export function withUnservedLog<T>(
+  { disk, clock, logger, resources }: Platform & { readonly resources?: FolderResources },
+  directory: string,
+  use: (log: PartitionLog) => Promise<T>,
+  { attempts = 4 } = {},
+): Promise<T> {
+  const attempt = async () => {
+    const { state } = await readPartitionFolder(disk, directory);
+    const manifest = await readManifest(disk, directory);
+    const log = await PartitionLog.takeOver(disk, directory, {
+      clock,
+      logger,
+      config: defaultLogConfig,
+      resources: resources?.shared,
+      leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,
+    });
+    return await use(log).finally(() => log.abandon());
+  };
+  const isRetriable = (error: unknown, failures: number) => error instanceof FencedError && failures < attempts;
+  return retry(clock, attempt, { backoff: BACKOFF, isRetriable });
+}

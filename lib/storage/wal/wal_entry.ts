@@ -1,0 +1,177 @@
+/**
+ * The bytes of a WAL file: entries, one after the other. An entry is a piece of a segment file, with its position there.
+ *
+ *      0 uint32  WAL id           random, so that no record can pass for an entry
+ *      4 uint32  CRC-32C of the rest of the header
+ *      8 uint32  CRC-32C of the label and the batches
+ *     12 int16   flags            1: begins a commit; 2: follows a write-back
+ *     14 int16   label length     0, except in a member's first entry in the file
+ *     16 int32   member id
+ *     20 int32   length of the batches
+ *     24 int32   position in the segment
+ *     28 int64   base offset of the segment
+ *     36 int64   offset after the batches
+ *     44         label, batches
+ *
+ * A commit is written only after the commit before it is synced. So bad bytes in front of a commit's beginning are
+ * damage, and any others are an unfinished write.
+ */
+
+import {
+  readInt16,
+  readInt32,
+  readInt64,
+  readUint32,
+  writeInt16,
+  writeInt32,
+  writeInt64,
+} from "../../protocol/records/batch.ts";
+import { crc32c } from "../../protocol/records/crc32c.ts";
+import type { ScanSource } from "../segment/batch_scan.ts";
+
+export const ENTRY_HEADER_BYTES = 44;
+/** A larger commit is worth a sync of its own, and is not written twice. */
+export const MAX_BATCHES_BYTES = 64 * 1024;
+/** Header, label and batches are always smaller than this. */
+export const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
+
+const BEGINS_COMMIT = 1;
+const FOLLOWS_WRITE_BACK = 2;
+const SCANNED_BYTES = 1024 * 1024;
+
+/** The partition of a member. Only sweeps need it: a takeover knows the member id from its pointer. */
+export interface WalLabel {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly index: number;
+}
+
+/** Whole batches of one segment. */
+export interface SegmentPiece {
+  readonly memberId: number;
+  readonly segmentBase: number;
+  readonly position: number;
+  readonly length: number;
+  readonly endOffset: number;
+  /** Whether the log was synced up to this piece. Its earlier entries are obsolete then. */
+  readonly followsWriteBack: boolean;
+}
+
+/** An entry that was read. */
+export interface WalEntry extends SegmentPiece {
+  /** Where the entry begins in the WAL file. */
+  readonly filePosition: number;
+  readonly label: WalLabel | null;
+  /** The whole entry, which ends with its `length` bytes of batches; null if those are damaged. */
+  readonly bytes: Uint8Array | null;
+}
+
+/** What a scan has found apart from entries. */
+export interface WalScan {
+  /** Where the last commit begins. That commit may be unfinished, so the next scan of a growing file starts there. */
+  readonly resumePosition: number;
+  /** Where entries of unknown members were last lost; null if none were. */
+  readonly lossPosition: number | null;
+}
+
+export function encodeLabel({ topic, topicId, index }: WalLabel): Uint8Array {
+  return new TextEncoder().encode(`${topic}/${index}/${topicId}`);
+}
+
+/** Completes the entry at `start` of a commit's bytes, whose batches are in place already. */
+export function writeEntry(bytes: Uint8Array, start: number, walId: number, label: Uint8Array, piece: SegmentPiece) {
+  const body = start + ENTRY_HEADER_BYTES;
+  bytes.set(label, body);
+  writeInt32(bytes, start, walId);
+  writeInt32(bytes, start + 8, crc32c(bytes, body, body + label.length + piece.length));
+  writeInt16(bytes, start + 12, (start === 0 ? BEGINS_COMMIT : 0) | (piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0));
+  writeInt16(bytes, start + 14, label.length);
+  writeInt32(bytes, start + 16, piece.memberId);
+  writeInt32(bytes, start + 20, piece.length);
+  writeInt32(bytes, start + 24, piece.position);
+  writeInt64(bytes, start + 28, piece.segmentBase);
+  writeInt64(bytes, start + 36, piece.endOffset);
+  writeInt32(bytes, start + 4, crc32c(bytes, start + 8, body));
+}
+
+/**
+ * Visits the intact entries in a range of a WAL file, and the damaged entries that had been synced. Their bytes are
+ * valid only during the visit.
+ * @param range `isSynced` says that all of the range is known to have been synced
+ * @throws {DiskError}
+ */
+export async function scanEntries(
+  file: ScanSource,
+  walId: number,
+  range: { readonly position: number; readonly endPosition: number; readonly isSynced: boolean },
+  visit: (entry: WalEntry) => void,
+): Promise<WalScan> {
+  const buffer = new Uint8Array(Math.min(SCANNED_BYTES, Math.max(0, range.endPosition - range.position)));
+  const scan = { resumePosition: range.position, lossPosition: null as number | null };
+  const badEntries: WalEntry[] = [];
+  let badPosition: number | null = null;
+  const syncedUpTo = (position: number) => {
+    badEntries.splice(0).forEach(visit);
+    scan.lossPosition = badPosition;
+    scan.resumePosition = position;
+  };
+  let { position } = range;
+  while (position < range.endPosition) {
+    const length = await file.read(position, buffer.subarray(0, range.endPosition - position));
+    if (length === 0) {
+      badPosition = position;
+      break;
+    }
+    const bytes = buffer.subarray(0, length);
+    // An entry that may reach beyond the buffer is left to the next read.
+    const limit = length === SCANNED_BYTES ? length - MAX_ENTRY_BYTES : length;
+    let start = 0;
+    while (start < limit) {
+      if (!isHeader(bytes, start, walId)) {
+        badPosition = position + start++;
+        continue;
+      }
+      if (readInt16(bytes, start + 12) & BEGINS_COMMIT) syncedUpTo(position + start);
+      const entry = readEntry(bytes, start, position + start);
+      if (entry.bytes === null) badEntries.push(entry);
+      else visit(entry);
+      start = endOfEntry(bytes, start);
+    }
+    position += start;
+  }
+  if (range.isSynced) syncedUpTo(range.endPosition);
+  return scan;
+}
+
+function isHeader(bytes: Uint8Array, start: number, walId: number): boolean {
+  const end = start + ENTRY_HEADER_BYTES;
+  return end <= bytes.length && readUint32(bytes, start) === walId &&
+    readUint32(bytes, start + 4) === crc32c(bytes, start + 8, end);
+}
+
+function endOfEntry(bytes: Uint8Array, start: number): number {
+  return start + ENTRY_HEADER_BYTES + readInt16(bytes, start + 14) + readInt32(bytes, start + 20);
+}
+
+function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalEntry {
+  const body = start + ENTRY_HEADER_BYTES;
+  const labelEnd = body + readInt16(bytes, start + 14);
+  const end = endOfEntry(bytes, start);
+  const isIntact = end <= bytes.length && readUint32(bytes, start + 8) === crc32c(bytes, body, end);
+  return {
+    filePosition,
+    followsWriteBack: (readInt16(bytes, start + 12) & FOLLOWS_WRITE_BACK) !== 0,
+    memberId: readInt32(bytes, start + 16),
+    length: end - labelEnd,
+    position: readInt32(bytes, start + 24),
+    segmentBase: readInt64(bytes, start + 28),
+    endOffset: readInt64(bytes, start + 36),
+    label: isIntact && labelEnd > body ? decodeLabel(bytes.subarray(body, labelEnd)) : null,
+    bytes: isIntact ? bytes.subarray(start, end) : null,
+  };
+}
+
+function decodeLabel(bytes: Uint8Array): WalLabel {
+  const [topic, index, topicId] = new TextDecoder().decode(bytes).split("/");
+  return { topic, topicId, index: Number(index) };
+}
