@@ -4,13 +4,14 @@ import assert from "node:assert/strict";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { askAny, Load } from "../support/brokers/cluster_load.ts";
+import { KeyedLoad } from "../support/brokers/keyed_load.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { goesOn, verifyLog } from "../support/clients/written_records.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
 import { deleteTopic } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
-import { HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 
 /** Resolves when both producers have had further records acknowledged in every partition. */
 type Progress = () => Promise<void>;
@@ -63,6 +64,35 @@ export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "o
     await cluster.start();
     assert.deepEqual(expiries(), before);
   });
+}
+
+/** The leader of 200 busy partitions loses power, and then a successor that has replayed only some of its share. */
+export async function survivesLossDuringReplay(cluster: LabCluster): Promise<void> {
+  const { lab: { server }, brokers } = cluster;
+  const survivor = await cluster.controller();
+  const [leader, successor] = brokers.filter((broker) => broker !== survivor);
+  const count = async (pattern: string) => Number(await server.sh(`ls -d ${DATA}/${pattern} 2>/dev/null | wc -l`));
+  const pointers = `keyed/*/*-${leader.nodeId}-*.wal`;
+  await cluster.createTopic("keyed", 200, {}, leader.nodeId);
+  const load = new KeyedLoad(cluster, "keyed", 200, 200);
+  await load.progress(5, PATIENCE_MS);
+  const busy = load.progress(10, 2 * PATIENCE_MS);
+  await load.progress(2, PATIENCE_MS);
+  await leader.guest.turn("off");
+  assert.equal(await count(pointers), 200);
+  // The successor is frozen from within its machine, as soon as it has one of the former leader's segments open.
+  await successor.guest.sh(
+    `pid=$(cat /run/kaas.pid); until ls -l /proc/$pid/fd 2>/dev/null | grep -q 'keyed/.*/00000000-.*log'; do sleep 0.05; done; kill -STOP $pid`,
+  );
+  await successor.guest.turn("off");
+  assert.ok(await count(pointers) > 0, "the replay had ended");
+  await busy;
+  await load.verify();
+  const isSwept = async () => await count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
+  await until(isSwept, "the dead machine's WAL to be removed", PATIENCE_MS);
+  assert.equal(await count(".wal@kaas/*/.nfs*"), 0);
+  await deleteTopic(survivor, "keyed");
+  for (const { guest } of [leader, successor]) await guest.turn("on");
 }
 
 /** A broker whose link is cut in the middle of its writes. */

@@ -6,7 +6,13 @@
 import assert from "node:assert/strict";
 import { clientCommand } from "../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
-import { exitsWithoutVolume, survivesFullExport, survivesLossOf, survivesServerReboots } from "./failure_cases.ts";
+import {
+  exitsWithoutVolume,
+  survivesFullExport,
+  survivesLossDuringReplay,
+  survivesLossOf,
+  survivesServerReboots,
+} from "./failure_cases.ts";
 import {
   backupsRestore,
   changesReachAllBrokers,
@@ -45,6 +51,7 @@ const everyMount: Cases = {
   "a share group goes on where it was, on each machine": queuesMove,
   "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
+  "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
   "the controller is cut off": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "cut"),
   "a broker that is cut off exits on SIGTERM": exitsWithoutVolume,

@@ -68,7 +68,7 @@ export interface WalEntry extends SegmentPiece {
 
 /** What a scan has found apart from entries. */
 export interface WalScan {
-  /** Where the last commit begins. That commit may be unfinished, so the next scan of a growing file starts there. */
+  /** Where the next scan of a growing file starts: at the end, or at the first bytes that may still be being written. */
   readonly resumePosition: number;
   /** Where entries of unknown members were last lost; null if none were. */
   readonly lossPosition: number | null;
@@ -107,19 +107,21 @@ export async function scanEntries(
   visit: (entry: WalEntry) => void,
 ): Promise<WalScan> {
   const buffer = new Uint8Array(Math.min(SCANNED_BYTES, Math.max(0, range.endPosition - range.position)));
-  const scan = { resumePosition: range.position, lossPosition: null as number | null };
+  const scan = { resumePosition: range.endPosition, lossPosition: null as number | null };
   const badEntries: WalEntry[] = [];
   let badPosition: number | null = null;
-  const syncedUpTo = (position: number) => {
+  const suspect = (position: number) => scan.resumePosition = Math.min(scan.resumePosition, position);
+  const confirmDamage = () => {
     badEntries.splice(0).forEach(visit);
     scan.lossPosition = badPosition;
-    scan.resumePosition = position;
+    scan.resumePosition = range.endPosition;
   };
   let { position } = range;
   while (position < range.endPosition) {
     const length = await file.read(position, buffer.subarray(0, range.endPosition - position));
     if (length === 0) {
       badPosition = position;
+      suspect(badPosition);
       break;
     }
     const bytes = buffer.subarray(0, length);
@@ -129,17 +131,21 @@ export async function scanEntries(
     while (start < limit) {
       if (!isHeader(bytes, start, walId)) {
         badPosition = position + start++;
+        suspect(badPosition);
         continue;
       }
-      if (readInt16(bytes, start + 12) & BEGINS_COMMIT) syncedUpTo(position + start);
+      if (readInt16(bytes, start + 12) & BEGINS_COMMIT) confirmDamage();
       const entry = readEntry(bytes, start, position + start);
-      if (entry.bytes === null) badEntries.push(entry);
-      else visit(entry);
+      if (entry.bytes !== null) visit(entry);
+      else {
+        badEntries.push(entry);
+        suspect(entry.filePosition);
+      }
       start = endOfEntry(bytes, start);
     }
     position += start;
   }
-  if (range.isSynced) syncedUpTo(range.endPosition);
+  if (range.isSynced) confirmDamage();
   return scan;
 }
 

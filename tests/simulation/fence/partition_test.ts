@@ -48,6 +48,7 @@ async function startBroker(disk: Disk, clock: Clock, seed: number) {
       const { partition, log } = this;
       const { leaderEpoch, topicId } = partition;
       await moveToFolder({
+        clock,
         disk,
         folders,
         homeDirectory: HOME,
