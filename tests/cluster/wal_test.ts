@@ -52,6 +52,7 @@ clusterTest("Undelete finds all records, and purged ones leave the WAL", { broke
   await ask("topics delete secret --purge --yes");
   await leader.kill();
   await onWire(other, (wire) => wire.deleteTopic("late"));
+  await cluster.spread("kept", [other]);
   await kept.verify();
   await until(() => walNames(cluster).length === 0, "the dead broker's WAL to be swept", 90_000);
   assert.ok(!walHas(cluster, "secret"));

@@ -44,7 +44,7 @@ export class FormatUpgrade {
       .filter((record) => (record.formatVersion ?? 0) < WAL_FORMAT && mayReturn(record));
     const nodeIds = older.map(({ nodeId }) => nodeId).join();
     if (older.length > 0 && nodeIds !== this.#reported) {
-      logger.warn("no write-ahead log until these brokers are upgraded or unregistered", { nodeIds });
+      logger.warn("no write-ahead log until these brokers are upgraded or forgotten", { nodeIds });
     }
     this.#reported = nodeIds;
     return older.length === 0 && brokers.isComplete;
