@@ -7,8 +7,10 @@ import * as z from "zod";
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
+import { WAL_FOLDER } from "../../storage/wal/wal_folder.ts";
+import { folderOf, temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
@@ -52,9 +54,10 @@ export async function clusterIdOf(
   }
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;
-  // The lost file of an existing cluster may have had the higher format.
-  const isNew = inName === null || (await listIfExists(disk, `${clusterFolder}/brokers`)).length === 0;
-  await file.write(unfenced(disk), { formatVersion: isNew ? FORMAT_VERSION : WAL_FORMAT, clusterId });
+  // A lost file may have had the higher format. The other data folders are not known yet, and may have a WAL too.
+  const mayHaveWal = await exists(disk, `${folderOf(clusterFolder)}/${WAL_FOLDER}`) ||
+    await exists(disk, `${clusterFolder}/folders.json`);
+  await file.write(unfenced(disk), { formatVersion: mayHaveWal ? WAL_FORMAT : FORMAT_VERSION, clusterId });
   if (isFileDamaged) logger.warn("replaced a damaged file", { file: file.path });
   return clusterId;
 }

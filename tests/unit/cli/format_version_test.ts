@@ -60,9 +60,9 @@ function edit(file: string, from: string, to: string): Promise<void> {
 }
 
 const unknownFormats: Record<string, (file: string) => Promise<void>> = {
-  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 2, clusterId: "a" }),
+  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 3, clusterId: "a" }),
   "a later version with other keys": (file) => replaceJson(realDisk, file, { formatVersion: "2.0" }),
-  "a later version with a wrong checksum": (file) => edit(file, ": 1", ": 2"),
+  "a later version with a wrong checksum": (file) => edit(file, ": 1", ": 3"),
   "no version": (file) => replaceJson(realDisk, file, { clusterId: "a" }),
 };
 
@@ -73,7 +73,7 @@ for (const [what, write] of Object.entries(unknownFormats)) {
     for (const command of commands) {
       const args = command.split(" ").map((word) => word.replace("DIR", folder));
       const { code, err } = await run(args, { nextStopSignal: () => new Promise(() => {}) });
-      assert.match(err, /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1;.*\n$/);
+      assert.match(err, /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 and 2;.*\n$/);
       assert.equal(code, 1, command);
       assert.deepEqual(pathsIn(folder).filter((path) => Deno.statSync(path).mtime!.getTime() !== 1000), [], command);
     }
