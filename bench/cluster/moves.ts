@@ -19,7 +19,7 @@ import { produceRequest, produceResponse } from "../../lib/protocol/messages/pro
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
-import { Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
+import { bootstrapOf, Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
 import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
@@ -66,7 +66,7 @@ function underLoad(topic: string): Measurement {
   return async (members, { kload }, moves) => {
     await createTopic(members[0], topic, 1);
     const load = ["--topic", topic, "--rate", "2000", "--duration", "600s", "--timeout", "700s"];
-    const bootstrap = members.map(({ port }) => `127.0.0.1:${port}`).join();
+    const bootstrap = bootstrapOf(members);
     const child = new Deno.Command(kload, { args: ["latency", "--brokers", bootstrap, ...load], stdout: "null" })
       .spawn();
     try {

@@ -7,7 +7,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { Brokers, type ClusterMember } from "../support/brokers.ts";
+import { bootstrapOf, Brokers, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { findTools, median, output, pause, type Tools } from "../support/tools.ts";
 
@@ -81,7 +81,7 @@ async function restartAll({ kload }: Tools, members: readonly ClusterMember[], l
   await pause(PAUSE_MS);
   let ended = false;
   const producing = output(kload, [
-    ...["latency", "--brokers", members.map(({ port }) => `127.0.0.1:${port}`).join(), "--rate", String(load.rate)],
+    ...["latency", "--brokers", bootstrapOf(members), "--rate", String(load.rate)],
     ...["--topic", topic, "--duration", `${load.seconds}s`, "--timeout", `${load.seconds + 60}s`],
   ], { mayFail: true }).finally(() => ended = true);
   await pause(PAUSE_MS);

@@ -9,11 +9,29 @@ import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
-import { resultFiles, type Results } from "./page.ts";
-import { failover, local, type Measure, nfs, queues, start, sync } from "./sections.ts";
+import { keyed, keyedNfs, keyedRate } from "./keyed.ts";
+import { busyFailover, large, restart } from "./many_partitions.ts";
+import { labelOf, resultFiles, type Results } from "./page.ts";
+import type { Measure } from "./rows.ts";
+import { failover, local, nfs, queues, start, sync } from "./sections.ts";
 
 /** In the order of the page. */
-const sections: Record<string, Measure> = { local, queues, nfs, failover, sync, start };
+const sections: Record<string, Measure> = {
+  local,
+  keyed,
+  "keyed-rate": keyedRate,
+  queues,
+  nfs,
+  "keyed-nfs": keyedNfs,
+  failover,
+  "busy-failover": busyFailover,
+  sync,
+  start,
+  restart,
+  large,
+};
+/** Measured only when named. */
+const OPTIONAL = ["large"];
 
 const FIGURES = "bench/results/figures.json";
 
@@ -27,11 +45,11 @@ export async function measureResults(args: string[]): Promise<void> {
   if (positionals.some((name) => !all.includes(name))) throw new Error(`the sections are ${all.join(", ")}`);
   if (values.render) return save({});
   const tools = await findTools();
-  for (const name of positionals.length > 0 ? positionals : all) {
+  for (const name of positionals.length > 0 ? positionals : all.filter((name) => !OPTIONAL.includes(name))) {
     const startMs = performance.now();
     const section = await withBrokers(tools, (brokers) => sections[name]({ tools, brokers, isSmall: values.small }));
     if (!values.small) save({ [name]: { ...section, measured: circumstances() } });
-    for (const { name, unit, rounds } of section.figures) console.log(name, unit, JSON.stringify(rounds));
+    for (const figure of section.figures) console.log(labelOf(figure), figure.unit, JSON.stringify(figure.rounds));
     console.log(`${name} took ${Math.round((performance.now() - startMs) / 1000)} s`);
   }
 }

@@ -13,13 +13,11 @@ import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { until } from "../../tests/support/processes/broker_process.ts";
 import { startKafkaBeside } from "../cluster/nfs.ts";
 import { repeat, startKaas, startKafka } from "../startup.ts";
-import { type Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
+import { type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { kload, output, pause, type Tools, touchMemory } from "../support/tools.ts";
-import { DEFAULTS, type Figure, FSYNC, KAAS, type Section } from "./page.ts";
-
-/** With `isSmall`, a section only shows that it runs. */
-export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
+import { DEFAULTS, type Figure, FSYNC, KAAS } from "./page.ts";
+import type { Measure } from "./rows.ts";
 
 /** For each scenario of kload: name, unit and path in kload's result of the figures that it gives. */
 type Loads = Record<string, [name: string, unit: string, path: string][]>;

@@ -101,7 +101,7 @@ export class Brokers {
         get pid() {
           return running.pid;
         },
-        kill: () => Deno.kill(running.pid, "SIGKILL"),
+        kill: () => running.kill(),
         async restart() {
           await running.stop();
           running = spawnKaas(command, options);
@@ -164,6 +164,11 @@ async function endProcess(pid: number): Promise<void> {
   }
 }
 
+/** Returns the brokers' addresses, as clients take them. */
+export function bootstrapOf(members: readonly MeasuredBroker[]): string {
+  return members.map(({ port }) => `127.0.0.1:${port}`).join();
+}
+
 /** How kaas is started here: the executable that `KAAS_BENCH_KAAS` names, or the command of the `broker` task. */
 export function kaasCommand(): string[] {
   const executable = Deno.env.get("KAAS_BENCH_KAAS");
@@ -201,7 +206,8 @@ export function spawnKaas(command: readonly string[], { port, dataFolder, settin
     await end;
     clearTimeout(timer);
   };
-  return { pid: child.pid, stop };
+  const kill = () => void (ended || child.kill("SIGKILL"));
+  return { pid: child.pid, stop, kill };
 }
 
 /** Resolves when a broker answers ApiVersions (version 0) on a port. @throws when it does not within a minute */

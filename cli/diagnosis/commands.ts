@@ -22,11 +22,15 @@ Exit codes: 0 healthy; 1 degraded: clients are served, but something needs atten
 
 export function perfCommand(context: CommandContext) {
   return withClusterOptions(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
-    .option("--duration <DURATION>", "for each of the two ways of writing", secondsFrom(0.001), 5)
+    .option("--duration <DURATION>", "for each way of writing", secondsFrom(0.001), 5)
     .option("--record-size <SIZE>", "size of each record", size, 1024)
     .option("--max-size <SIZE>", "write about this much at most", size, 2 ** 30)
-    .option("--partitions <N>", "partitions of the topic, each with a producer", integerFrom(1), 6)
-    .addHelpText("after", "\nThis puts the cluster under full load. Records are random, and written with acks=all.")
+    .option("--partitions <N>", "partitions of the topic", integerFrom(1), 6)
+    .option("--rate <N>", "write only keyed records, this many a second, over all partitions", integerFrom(1))
+    .addHelpText(
+      "after",
+      "\nWithout --rate, this puts the cluster under full load. Records are random, and written with acks=all.",
+    )
     .action(async (options) => await (await import("./perf.ts")).perf(context, options));
 }
 

@@ -1,10 +1,10 @@
-/** Implements `kaas perf`: single records for latency, batches for throughput, and then all of them read back. */
+/** Implements `kaas perf`: writes single records and batches, or keyed records at a fixed rate, and reads them back. */
 
 import { requireSuccess } from "../../lib/admin/operations/jobs.ts";
 import { purgeTopic } from "../../lib/admin/operations/snapshots.ts";
 import { brokerStatus } from "../../lib/admin/operations/status.ts";
 import { settleAll } from "../../lib/base/async/settle_all.ts";
-import { systemRandom } from "../../lib/base/clock.ts";
+import { sleep, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { RecordReader } from "../../lib/network/client/record_reader.ts";
@@ -23,8 +23,12 @@ export interface PerfOptions extends ConnectedOptions {
   readonly recordSize: number;
   readonly maxSize: number;
   readonly partitions: number;
+  /** Keyed records per second. */
+  readonly rate?: number;
 }
 
+const KEYED_PRODUCERS = 8;
+const LINGER_MS = 5;
 const BATCH_BYTES = 256 * 1024;
 const MAX_RECORD_BYTES = 64 * 2 ** 20;
 /** Frees the space if the command is killed before it deletes its topic. */
@@ -68,10 +72,13 @@ export async function perf(context: CommandContext, options: PerfOptions): Promi
 }
 
 async function measure(client: ClusterClient, topic: string, options: PerfOptions, signal: AbortSignal) {
-  const { recordSize, maxSize, duration } = options;
+  const { recordSize, maxSize, duration, rate } = options;
   const leaders = client.leaders();
   const keys = await leaders.partitionsOf(topic);
-  const writers = keys.map(() => new RecordWriter(leaders, systemRandom, topic));
+  const writers = Array.from(
+    { length: rate === undefined ? keys.length : KEYED_PRODUCERS },
+    () => new RecordWriter(leaders, systemRandom, topic),
+  );
   const values = Array.from(
     { length: Math.ceil(BATCH_BYTES / Math.max(recordSize, 64)) },
     () => new Uint8Array(recordSize).map(() => Math.random() * 256),
@@ -83,6 +90,12 @@ async function measure(client: ClusterClient, topic: string, options: PerfOption
       return async () => (await writer.write(records)).length;
     });
 
+  const resultOf = (test: string, records: number, seconds: number, times: number[]) => {
+    const recordsPerSecond = records / seconds;
+    times.sort((a, b) => a - b);
+    const [medianMs, p99Ms] = [0.5, 0.99].map((quantile) => times[Math.floor(quantile * times.length)]);
+    return { test, records, recordsPerSecond, bytesPerSecond: recordsPerSecond * recordSize, medianMs, p99Ms };
+  };
   /** Repeats the steps side by side. Each returns its number of records. */
   const timed = async (test: string, steps: (() => Promise<number>)[], isDone: (seconds: number) => boolean) => {
     const startMs = performance.now();
@@ -98,16 +111,37 @@ async function measure(client: ClusterClient, topic: string, options: PerfOption
         records += count;
       } while (!isDone(seconds()));
     }));
-    const recordsPerSecond = records / seconds();
-    times.sort((a, b) => a - b);
-    const [medianMs, p99Ms] = [0.5, 0.99].map((quantile) => times[Math.floor(quantile * times.length)]);
-    return { test, records, recordsPerSecond, bytesPerSecond: recordsPerSecond * recordSize, medianMs, p99Ms };
+    return resultOf(test, records, seconds(), times);
   };
   const upTo = (bytes: number) => (seconds: number) => seconds >= duration || written() * recordSize >= bytes;
 
-  // The first write opens a partition.
-  await settleAll(writing(1).map((step) => step()));
-  const tests = [
+  /** Latency counts from when a record was due, so a stall also counts for the records behind it. */
+  const keyed = async (rate: number) => {
+    const total = Math.ceil(Math.min(rate * duration, maxSize / recordSize));
+    const startMs = performance.now();
+    const elapsedMs = () => performance.now() - startMs;
+    const times: number[] = [];
+    let next = 0;
+    await settleAll(writers.map(async (writer) => {
+      while (next < total) {
+        await sleep(leaders.clock, LINGER_MS);
+        signal.throwIfAborted();
+        const due = Math.min(total, next + values.length, Math.ceil(elapsedMs() * rate / 1000));
+        const numbers = Array.from({ length: due - next }, () => next++);
+        if (numbers.length === 0) continue;
+        await writer.write(numbers.map((number, at) => ({ key: String(number), value: values[at] })));
+        for (const number of numbers) times.push(elapsedMs() - number * 1000 / rate);
+      }
+    }));
+    return resultOf("write with keys", total, elapsedMs() / 1000, times);
+  };
+
+  // The first write opens a partition, and gets the producer its ID.
+  await settleAll(writers.map((writer, at) => {
+    const own = keys.filter(({ partition }) => partition % writers.length === at % keys.length);
+    return writer.write(own.map(({ partition }) => ({ partition, value: values[0] })));
+  }));
+  const tests = rate !== undefined ? [await keyed(rate)] : [
     await timed("write one at a time", writing(1).slice(0, 1), upTo(maxSize / 2)),
     await timed("write in batches", writing(values.length), upTo(maxSize)),
   ];

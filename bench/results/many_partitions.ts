@@ -1,0 +1,158 @@
+/** The sections of `bench/results.md` on starting, stopping and losing brokers that have many partitions. */
+
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { bootstrapOf, type ClusterMember, withBrokers } from "../support/brokers.ts";
+import { createTopic } from "../support/create_topic.ts";
+import { leadersOf } from "../support/steady_producer.ts";
+import { cpuSeconds, output, pause } from "../support/tools.ts";
+import { KEYED } from "./keyed.ts";
+import { DEFAULTS, KAAS } from "./page.ts";
+import { eachCluster, type Measure, Rows } from "./rows.ts";
+
+const TIMEOUT_MS = 300_000;
+
+export const restart: Measure = async ({ tools, isSmall }) => {
+  const rows = new Rows();
+  const topics = isSmall ? 5 : 500;
+  await output("tests/clients/install", ["confluent"]);
+  const python = `${(await output("tests/clients/install", ["--path", "confluent"])).trim()}/bin/python`;
+  await eachCluster(tools, [KAAS, DEFAULTS], async (column, [broker]) => {
+    const write = () => output(python, ["bench/tools/first_records.py", bootstrapOf([broker]), `${topics}`, "10"]);
+    for (let at = 0; at < topics; at += 5) {
+      await Promise.all([0, 1, 2, 3, 4].map((next) => createTopic(broker, `topic-${at + next}`, 10)));
+    }
+    await write();
+    broker.kill();
+    const seconds = await secondsOf(() => broker.restart().then(write));
+    rows.add(column, { name: "Restart after SIGKILL", unit: "s", partitions: 10 * topics }, seconds);
+  });
+  const note = "One broker with 500 topics. The time runs until librdkafka has written a record to each partition.";
+  return { title: "Restart with many partitions", note, figures: rows.all };
+};
+
+export const busyFailover: Measure = async ({ tools, isSmall }) => {
+  const rows = new Rows();
+  const partitions = isSmall ? 10 : 1000;
+  for (const [name, signal] of [["Failover", "SIGSTOP"], ["Controlled shutdown", "SIGTERM"]] as const) {
+    await withBrokers(tools, async (brokers) => {
+      const members = await brokers.kaasCluster("kaas", 3);
+      const [victim, ...others] = members;
+      await createLedBy(victim, "busy", partitions);
+      await writeToAll([victim], "busy");
+      const args = `latency ${KEYED} --topic busy --rate 10000 --duration 10m --brokers ${bootstrapOf(members)}`;
+      const load = new Deno.Command(tools.kload, { args: args.split(" "), stdout: "null" }).spawn();
+      try {
+        await pause(isSmall ? 500 : 15_000);
+        Deno.kill(victim.pid, signal);
+        rows.add(KAAS, { name, unit: "s", partitions }, await secondsOf(() => writeToAll(others, "busy")));
+      } finally {
+        load.kill("SIGKILL");
+        await load.status;
+        members.forEach((one) => one.kill());
+      }
+    });
+  }
+  const note = "Three brokers with default sessions. One leads all partitions of the keyed load, and gets SIGSTOP or " +
+    "SIGTERM. The time runs until the others have acknowledged a record in each partition.";
+  return { title: "Losing a busy broker", note, figures: rows.all };
+};
+
+export const large: Measure = async ({ brokers, isSmall }) => {
+  const rows = new Rows();
+  const partitions = isSmall ? 1000 : Number(Deno.env.get("KAAS_BENCH_PARTITIONS") ?? 100_000);
+  const add = (name: string, unit: string, value: number) => rows.add(KAAS, { name, unit, partitions }, value);
+  const members = await brokers.kaasCluster("kaas", 3);
+  const topics = Array.from({ length: partitions / 1000 }, (_, at) => `topic-${at}`);
+  const eachTopic = (work: (topic: string) => Promise<void>) => secondsOf(() => Array.fromAsync(topics, work));
+  const total = (of: (pid: number) => number) => members.reduce((sum, { pid }) => sum + of(pid), 0);
+  const idle = async (state: string) => {
+    const seconds = isSmall ? 1 : 15;
+    await pause(seconds * 300);
+    const before = total(cpuSeconds);
+    await pause(seconds * 1000);
+    add(`Idle CPU, ${state}`, "% of a core", 100 * (total(cpuSeconds) - before) / seconds);
+    add(`Memory, ${state}`, "MB", total(residentMb));
+    add(`Idle file operations, ${state}`, "a second", await fileOperationRate(members, seconds / 3));
+  };
+  try {
+    add("Create", "s", await eachTopic((topic) => createTopic(members[0], topic, 1000)));
+    add("First record in each", "s", await eachTopic((topic) => writeToAll(members, topic)));
+    await idle("all open");
+    const [victim, ...others] = members;
+    const lost = new Map<string, number[]>();
+    for (const topic of topics) {
+      lost.set(topic, [...await leadersOf(victim, topic)].flatMap(([index, id]) => id === victim.nodeId ? index : []));
+    }
+    Deno.kill(victim.pid, "SIGSTOP");
+    add("Failover of a third", "s", await eachTopic((topic) => writeToAll(others, topic, lost.get(topic))));
+    members.forEach((one) => one.kill());
+    const start = () => Promise.all(members.map((one) => one.restart()));
+    add(
+      "Start, to the first record",
+      "s",
+      await secondsOf(() => start().then(() => writeToAll(members, topics[0], [0]))),
+    );
+  } finally {
+    members.forEach((one) => one.kill());
+  }
+  const note = "Three brokers on one machine; CPU, memory and operations are their sum. The failover runs from " +
+    "SIGSTOP until each lost partition has acknowledged a record. The start follows SIGKILL of all three.";
+  return { title: "A large cluster", note, figures: rows.all };
+};
+
+async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return Math.round(performance.now() - startMs) / 1000;
+}
+
+function residentMb(pid: number): number {
+  return Number(/VmRSS:\s+(\d+)/.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]) * 1024 / 1e6;
+}
+
+/** Returns the system calls per second on files of the data folder, as strace sees them. */
+async function fileOperationRate(members: readonly ClusterMember[], seconds: number): Promise<number> {
+  const trace = ["strace", "-fqy", "-e", "trace=%file,%desc", ...members.map(({ pid }) => `-p${pid}`)];
+  const { code, stderr } = await new Deno.Command("timeout", { args: [`${seconds}`, ...trace] }).output();
+  const calls = new TextDecoder().decode(stderr);
+  const TIMED_OUT = 124;
+  if (code !== TIMED_OUT) throw new Error(`strace failed: ${calls}`);
+  return calls.split("\n").filter((call) => call.includes(members[0].dataFolder)).length / seconds;
+}
+
+async function createLedBy({ port, nodeId }: ClusterMember, name: string, partitions: number): Promise<void> {
+  using client = await RawClient.connect(port);
+  const assignments = Array.from({ length: partitions }, (_, at) => ({ partitionIndex: at, brokerIds: [nodeId] }));
+  await client.call(createTopicsRequest, createTopicsResponse, 7, {
+    topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }],
+    timeoutMs: TIMEOUT_MS,
+  });
+}
+
+/** Resolves when one of `members` has acknowledged a record in each of `partitions`; by default in all of the topic. */
+async function writeToAll(members: readonly ClusterMember[], name: string, partitions?: number[]): Promise<void> {
+  const records = buildBatch({ timestamp: Date.now(), records: [{ value: "x" }] });
+  const written = new Set<number>();
+  for (const deadlineMs = performance.now() + TIMEOUT_MS; performance.now() < deadlineMs; await pause(100)) {
+    // A broker without a session closes its connections.
+    const leaders = await leadersOf(members[0], name).catch(() => new Map<number, number>());
+    const wanted = partitions ?? [...leaders.keys()];
+    await Promise.allSettled(members.map(async ({ nodeId, port }) => {
+      const led = wanted.filter((index) => leaders.get(index) === nodeId && !written.has(index));
+      if (led.length === 0) return;
+      using client = await RawClient.connect(port);
+      const { responses } = await client.call(produceRequest, produceResponse, 9, {
+        acks: -1,
+        timeoutMs: TIMEOUT_MS,
+        topicData: [{ name, topicId: ZERO_UUID, partitionData: led.map((index) => ({ index, records })) }],
+      });
+      for (const { index, errorCode } of responses[0].partitionResponses) if (errorCode === 0) written.add(index);
+    }));
+    if (leaders.size > 0 && written.size === wanted.length) return;
+  }
+  throw new Error(`only ${written.size} partitions of ${name} took a record`);
+}

@@ -1,0 +1,46 @@
+/** What the sections of `bench/results.md` share. */
+
+import { type Brokers, type ClusterMember, withBrokers } from "../support/brokers.ts";
+import { output, type Tools } from "../support/tools.ts";
+import { DEFAULTS, type Figure, KAAS, REPLICATED, type Section } from "./page.ts";
+
+/** With `isSmall`, a section only shows that it runs. */
+export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
+
+/** Collects figures, and prints each as it arrives. Figures of the same name stay together. */
+export class Rows {
+  readonly #figures: Figure[] = [];
+
+  get all(): Figure[] {
+    return [...Map.groupBy(this.#figures, ({ name }) => name).values()].flat();
+  }
+
+  add(column: string, row: Omit<Figure, "rounds">, value: number): void {
+    let figure = this.#figures.find(({ name, partitions }) => name === row.name && partitions === row.partitions);
+    if (figure === undefined) this.#figures.push(figure = { ...row, rounds: {} });
+    (figure.rounds[column] ??= []).push(Number(value.toPrecision(5)));
+    console.error(`${column}: ${row.name}: ${value} ${row.unit}`);
+  }
+}
+
+const CLUSTERS = {
+  [KAAS]: (brokers: Brokers) => brokers.kaasCluster("kaas", 1),
+  [DEFAULTS]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 1, "default"),
+  [REPLICATED]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 3, "default", ["min.insync.replicas=2"]),
+};
+
+/** Runs `measure` against each cluster, which has the machine to itself. */
+export async function eachCluster(
+  tools: Tools,
+  columns: readonly (keyof typeof CLUSTERS)[],
+  measure: (column: string, members: readonly ClusterMember[]) => Promise<void>,
+): Promise<void> {
+  for (const column of columns) {
+    await output("sync", []);
+    await withBrokers(tools, async (brokers) => {
+      const members = await CLUSTERS[column](brokers);
+      // A clean stop of thousands of partitions would take longer than the measurement.
+      await measure(column, members).finally(() => members.forEach((one) => one.kill()));
+    });
+  }
+}
