@@ -14,66 +14,21 @@ import { currentClient } from "../../base/client.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { memoryBudget } from "../../base/memory_budget.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
-
-/** The fetch parameters for one partition. Offsets are record offsets. */
-export interface FetchPartition {
-  readonly topic: string;
-  readonly topicId: string;
-  readonly partition: number;
-  /** The name that the topic had when it was last read. */
-  resolvedName?: string;
-  fetchOffset: number;
-  maxBytes: number;
-  currentLeaderEpoch: number;
-  lastFetchedEpoch: number;
-  logStartOffset: number;
-  /** The value in the session's last response; -1 before the first. */
-  sentHighWatermark: number;
-  sentLogStartOffset: number;
-}
+import { type FetchPartition, FetchSession } from "./fetch_session.ts";
 
 const EVICTION_MS = 120_000;
 /** Approximate memory of a partition in a session. */
-const PARTITION_BYTES = 320;
+const PARTITION_BYTES = 450;
 const NO_SESSION = 0;
 const FINAL_EPOCH = -1;
 const INITIAL_EPOCH = 0;
 const MAX_EPOCH = 0x7fff_ffff;
-
-/** One client's session. Responses are filled in the order of `partitions`. */
-export class FetchSession {
-  /** The epoch that the next request must carry. */
-  epoch = 1;
-  lastUsedMs: number;
-  readonly client = currentClient();
-  readonly partitions = new Map<string, FetchPartition>();
-
-  /** @param usesTopicIds whether its requests name topics by id; one session never mixes both */
-  constructor(readonly id: number, nowMs: number, readonly usesTopicIds: boolean, readonly owner: string) {
-    this.lastUsedMs = nowMs;
-  }
-
-  /** Moves a partition that was just served to the end, for fairness under a byte limit. */
-  rotate(key: string): void {
-    const partition = this.partitions.get(key);
-    if (partition === undefined) return;
-    this.partitions.delete(key);
-    this.partitions.set(key, partition);
-  }
-}
 
 /** The result of a session lookup. `full` without a session means a full response with session id 0. */
 export type SessionOutcome =
   | { readonly kind: "full"; readonly session: FetchSession | null }
   | { readonly kind: "incremental"; readonly session: FetchSession }
   | { readonly kind: "refused"; readonly errorCode: ErrorCode };
-
-/** Returns a partition's key in a session. A session uses either topic names or ids, never both. */
-export function sessionKey(
-  p: { readonly topic: string; readonly topicId: string; readonly partition: number },
-): string {
-  return `${p.topic}\0${p.topicId}\0${p.partition}`;
-}
 
 /** All sessions of a broker. */
 export class FetchSessionCache {
@@ -99,7 +54,7 @@ export class FetchSessionCache {
   /**
    * Applies the session part of a Fetch request.
    * @param requested the partitions that the request names
-   * @param forgotten keys ({@link sessionKey}) to drop from the session
+   * @param forgotten keys (see `sessionKey`) to drop from the session
    * @param usesTopicIds whether the request names topics by id
    * @param owner the principal that sent the request
    */
@@ -137,20 +92,8 @@ export class FetchSessionCache {
       return this.#drop(sessionId);
     }
     const before = session.partitions.size;
-    for (const wanted of requested) {
-      const key = sessionKey(wanted);
-      const held = session.partitions.get(key);
-      if (held === undefined) {
-        session.partitions.set(key, wanted);
-      } else {
-        held.fetchOffset = wanted.fetchOffset;
-        held.maxBytes = wanted.maxBytes;
-        held.currentLeaderEpoch = wanted.currentLeaderEpoch;
-        held.lastFetchedEpoch = wanted.lastFetchedEpoch;
-        held.logStartOffset = wanted.logStartOffset;
-      }
-    }
-    for (const key of forgotten) session.partitions.delete(key);
+    for (const wanted of requested) session.put(wanted);
+    for (const key of forgotten) session.forget(key);
     session.epoch = epoch === MAX_EPOCH ? 1 : epoch + 1;
     const growth = (session.partitions.size - before) * PARTITION_BYTES;
     const fits = this.memory.admits(session.client, growth);
@@ -189,7 +132,7 @@ export class FetchSessionCache {
     if (this.#sessions.size >= this.maxSessions && !this.#evict(client, requested.length, nowMs)) return null;
     const session = new FetchSession(this.#nextId, nowMs, usesTopicIds, owner);
     this.#nextId = this.#nextId === 0x7fff_ffff ? 1 : this.#nextId + 1;
-    for (const partition of requested) session.partitions.set(sessionKey(partition), partition);
+    for (const partition of requested) session.put(partition);
     this.#count(session, 1);
     this.#sessions.set(session.id, session);
     return session;
@@ -198,6 +141,7 @@ export class FetchSessionCache {
   #close(id: number): void {
     const session = this.#sessions.get(id);
     if (session !== undefined) this.#count(session, -1);
+    session?.close();
     this.#sessions.delete(id);
   }
 

@@ -395,7 +395,10 @@ export class Partition implements ReadablePartition {
         await log.abandon();
         return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       }
+      let { highWatermark } = log;
       log.onHighWatermark(() => {
+        if (log.highWatermark === highWatermark) return this.#wake();
+        highWatermark = log.highWatermark;
         this.readableBytes = log.highWatermark === log.logEndOffset ? this.appendedBytes : this.#appendedAtMove;
         this.#appendedAtMove = this.appendedBytes;
         this.#wake();

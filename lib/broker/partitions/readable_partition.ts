@@ -24,7 +24,7 @@ export type LogPhase = "unopened" | "opening" | "leading" | "stalled" | "closed"
 
 /** Notified when a partition changes. */
 export interface PartitionWatcher {
-  /** Records became readable, or the partition closed. */
+  /** Records became readable or were deleted, or the partition closed. */
   partitionChanged(partition: ReadablePartition): void;
 }
 

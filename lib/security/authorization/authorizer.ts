@@ -119,6 +119,11 @@ export class Access {
 
   constructor(private readonly authorizer: Authorizer, private readonly caller: Caller, private readonly api: string) {}
 
+  /** Rises whenever the ACLs change. */
+  get version(): number {
+    return this.authorizer.version;
+  }
+
   /** Decides an operation that the caller has asked for. A denial goes to the audit trail. */
   allows(operation: AclOperation, type: ResourceKind, name = CLUSTER): boolean {
     return this.holds(operation, type, name) || this.#deny(operation, type, name, this.authorizer.mode === "trial");

@@ -18,12 +18,8 @@ import {
 import { fetchRequest, fetchResponse } from "../../../protocol/messages/fetch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
-import {
-  type FetchPartition,
-  type FetchSession,
-  sessionKey,
-  type SessionOutcome,
-} from "../../partitions/fetch_sessions.ts";
+import { type FetchPartition, type FetchSession, sessionKey } from "../../partitions/fetch_session.ts";
+import type { SessionOutcome } from "../../partitions/fetch_sessions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
 import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
@@ -83,7 +79,12 @@ class FetchOperation {
   readonly #params: FetchParams;
   /** Bytes to wait for, capped at the maximum response size. */
   readonly #minBytes: number;
-  readonly #wanted: readonly FetchPartition[];
+  /** The partitions of a fetch without a session. */
+  readonly #requested: readonly FetchPartition[];
+  /** See {@link FetchSession.active}. */
+  readonly #conditions: string;
+  /** The session's count at the last read. */
+  #activations = 0;
 
   constructor(
     private readonly broker: Broker,
@@ -91,7 +92,7 @@ class FetchOperation {
     private readonly context: RequestContext,
     private readonly session: Session,
     requested: readonly FetchPartition[],
-    access: Access,
+    private readonly access: Access,
   ) {
     const isReplica = request.replicaId >= 0 || request.replicaState.replicaId >= 0;
     this.#deadlineMs = broker.clock.monotonicMs() + request.maxWaitMs;
@@ -103,11 +104,20 @@ class FetchOperation {
       mayRead: (topic) => isReplica ? access.allows("ClusterAction", "cluster") : access.allows("Read", "topic", topic),
     };
     this.#minBytes = Math.min(request.minBytes, this.#params.maxBytes);
-    this.#wanted = session.session === null ? distinct(requested) : [...session.session.partitions.values()];
+    this.#requested = session.session === null ? distinct(requested) : [];
+    this.#conditions = `${isReplica} ${request.isolationLevel} ${context.apiVersion} ${context.clientHost}`;
+  }
+
+  #readOnce(): FetchResult | Promise<FetchResult> {
+    const { broker, session: { session } } = this;
+    if (session === null) return readPartitions(broker, this.#params, this.#requested);
+    const active = session.active(`${this.#conditions} ${this.access.version}`, broker.clock.monotonicMs());
+    this.#activations = session.activations;
+    return readPartitions(broker, this.#params, active);
   }
 
   read(): FetchResult | Promise<FetchResult> {
-    const fetchResult = readPartitions(this.broker, this.#params, this.#wanted);
+    const fetchResult = this.#readOnce();
     return fetchResult instanceof Promise
       ? fetchResult.then((read) => this.#settled(read))
       : this.#settled(fetchResult);
@@ -125,17 +135,19 @@ class FetchOperation {
     }
     if (moving.length === 0) return fetchResult;
     fetchResult.release();
-    return Promise.all(moving).then(() => readPartitions(this.broker, this.#params, this.#wanted));
+    return Promise.all(moving).then(() => this.#readOnce());
   }
 
   /** As in Kafka, unknown partitions end the wait only if there are no others. */
   isEnough(fetchResult: FetchResult): boolean {
-    return fetchResult.urgent || fetchResult.bytes >= this.#minBytes || fetchResult.unknown === this.#wanted.length ||
+    const count = this.session.session?.partitions.size ?? this.#requested.length;
+    return fetchResult.urgent || fetchResult.bytes >= this.#minBytes || fetchResult.unknown === count ||
       this.broker.clock.monotonicMs() >= this.#deadlineMs;
   }
 
   /** Waits and rereads until there are enough bytes or the wait ends. */
   async finish(first: FetchResult): Promise<Reply<FetchResponse>> {
+    const { session } = this.session;
     let fetchResult = first;
     while (!this.isEnough(fetchResult)) {
       const watched: DelayedFetchPartition[] = [];
@@ -144,7 +156,9 @@ class FetchOperation {
       }
       const missingBytes = this.#minBytes - fetchResult.bytes;
       fetchResult.release();
-      const end = await waitForBytes(watched, {
+      const isStale = session !== null && session.activations !== this.#activations;
+      const end = isStale ? "bytes" : await waitForBytes(watched, {
+        session,
         missingBytes,
         timeoutMs: Math.max(0, this.#deadlineMs - this.broker.clock.monotonicMs()),
         clock: this.broker.clock,
@@ -179,7 +193,7 @@ class FetchOperation {
       this.broker.fetchSessions.abandon(session);
       session = null;
     }
-    if (session !== null) remember(session, parts, this.session.kind === "incremental");
+    if (session !== null) remember(session, fetchResult.parts, this.session.kind === "incremental");
     const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
     const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);
     return withRelease({ ...response, nodeEndpoints: nodeEndpointsOf }, () => fetchResult.release());
@@ -198,10 +212,12 @@ function hasChanges(part: PartitionRead): boolean {
 
 /** Records the offsets sent to the client. A partition with an error is resent until it recovers. */
 function remember(session: FetchSession, parts: readonly PartitionRead[], rotates: boolean): void {
-  for (const { wanted, highWatermark, logStartOffset, records, errorCode } of parts) {
+  for (const part of parts) {
+    const { wanted, partition, highWatermark, logStartOffset, records, errorCode } = part;
     wanted.sentHighWatermark = errorCode === ErrorCode.NONE ? highWatermark : -1;
     wanted.sentLogStartOffset = logStartOffset;
-    if (rotates && records.length > 0) session.rotate(sessionKey(wanted));
+    if (rotates && records.length > 0) session.rotate(wanted);
+    if (partition !== null && !hasChanges(part)) session.quietIfCurrent(wanted, partition);
   }
 }
 
@@ -246,6 +262,8 @@ function wantedOf({ topics }: FetchRequest): FetchPartition[] {
         logStartOffset: asked.logStartOffset,
         sentHighWatermark: -1,
         sentLogStartOffset: -1,
+        rank: 0,
+        watched: null,
       });
     }
   }

@@ -12,7 +12,7 @@ import { concatenate } from "../../../protocol/records/concatenate.ts";
 import type { RecordsFault } from "../../../protocol/records/fault.ts";
 import type { LegacyMagic } from "../../../protocol/records/legacy.ts";
 import type { ReadOutcome, ReadRequest } from "../../../storage/log/log_reader.ts";
-import type { FetchPartition } from "../../partitions/fetch_sessions.ts";
+import type { FetchPartition } from "../../partitions/fetch_session.ts";
 import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
 import { checkLeaderEpoch, currentLeader, notLeaderError } from "../shared/leader_hint.ts";
 import { type Broker, readablePartition } from "../shared/served_broker.ts";
@@ -40,7 +40,7 @@ export interface FetchParams {
   readonly isolation: "readUncommitted" | "readCommitted";
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
-  /** Checked at every read, so that a revoked ACL also applies to fetch sessions and long polls. */
+  /** Checked again when the ACLs change, so that a revoked ACL also applies to fetch sessions and long polls. */
   mayRead(topic: string): boolean;
 }
 

@@ -6,6 +6,7 @@
  * include bytes that are not readable yet. The caller reads again and may wait again.
  */
 import type { Clock } from "../../../base/clock.ts";
+import type { ActivationListener, FetchSession } from "../../partitions/fetch_session.ts";
 import type { PartitionWatcher, ReadablePartition } from "../../partitions/readable_partition.ts";
 
 /** Why a wait ended. */
@@ -22,10 +23,12 @@ export interface DelayedFetchPartition {
  * Waits on partitions for `missingBytes` more bytes, or until one of them closes.
  * @param timeoutMs longest wait in ms
  * @param signal aborted when the client's connection is gone
+ * @param session its quiet partitions join the wait when they become active
  */
 export function waitForBytes(
   waitedFor: readonly DelayedFetchPartition[],
-  { missingBytes, timeoutMs, clock, signal }: {
+  { missingBytes, timeoutMs, clock, signal, session }: {
+    readonly session?: FetchSession | null;
     readonly missingBytes: number;
     readonly timeoutMs: number;
     readonly clock: Clock;
@@ -40,8 +43,15 @@ export function waitForBytes(
   return new Promise((resolve) => {
     const watcher = new ByteCounter(partitions, missingBytes, () => end("bytes"));
     const gone = () => end("gone");
+    const join: ActivationListener = (partition, readableBytes) => {
+      partitions.push(partition);
+      partition.watch(watcher);
+      watcher.add(partition, readableBytes);
+      watcher.partitionChanged(partition);
+    };
     const end = (why: FetchWaitOutcome) => {
       timer.cancel();
+      session?.listeners.delete(join);
       signal.removeEventListener("abort", gone);
       for (const partition of partitions) partition.unwatch(watcher);
       resolve(why);
@@ -49,6 +59,7 @@ export function waitForBytes(
     const timer = clock.schedule(timeoutMs, () => end("time"));
     signal.addEventListener("abort", gone);
     for (const partition of partitions) partition.watch(watcher);
+    session?.listeners.add(join);
     if (signal.aborted) gone();
   });
 }
@@ -59,10 +70,13 @@ class ByteCounter implements PartitionWatcher {
   readonly #unstable = new Set<ReadablePartition>();
 
   constructor(partitions: readonly ReadablePartition[], private missing: number, private readonly enough: () => void) {
-    for (const partition of partitions) {
-      this.#seen.set(partition, partition.readableBytes);
-      if (isUnstable(partition)) this.#unstable.add(partition);
-    }
+    for (const partition of partitions) this.add(partition, partition.readableBytes);
+  }
+
+  /** Counts the bytes of a partition after the first `readableBytes`. */
+  add(partition: ReadablePartition, readableBytes: number): void {
+    this.#seen.set(partition, readableBytes);
+    if (isUnstable(partition)) this.#unstable.add(partition);
   }
 
   partitionChanged(partition: ReadablePartition): void {

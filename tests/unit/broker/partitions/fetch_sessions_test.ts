@@ -2,11 +2,9 @@ import assert from "node:assert/strict";
 import { runAsClient } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
-import {
-  type FetchPartition,
-  FetchSessionCache,
-  sessionKey,
-} from "../../../../lib/broker/partitions/fetch_sessions.ts";
+import { type FetchPartition, sessionKey } from "../../../../lib/broker/partitions/fetch_session.ts";
+import { FetchSessionCache } from "../../../../lib/broker/partitions/fetch_sessions.ts";
+import type { PartitionWatcher, ReadablePartition } from "../../../../lib/broker/partitions/readable_partition.ts";
 
 function wanted(partition: number, fetchOffset = 0): FetchPartition {
   return {
@@ -20,6 +18,8 @@ function wanted(partition: number, fetchOffset = 0): FetchPartition {
     logStartOffset: -1,
     sentHighWatermark: -1,
     sentLogStartOffset: -1,
+    rank: 0,
+    watched: null,
   };
 }
 
@@ -99,8 +99,40 @@ Deno.test("The epoch wraps from the largest int32 to 1", () => {
 Deno.test("rotate moves a partition behind the others", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0), wanted(1), wanted(2)])!;
-  session.rotate(sessionKey(wanted(0)));
-  assert.deepEqual([...session.partitions.values()].map((p) => p.partition), [1, 2, 0]);
+  session.rotate(session.active("", 0)[0]);
+  assert.deepEqual(session.active("", 0).map((p) => p.partition), [1, 2, 0]);
+});
+
+Deno.test("A quiet partition is skipped until something may have changed, and is watched only meanwhile", () => {
+  const cache = new FetchSessionCache(10, 0);
+  const current = { ...wanted(0, 7), sentHighWatermark: 7, sentLogStartOffset: 0 };
+  const session = created(cache, [current, wanted(1)])!;
+  const watchers = new Set<PartitionWatcher>();
+  const partition = {
+    state: "leading",
+    openLog: { highWatermark: 7, logStartOffset: 0 },
+    watch: (watcher) => void watchers.add(watcher),
+    unwatch: (watcher) => void watchers.delete(watcher),
+  } as ReadablePartition;
+  let conditions = "first";
+  let nowMs = 0;
+  const state = () => [session.active(conditions, nowMs).map((one) => one.partition), watchers.size];
+  assert.deepEqual(state(), [[0, 1], 0]);
+  const changes = [
+    () => watchers.forEach((watcher) => watcher.partitionChanged(partition)),
+    () => session.put(wanted(0, 7)),
+    () => conditions = "second",
+    () => nowMs += 5000,
+    () => cache.abandon(session),
+  ];
+  for (const change of changes) {
+    session.quietIfCurrent(current, partition);
+    assert.deepEqual(state(), [[1], 1]);
+    change();
+    assert.deepEqual(state(), [[0, 1], 0], String(change));
+  }
+  session.quietIfCurrent(current, partition);
+  assert.equal(watchers.size, 0);
 });
 
 Deno.test("No session keeps a name that is too long for a topic", () => {
