@@ -397,7 +397,9 @@ class Healing {
     const cleanedUpTo = this.cleaner?.cleanedUpTo ?? 0;
     if (this.cleaner) {
       const horizonMs = formerCleaner?.horizonMs ?? this.cleaner.horizonMs;
-      files.push(cleanerCheckpointFile(folder, { cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }));
+      files.push(
+        cleanerCheckpointFile(folder, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }),
+      );
     }
     // A takeover may have derived the producers' state from the damaged log.
     const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&

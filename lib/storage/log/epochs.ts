@@ -1,12 +1,35 @@
 /**
  * Leader epochs and their start offsets, derived from the names of the live segments. Each takeover starts a segment
- * named with its epoch, so a segment's name gives the epoch of all its records.
+ * named with its epoch, so a segment's name gives the epoch of its first offset. Only compaction puts later epochs into
+ * a segment, and the cleaner checkpoint lists where those begin.
  */
 
 /** The segment fields needed for epoch lookups. */
 export interface EpochOfSegment {
   readonly epoch: number;
   readonly baseOffset: number;
+}
+
+/**
+ * Returns the segments, and between them the epochs that begin inside a segment.
+ * @param merged ascending. Entries that contradict the names are left out: a restore may have shortened the log.
+ */
+export function withMergedEpochs(
+  segments: readonly EpochOfSegment[],
+  merged: readonly EpochOfSegment[],
+): readonly EpochOfSegment[] {
+  if (merged.length === 0) return segments;
+  const starts = [segments[0]];
+  let at = 0;
+  for (const next of segments.slice(1)) {
+    for (; merged[at]?.baseOffset < next.baseOffset; at++) {
+      const { epoch, baseOffset } = merged[at];
+      const last = starts[starts.length - 1];
+      if (baseOffset > last.baseOffset && epoch > last.epoch && epoch <= next.epoch) starts.push(merged[at]);
+    }
+    starts.push(next);
+  }
+  return starts;
 }
 
 /** Result of OffsetForLeaderEpoch. Both fields are −1 for an unknown epoch. */
