@@ -64,6 +64,8 @@ clusterTest("A cluster is run by its profile, through a drain and the loss of it
   );
   assert.equal(read.records, 6 + single.records + batches.records);
   assert.ok(syncs[0].medianMs > 0);
+  const keyed = JSON.parse(await says("perf --duration 100ms --rate 500 --partitions 10 --json")).tests;
+  assert.deepEqual([keyed[0].records, keyed[1].records], [50, 10 + 50]);
   await until(
     async () => !(await says("topics list") + await says("topics deleted")).includes("perf"),
     "its topic to go",
