@@ -94,10 +94,12 @@ const REFRESH_MS_PER_TOPIC = 200;
 const EARLY_REFRESH_MS = 1000;
 /** Interval between checks that the assignment on the volume is intact. */
 const VERIFY_INTERVAL_MS = 1000;
-/** Maximum number of concurrent moves for balancing. */
+/** Concurrent moves for balancing in a small cluster. A drain there moves one partition at a time. */
 const BALANCING_MOVES = 8;
-/** A drain moves one partition at a time, plus one for every this many that remain. */
-const DRAINED_PER_MOVE = 64;
+/** One more move may run for every this many partitions of the cluster. */
+const PARTITIONS_PER_MOVE = 32;
+/** More moves would queue for the volume while their partitions are closed. */
+const MAX_MOVES = 128;
 const LISTED_AT_ONCE = 64;
 
 /** Campaigns for the controller lease, and maintains the assignment while it holds it. */
@@ -381,10 +383,7 @@ export class Controller {
       firstLeaderEpoch: this.#firstLeaderEpoch,
       mayBeLed: () => awaitsBrokers = isBehind,
       wanted: (topic, partition) => leaderChoices.get(topic, partition)?.replicas,
-      movesAtOnce: movesAtOnce(
-        previous,
-        new Set(brokers.filter((one) => one.alive && one.draining).map(({ id }) => id)),
-      ),
+      movesAtOnce: movesAtOnce(previous?.partitions.length ?? 0, brokers.some((one) => one.alive && one.draining)),
       isStuck: (entry) => this.#inputs.isStuck(entry),
       balance: this.#inputs.balance,
       costOf: (topic, partition) => this.#inputs.costOf(topic, partition),
@@ -549,11 +548,12 @@ function isVolumeError(error: unknown): boolean {
   return error instanceof DiskError || error instanceof DamagedFileError;
 }
 
-/** Returns the limit on concurrent moves. A drain should be quick, but not interrupt all partitions at once. */
-function movesAtOnce(assignment: Assignment | null, draining: ReadonlySet<string>): number {
-  if (draining.size === 0) return BALANCING_MOVES;
-  const left = assignment?.partitions.filter(({ broker }) => draining.has(broker)).length ?? 0;
-  return Math.min(BALANCING_MOVES, 1 + Math.floor(left / DRAINED_PER_MOVE));
+/**
+ * Returns the limit on concurrent moves. Only a small share of the partitions is interrupted at once. An assignment
+ * costs more with each partition, so in a larger cluster more moves share one.
+ */
+function movesAtOnce(partitions: number, isDraining: boolean): number {
+  return Math.min(MAX_MOVES, Math.max(isDraining ? 1 : BALANCING_MOVES, Math.floor(partitions / PARTITIONS_PER_MOVE)));
 }
 
 function asTopic({ name, partitionCount }: { readonly name: string; readonly partitionCount: number }) {
