@@ -247,7 +247,7 @@ export class LogMaintenance {
   /** Returns the log, or null if it is unavailable. The partition itself logs a failure to open. */
   async #openLog(partition: Partition): Promise<PartitionLog | null> {
     // Asking for a stalled log requests its takeover, even if no client does.
-    const log = await partition.log();
+    const log = await partition.log("background");
     return typeof log === "number" || log.stalled !== null ? null : log;
   }
 

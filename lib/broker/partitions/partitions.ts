@@ -1,5 +1,5 @@
 /**
- * The partitions that this broker leads. Each is opened on first use.
+ * The partitions that this broker leads. Each is opened on first use, or just before; see `Partitions.#openAhead`.
  *
  * States:
  * - *unopened*: only the name and leader epoch are known; no file is open.
@@ -45,6 +45,11 @@ const OPEN_TIMEOUT_MS = 400;
 const FIRST_OPEN_TIMEOUT_MS = 5000;
 /** Minimum time between takeover attempts, after a failure or a stall. */
 const RETRY_AFTER_MS = 2000;
+/** So many first uses, none later than {@link BURST_GAP_MS} after the last, show that clients want many partitions. */
+const BURST_OPENS = 8;
+const BURST_GAP_MS = 1000;
+/** How many indexes are opened ahead, and the number of opens in progress at which that stops. */
+const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 16;
 
 export interface PartitionsOptions {
@@ -134,6 +139,8 @@ export class Partition implements ReadablePartition {
     private readonly isFree: Promise<void>,
     /** When each open in progress on this broker began, in monotonic ms; oldest first. */
     private readonly openings: Map<Partition, number>,
+    /** Called when a request has started to open the log. */
+    private readonly onFirstUse: (partition: Partition) => void,
   ) {
     this.#recordUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
   }
@@ -212,11 +219,12 @@ export class Partition implements ReadablePartition {
   /**
    * Returns the log, opening it if needed; synchronously if it is already open. Errors: NOT_LEADER_OR_FOLLOWER while
    * opening or after closing, KAFKA_STORAGE_ERROR if it could not be opened or is hung.
+   * @param user background work does not suggest that other partitions are about to be used
    */
-  log(): PartitionLog | ErrorCode | Promise<PartitionLog | ErrorCode> {
+  log(user: "request" | "background" = "request"): PartitionLog | ErrorCode | Promise<PartitionLog | ErrorCode> {
     const mayLead = !this.#closed && (this.options.mayLead?.() ?? true);
     if (mayLead === false) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
-    if (mayLead !== true) return mayLead.then(() => this.log());
+    if (mayLead !== true) return mayLead.then(() => this.log(user));
     if (this.isHung) return ErrorCode.KAFKA_STORAGE_ERROR;
     if (this.#log !== null) {
       if (this.#log.stalled !== null) this.#reportStall();
@@ -229,6 +237,7 @@ export class Partition implements ReadablePartition {
         this.#opening = null;
         this.openings.delete(this);
       });
+      if (user === "request") this.onFirstUse(this);
     }
     const timeoutMs = this.#openTimeoutMs();
     return timeoutMs > 0 ? this.#openedWithin(this.#opening, timeoutMs) : ErrorCode.NOT_LEADER_OR_FOLLOWER;
@@ -245,7 +254,7 @@ export class Partition implements ReadablePartition {
 
   /** Opens the log if needed. Resolves when it is open, the attempt has failed, or it is hung. */
   async opened(): Promise<void> {
-    await this.log();
+    await this.log("background");
     if (this.#opening !== null) await this.unlessHung(this.#opening);
   }
 
@@ -461,6 +470,7 @@ export class Partitions {
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();
   readonly #openings = new Map<Partition, number>();
+  #burst = { opens: 0, lastMs: -Infinity };
 
   constructor(private readonly options: PartitionsOptions) {}
 
@@ -496,10 +506,35 @@ export class Partitions {
     const isFree = this.drop(topic, index);
     let partitions = this.#topics.get(topic);
     if (partitions === undefined) this.#topics.set(topic, partitions = new Map());
-    const partition = new Partition(topic, index, folder, leaderEpoch, this.options, topicId, isFree, this.#openings);
+    const partition = new Partition(
+      topic,
+      index,
+      folder,
+      leaderEpoch,
+      this.options,
+      topicId,
+      isFree,
+      this.#openings,
+      this.#openAhead,
+    );
     partitions.set(index, partition);
     return partition;
   }
+
+  /**
+   * Opens the next partitions of a topic during a burst of first uses. A connection's requests are handled in order, and
+   * librdkafka sends one for each partition, so its takeovers would otherwise run one at a time. So would those of a Fetch.
+   */
+  readonly #openAhead = ({ topic, index }: Partition): void => {
+    const nowMs = this.options.clock.monotonicMs();
+    const opens = nowMs - this.#burst.lastMs > BURST_GAP_MS ? 1 : this.#burst.opens + 1;
+    this.#burst = { opens, lastMs: nowMs };
+    if (opens < BURST_OPENS) return;
+    for (let ahead = 1; ahead <= OPENED_AHEAD && this.#openings.size < OPENED_AHEAD; ahead++) {
+      const next = this.get(topic, index + ahead);
+      if (next?.state === "unopened" && !next.failedToOpen) void next.log("background");
+    }
+  };
 
   /**
    * Stops leading a partition: closes all handles without writing. Resolves when this close and any earlier close of

@@ -77,6 +77,20 @@ Deno.test("A partition is opened when it is first used, once, and is there at on
   });
 });
 
+Deno.test("Only a burst of first uses by requests opens further partitions, and only so many", async () => {
+  await withPartitions(async (world) => {
+    const all = Array.from({ length: 60 }, (_, index) => world.lead(index));
+    const touched = () => all.filter(({ state }) => state !== "unopened").length;
+    await opened(all[0]);
+    world.clock.advance(1001);
+    for (const partition of all.slice(1, 8)) await opened(partition);
+    await all[8].opened();
+    assert.equal(touched(), 9);
+    await opened(all[9]);
+    assert.equal(touched(), 9 + 32);
+  });
+});
+
 Deno.test("Who asks for a partition that takes long to open is told to come back, others are not held up", async () => {
   await withPartitions(async (world) => {
     const letGo = Promise.withResolvers<void>();
