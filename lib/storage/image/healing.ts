@@ -24,11 +24,6 @@ import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, ignoreDiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import type { TemporaryPath } from "../../volume/fence.ts";
-import {
-  type CleanerCheckpoint,
-  cleanerCheckpointFile,
-  readCleanerCheckpoint,
-} from "../compaction/cleaner_checkpoint.ts";
 import { isTiered } from "../log/log_config.ts";
 import { type LogState, stallKindOf } from "../log/log_state.ts";
 import { deleteRecords } from "../log/log_trim.ts";
@@ -39,6 +34,11 @@ import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted
 import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
 import type { Segment } from "../segment/segment.ts";
+import {
+  type CleanerCheckpoint,
+  cleanerCheckpointFile,
+  readCleanerCheckpoint,
+} from "../side_files/cleaner_checkpoint.ts";
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";

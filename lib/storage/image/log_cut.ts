@@ -3,12 +3,12 @@
 import { ErrorCode } from "../../base/errors.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
-import { readCleanerCheckpoint } from "../compaction/cleaner_checkpoint.ts";
 import { LogState } from "../log/log_state.ts";
 import { LogSync } from "../log/log_sync.ts";
 import { ShareStore, type StoredShare } from "../log/share_store.ts";
 import { BLOCK_BYTES } from "../remote/extent.ts";
 import { Segment, SMALL_SEGMENT_BYTES } from "../segment/segment.ts";
+import { readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
 import { isIndexName, type LogImage, type SegmentImage } from "./log_image.ts";
 
 /** An active segment up to this size is left to grow, so that hourly snapshots do not make hourly segments. */

@@ -11,12 +11,11 @@
  */
 
 import * as z from "zod";
-import { CLEANER_CHECKPOINT_NAME } from "../../partition_state.ts";
+import { CLEANER_CHECKPOINT_NAME, type SegmentName } from "../../partition_state.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { compactJson, type Content, JsonFile } from "../../volume/disk/json_file.ts";
 import type { Fence } from "../../volume/fence.ts";
-import type { EpochOfSegment } from "../log/epochs.ts";
 
 const schema = z.object({
   cleanedUpTo: z.int().min(0),
@@ -29,7 +28,7 @@ export interface CleanerCheckpoint {
   /** Wall-clock ms; null if no delete horizon is pending. */
   readonly horizonMs: number | null;
   /** The leader epochs that may begin inside a segment, ascending. */
-  readonly mergedEpochs?: readonly EpochOfSegment[] | undefined;
+  readonly mergedEpochs?: readonly SegmentName[] | undefined;
 }
 
 /** Reads the checkpoint of the partition in `folder`. @throws {DiskError} unless it is merely missing or damaged */
