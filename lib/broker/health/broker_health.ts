@@ -142,7 +142,7 @@ export class BrokerHealth implements HealthSource {
       sessionMs: this.sessionMs,
       toOpen: this.#isOpening ? toOpen : 0,
       isStopping: this.#isStopping,
-      duties: node?.assignment.duties().length ?? 0,
+      duties: node?.assignment.dutyCount ?? 0,
       isDraining: node?.membership.isDraining === true,
       stalled: this.#stalled(),
       volumeProblems: [this.disk.hang, ...this.disk.spaces.map(({ refusal }) => refusal)].filter((one) => one !== null),
@@ -152,13 +152,8 @@ export class BrokerHealth implements HealthSource {
   #stalled(): string[] {
     if (this.#node === null) return [];
     const { partitions, states } = this.#node;
-    const stalled: string[] = [];
-    for (const partition of partitions.all()) {
-      partition.recordStall();
-      const { state, why } = states.of(partition.topic, partition.index);
-      if (state === "stalled") stalled.push(`${partition.topic}/${partition.index} is stalled: ${why}`);
-    }
-    return stalled;
+    for (const partition of partitions.all()) partition.recordStall();
+    return states.stalls();
   }
 
   /** Lists the partitions of a topic, or of all. */

@@ -88,7 +88,7 @@ export function createBrokerMetrics(
   const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
-  const states = new BrokerStates(cluster, logger);
+  const states = new BrokerStates(cluster, assignment, logger);
   const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, links });
 
   exported.add(function* (): Iterable<Metric> {

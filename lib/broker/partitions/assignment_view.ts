@@ -118,6 +118,11 @@ export class AssignmentView {
     return [...this.#entries.entries, ...this.#shards.entries].filter(({ broker }) => broker === this.broker);
   }
 
+  /** The number of {@link duties}. */
+  get dutyCount(): number {
+    return this.#entries.countOf(this.broker) + this.#shards.countOf(this.broker);
+  }
+
   /** Resolves when the next assignment has been applied, the session is lost, or the broker stops. */
   nextChange(): Promise<void> {
     return this.#change.promise;

@@ -36,17 +36,17 @@ export class ControlledShutdown {
   /** Hands everything over to the other brokers, if there are any. Resolves when done, or after `timeoutMs`. */
   async handOver(timeoutMs: number): Promise<void> {
     const { clock, logger, guardedDisk, membership, assignment } = this.options;
-    const total = assignment.duties().length;
+    const total = assignment.dutyCount;
     const others = () => this.successors();
     if (others().length === 0 || total === 0 || !await membership.confirm()) return;
     logger.info("draining", { partitions: total, to: others().join(",") });
     const deadline = clock.monotonicMs() + timeoutMs;
     await membership.drain(true);
     while (
-      assignment.duties().length > 0 && others().length > 0 && await membership.confirm() &&
+      assignment.dutyCount > 0 && others().length > 0 && await membership.confirm() &&
       clock.monotonicMs() < deadline
     ) {
-      // Partitions move one at a time, so a hung one would hold up the rest.
+      // Few partitions move at a time, so hung ones would hold up the rest.
       if (guardedDisk?.hang) break;
       await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
     }

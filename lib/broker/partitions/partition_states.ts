@@ -33,6 +33,7 @@ export interface RecordedState {
 /** The recorded states of all partitions. */
 export class PartitionStates {
   readonly #states = new Map<string, RecordedState>();
+  readonly #stalled = new Set<string>();
   readonly #startedMs: number;
 
   constructor(private readonly clock: Pick<Clock, "wallMs">) {
@@ -45,11 +46,21 @@ export class PartitionStates {
     if (this.#states.get(key)?.state === state && state !== "stalled") return;
     const sinceMs = this.#states.get(key)?.state === state ? this.#states.get(key)!.sinceMs : this.clock.wallMs();
     this.#states.set(key, { state, sinceMs, why });
+    if (state === "stalled") this.#stalled.add(key);
+    else this.#stalled.delete(key);
+  }
+
+  /** Describes the stalled partitions. */
+  stalls(): string[] {
+    return Array.from(this.#stalled, (key) => `${key} is stalled: ${this.#states.get(key)!.why}`);
   }
 
   /** Removes the states of a deleted topic. */
   forgetTopic(topic: string, partitionCount: number): void {
-    for (let index = 0; index < partitionCount; index++) this.#states.delete(`${topic}/${index}`);
+    for (let index = 0; index < partitionCount; index++) {
+      this.#states.delete(`${topic}/${index}`);
+      this.#stalled.delete(`${topic}/${index}`);
+    }
   }
 
   /** Returns the recorded state; by default `follower` since startup. */

@@ -4,6 +4,7 @@ import { gauge, type Metric } from "../../base/observability/metric.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { brokerIdByName, brokerName, type BrokerRecord } from "../membership/broker_record.ts";
+import { indexOf } from "../membership/partition_index.ts";
 
 /** Returns the metrics of a process that runs for controller. */
 export function* controllerMetrics(
@@ -23,9 +24,10 @@ export function* controllerMetrics(
   yield gauge("kafka_brokers", "Brokers with a session.", count);
   if (assignment === null) return;
   const { partitions, topics = [] } = assignment;
-  const offline = partitions.filter(({ broker }) => !alive.has(broker));
-  const moving = partitions.filter(({ moveTo }) => moveTo !== undefined);
-  yield kafka("offlinepartitionscount", "Partitions whose leader has no session.", offline.length);
+  const index = indexOf(partitions);
+  const offline = alive.values().reduce((left, broker) => left - index.countOf(broker), partitions.length);
+  const moving = index.moving();
+  yield kafka("offlinepartitionscount", "Partitions whose leader has no session.", offline);
   yield kafka("globaltopiccount", "Topics.", topics.length);
   yield kafka("globalpartitioncount", "Partitions.", partitions.length);
   yield gauge("kaas_partitions_moving", "Partitions that are being handed over.", moving.length);

@@ -5,6 +5,7 @@
 
 import type { Assignment } from "./assignment.ts";
 import { brokerName, type BrokerRecord, nodeIdOf } from "./broker_record.ts";
+import { indexOf } from "./partition_index.ts";
 import { byBroker } from "./worker_ids.ts";
 
 export const REPORT_KEY = "kaas.cluster.report";
@@ -43,11 +44,10 @@ export function clusterReport(
   observations: readonly ObservedBroker[],
 ): ReportEntry[] {
   if (assignment === null) return [];
-  const { controller, controllerEpoch, assignmentVersion, brokers, partitions } = assignment;
-  const draining = new Set(brokers.filter(({ health }) => health === "draining").map(({ id }) => nodeIdOf(id)));
+  const { controller, controllerEpoch, assignmentVersion, partitions } = assignment;
   return [
     { assignment: { controller, controllerEpoch, assignmentVersion } },
-    ...reportBrokers(observations, assignment, (nodeId) => draining.has(nodeId)).map((broker) => ({ broker })),
+    ...reportBrokers(observations, assignment).map((broker) => ({ broker })),
     ...partitions.flatMap(({ topic, partition, preferred }) =>
       preferred === undefined ? [] : { chosen: { topic, partition, nodeId: nodeIdOf(preferred) } }
     ),
@@ -58,7 +58,8 @@ export function clusterReport(
 export function reportBrokers(
   observations: readonly ObservedBroker[],
   assignment: Assignment | null,
-  isDraining: (nodeId: number) => boolean,
+  isDraining = (nodeId: number) =>
+    assignment?.brokers.find(({ id }) => id === brokerName(nodeId))?.health === "draining",
 ): ReportedBroker[] {
   return observations
     .map(({ record, alive }) => reportBroker(record, assignment, { alive, draining: isDraining(record.nodeId) }))
@@ -71,7 +72,7 @@ function reportBroker(
   { alive, draining }: { readonly alive: boolean; readonly draining: boolean },
 ): ReportedBroker {
   const name = brokerName(record.nodeId);
-  const led = (entries: Assignment["partitions"] = []) => entries.filter(({ broker }) => broker === name).length;
+  const led = (entries: Assignment["partitions"] = []) => indexOf(entries).countOf(name);
   return {
     nodeId: record.nodeId,
     state: record.released ? "stopped" : alive ? "up" : "down",

@@ -13,12 +13,26 @@ export class PartitionIndex {
   readonly #positions: ReadonlyMap<string, readonly number[]>;
   /** The positions of the partitions that are moving, ascending. */
   readonly #moving: readonly number[];
+  /** By leader. */
+  readonly #counts: Map<string, number>;
 
   constructor(readonly entries: Entries, earlier?: PartitionIndex) {
     const replaced = earlier && replacedPositions(earlier.entries, entries);
     this.#positions = replaced ? earlier.#positions : positionsOf(entries);
     const candidates = replaced ? new Set([...earlier.#moving, ...replaced]) : entries.keys();
     this.#moving = [...candidates].filter((at) => entries[at].moveTo !== undefined).sort((a, b) => a - b);
+    this.#counts = new Map(replaced ? earlier.#counts : []);
+    if (replaced) { for (const at of replaced) this.#count(earlier.entries[at], -1); }
+    for (const at of replaced ?? entries.keys()) this.#count(entries[at], 1);
+  }
+
+  #count({ broker }: PartitionAssignment, step: 1 | -1): void {
+    this.#counts.set(broker, this.countOf(broker) + step);
+  }
+
+  /** Returns how many partitions a broker leads. */
+  countOf(broker: string): number {
+    return this.#counts.get(broker) ?? 0;
   }
 
   get(topic: string, partition: number): PartitionAssignment | undefined {

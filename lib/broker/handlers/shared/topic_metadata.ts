@@ -20,6 +20,7 @@ export function brokerAddresses(
 
 /** A partition's leader and replicas. `leaderId` is -1 only together with an error. */
 export interface PartitionLeadership {
+  readonly partitionIndex: number;
   readonly errorCode: ErrorCode;
   readonly leaderId: number;
   readonly leaderEpoch: number;
@@ -39,6 +40,7 @@ export function partitionMetadata(
   const isrNodes = leadership === null ? [] : replicaNodes.filter((id) => cluster.isAlive(id));
   const isLed = leadership !== null && cluster.isAlive(leadership.nodeId);
   return {
+    partitionIndex: index,
     errorCode: isLed ? ErrorCode.NONE : ErrorCode.LEADER_NOT_AVAILABLE,
     leaderId: isLed ? leadership.nodeId : -1,
     leaderEpoch: isLed ? leadership.leaderEpoch : -1,

@@ -99,7 +99,6 @@ function described(
     topicId: topic.topicId,
     isInternal: isInternalTopic(topic.name),
     partitions: Array.from({ length: Math.max(0, end - first) }, (_, index) => ({
-      partitionIndex: first + index,
       ...partitionMetadata(broker, topic, first + index),
       // Nullable, but Kafka's own client does not accept null.
       eligibleLeaderReplicas: [],

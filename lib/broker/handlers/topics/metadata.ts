@@ -139,10 +139,10 @@ function known(broker: MetadataBroker, topic: Topic): TopicMetadata {
     name: topic.name,
     topicId: topic.topicId,
     isInternal: isInternalTopic(topic.name),
-    partitions: Array.from({ length: topic.partitionCount }, (_, partitionIndex) => ({
-      partitionIndex,
-      ...partitionMetadata(broker, topic, partitionIndex),
-    })),
+    partitions: Array.from(
+      { length: topic.partitionCount },
+      (_, partitionIndex) => partitionMetadata(broker, topic, partitionIndex),
+    ),
     topicAuthorizedOperations: AUTHORIZED_OPERATIONS_OMITTED,
   };
 }
