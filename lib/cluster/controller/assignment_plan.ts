@@ -72,6 +72,8 @@ export interface PlanInput {
   mayBeLed(): boolean;
   /** Returns a manually chosen replica list that is not yet in the assignment, if any. */
   wanted(topic: string, partition: number): readonly string[] | undefined;
+  /** The partitions for which `wanted` has a list. If absent, the plan visits every partition. */
+  readonly chosen?: readonly TopicPartition[] | undefined;
   /** Maximum number of concurrent moves, not counting stuck ones. */
   readonly movesAtOnce: number;
   /** Returns whether a move has timed out, so that others need not wait for it. */
@@ -104,7 +106,8 @@ export function planAssignment(input: PlanInput): Assignment | null {
     return { plan, entries: plan.all(topics) };
   });
   const takesRoom = (entry: PartitionAssignment) => isMoving(entry) && !input.isStuck(entry);
-  let room = input.movesAtOnce - groups.flatMap(({ entries }) => entries.filter(takesRoom)).length;
+  let room = input.movesAtOnce -
+    groups.flatMap(({ plan, entries }) => plan.visited.filter((at) => takesRoom(entries[at]))).length;
   for (const { plan, entries } of groups) room = plan.startMoves(entries, room);
   const [partitions, ...coordinators] = groups.map(({ entries }) => entries);
   const time = new Date(input.wallMs).toISOString();
@@ -151,7 +154,11 @@ function choiceOf(wanted: readonly string[]): Pick<PartitionAssignment, "preferr
   return { preferred: wanted[0], ...(wanted.length > 1 && { replicas: [...wanted] }) };
 }
 
+type TopicOrKind = Pick<PlannedTopic, "name" | "partitionCount"> & Partial<PlannedTopic>;
+
 class Plan {
+  /** The positions, ascending, of the entries that {@link all} has examined. All others are settled. */
+  visited: readonly number[] = [];
   readonly #brokers: ReadonlyMap<string, PlannedBroker>;
   readonly #eligible: readonly string[];
   readonly #load: Map<string, number>;
@@ -181,19 +188,59 @@ class Plan {
     for (const { id, brokerEpoch } of previous?.brokers ?? []) {
       if (brokerEpoch !== undefined) this.#brokerEpochs.set(id, brokerEpoch);
     }
-    const stalls = Map.groupBy(held.filter(({ stalled }) => stalled).flatMap(({ stalled }) => stalled!.on), (id) => id);
+    const stalls = Map.groupBy(indexOf(held).unsettled.flatMap((at) => held[at].stalled?.on ?? []), (id) => id);
     const faulty = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
     const starting = alive.flatMap(({ id, isStarting }) => isStarting ? id : []);
     this.#unfit = new Set([...starting, ...2 * faulty.length > this.#eligible.length ? [] : faulty]);
-    for (const entry of held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
   }
 
   /** Returns the entries for all partitions of `topics`, in order. */
-  all(
-    topics: readonly (Pick<PlannedTopic, "name" | "partitionCount"> & Partial<PlannedTopic>)[],
-  ): PartitionAssignment[] {
-    const before = indexOf(this.held);
+  all(topics: readonly TopicOrKind[]): PartitionAssignment[] {
     const ids = new Map(this.input.previous?.topics?.map(({ name, topicId }) => [name, topicId]));
+    if (this.#isSteady(topics, ids)) return this.#visitUnsettled();
+    const entries = this.#visitAll(topics, ids);
+    this.visited = entries.map((_, at) => at);
+    return entries;
+  }
+
+  /** Returns whether the topics, the leaders' sessions and the replica lists stay as they are, as they do during moves. */
+  #isSteady(topics: readonly TopicOrKind[], ids: ReadonlyMap<string, string>): boolean {
+    if (this.byLoad || this.input.chosen === undefined) return false;
+    const index = indexOf(this.held);
+    let position = 0;
+    for (const { name, topicId, partitionCount } of topics) {
+      if (ids.get(name) !== topicId || index.positionOf(name, 0) !== position || !index.covers(name, partitionCount)) {
+        return false;
+      }
+      position += partitionCount;
+    }
+    const keepsSession = (broker?: PlannedBroker) =>
+      broker?.alive && broker.brokerEpoch === this.#brokerEpochs.get(broker.id);
+    return position === this.held.length && index.leaders().every((id) => keepsSession(this.#brokers.get(id))) &&
+      index.replicas().every((id) => this.#brokers.has(id) && !this.#brokers.get(id)!.gone) &&
+      index.unsettled.every((at) => this.held[at].factor === undefined);
+  }
+
+  /** In a steady cluster, gives the result of `#visitAll` without reading the settled entries. */
+  #visitUnsettled(): PartitionAssignment[] {
+    const index = indexOf(this.held);
+    for (const id of index.leaders()) this.#load.set(id, index.countOf(id));
+    for (const entry of index.moving()) {
+      this.#count(entry.broker, entry, -1);
+      this.#count(entry.moveTo!, entry, 1);
+    }
+    const requested = [...this.#given.values(), ...this.input.chosen!];
+    const positions = requested.flatMap(({ topic, partition }) => index.positionOf(topic, partition) ?? []);
+    this.visited = [...new Set([...index.unsettled, ...positions])].sort((a, b) => a - b);
+    const entries = this.held.slice();
+    for (const at of this.visited) entries[at] = this.#next(entries[at]);
+    return entries;
+  }
+
+  /** @param ids the topic ids of the previous assignment, by name */
+  #visitAll(topics: readonly TopicOrKind[], ids: ReadonlyMap<string, string>): PartitionAssignment[] {
+    for (const entry of this.held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
+    const before = indexOf(this.held);
     const entries: PartitionAssignment[] = [];
     const added = new Set<PartitionAssignment>();
     let found = 0;
@@ -244,7 +291,8 @@ class Plan {
       next[at] = this.#moved(entry, this.#successor(entry));
       room--;
     }
-    for (let at = 0; at < next.length && room > 0; at++) {
+    for (const at of this.visited) {
+      if (room <= 0) return room;
       const entry = next[at];
       if (entry.preferred === undefined && entry.replicas === undefined && entry.stalled === undefined) continue;
       const preferred = this.#home(entry) ?? this.#backIntoList(entry);
@@ -272,11 +320,10 @@ class Plan {
   }
 
   /** Returns the indexes of `entries` by descending cost: moving heavy partitions first takes fewer moves. */
-  #heaviestFirst(entries: readonly PartitionAssignment[]): number[] {
-    const indexes = entries.map((_, at) => at);
-    if (!this.byLoad) return indexes;
+  #heaviestFirst(entries: readonly PartitionAssignment[]): Iterable<number> {
+    if (!this.byLoad) return entries.keys();
     const costs = entries.map((entry) => this.#costOf(entry));
-    return indexes.sort((a, b) => costs[b] - costs[a] || a - b);
+    return [...entries.keys()].sort((a, b) => costs[b] - costs[a] || a - b);
   }
 
   #moved(entry: PartitionAssignment, target: string): PartitionAssignment {
@@ -447,13 +494,12 @@ function isSame(a: Assignment, b: Assignment): boolean {
 }
 
 function sameEntry(a: PartitionAssignment, b: PartitionAssignment): boolean {
-  return a === b ||
-    (a.topic === b.topic && a.partition === b.partition && a.broker === b.broker && a.epoch === b.epoch &&
-      a.moveTo === b.moveTo && a.preferred === b.preferred && a.factor === b.factor &&
-      a.stalled?.atMs === b.stalled?.atMs &&
-      a.replicas?.join() === b.replicas?.join());
+  return a.topic === b.topic && a.partition === b.partition && a.broker === b.broker && a.epoch === b.epoch &&
+    a.moveTo === b.moveTo && a.preferred === b.preferred && a.factor === b.factor &&
+    a.stalled?.atMs === b.stalled?.atMs &&
+    a.replicas?.join() === b.replicas?.join();
 }
 
 function sameList<T>(a: readonly T[], b: readonly T[], same: (a: T, b: T) => boolean): boolean {
-  return a.length === b.length && a.every((one, at) => same(one, b[at]));
+  return a.length === b.length && a.every((one, at) => one === b[at] || same(one, b[at]));
 }

@@ -383,6 +383,7 @@ export class Controller {
       firstLeaderEpoch: this.#firstLeaderEpoch,
       mayBeLed: () => awaitsBrokers = isBehind,
       wanted: (topic, partition) => leaderChoices.get(topic, partition)?.replicas,
+      chosen,
       movesAtOnce: movesAtOnce(previous?.partitions.length ?? 0, brokers.some((one) => one.alive && one.draining)),
       isStuck: (entry) => this.#inputs.isStuck(entry),
       balance: this.#inputs.balance,
@@ -434,6 +435,7 @@ export class Controller {
     for (const { name, topicId, partitionCount } of [...topics, ...this.options.coordinators.map(asTopic)]) {
       if (!ids.has(name) && this.#isJustCreated(name, previous)) continue;
       const isAnother = ids.has(name) && ids.get(name) !== topicId;
+      if (!isAnother && partitions.covers(name, partitionCount)) continue;
       for (let partition = 0; partition < partitionCount; partition++) {
         const isKnown = !isAnother && (partitions.get(name, partition) ?? shards.get(name, partition));
         if (!isKnown) unknown.push({ topic: name, partition });

@@ -1,6 +1,6 @@
 /**
- * Decides when the controller plans. A plan visits every partition, and holds up the moves in progress. So only new
- * input triggers a plan at once. Work left by the last plan, or a withdrawn request, waits for `FOLLOW_UP_MS`.
+ * Decides when the controller plans. A plan may visit every partition, and holds up the moves in progress. So only
+ * new input triggers a plan at once. Work left by the last plan, or a withdrawn request, waits for `FOLLOW_UP_MS`.
  */
 
 import type { Assignment } from "../membership/assignment.ts";

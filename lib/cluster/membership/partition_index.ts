@@ -11,38 +11,63 @@ type Entries = readonly PartitionAssignment[];
 export class PartitionIndex {
   /** Where each partition of each topic is in the list. Versions with the same partitions share it. */
   readonly #positions: ReadonlyMap<string, readonly number[]>;
-  /** The positions of the partitions that are moving, ascending. */
-  readonly #moving: readonly number[];
-  /** By leader. */
-  readonly #counts: Map<string, number>;
+  /** The positions, ascending, of the entries that a plan may change although no broker has; see {@link isUnsettled}. */
+  readonly unsettled: readonly number[];
+  /** By broker: the partitions that it leads, and the replica lists that name it. Neither has zeros. */
+  readonly #led: Map<string, number>;
+  readonly #listed: Map<string, number>;
 
   constructor(readonly entries: Entries, earlier?: PartitionIndex) {
     const replaced = earlier && replacedPositions(earlier.entries, entries);
     this.#positions = replaced ? earlier.#positions : positionsOf(entries);
-    const candidates = replaced ? new Set([...earlier.#moving, ...replaced]) : entries.keys();
-    this.#moving = [...candidates].filter((at) => entries[at].moveTo !== undefined).sort((a, b) => a - b);
-    this.#counts = new Map(replaced ? earlier.#counts : []);
-    if (replaced) { for (const at of replaced) this.#count(earlier.entries[at], -1); }
-    for (const at of replaced ?? entries.keys()) this.#count(entries[at], 1);
+    const candidates = replaced ? new Set([...earlier.unsettled, ...replaced]) : entries.keys();
+    this.unsettled = [...candidates].filter((at) => isUnsettled(entries[at])).sort((a, b) => a - b);
+    this.#led = new Map(replaced ? earlier.#led : []);
+    this.#listed = new Map(replaced ? earlier.#listed : []);
+    for (const at of replaced ?? entries.keys()) {
+      if (replaced) this.#count(earlier.entries[at], -1);
+      this.#count(entries[at], 1);
+    }
   }
 
-  #count({ broker }: PartitionAssignment, step: 1 | -1): void {
-    this.#counts.set(broker, this.countOf(broker) + step);
+  #count({ broker, replicas }: PartitionAssignment, step: 1 | -1): void {
+    addTo(this.#led, broker, step);
+    replicas?.forEach((replica) => addTo(this.#listed, replica, step));
   }
 
   /** Returns how many partitions a broker leads. */
   countOf(broker: string): number {
-    return this.#counts.get(broker) ?? 0;
+    return this.#led.get(broker) ?? 0;
+  }
+
+  /** Returns the brokers that lead a partition. */
+  leaders(): string[] {
+    return [...this.#led.keys()];
+  }
+
+  /** Returns the brokers that are in a replica list. */
+  replicas(): string[] {
+    return [...this.#listed.keys()];
+  }
+
+  positionOf(topic: string, partition: number): number | undefined {
+    return this.#positions.get(topic)?.[partition];
   }
 
   get(topic: string, partition: number): PartitionAssignment | undefined {
-    const at = this.#positions.get(topic)?.[partition];
+    const at = this.positionOf(topic, partition);
     return at === undefined ? undefined : this.entries[at];
+  }
+
+  /** Returns whether the list has the first `count` partitions of a topic, given that plans list partitions in order. */
+  covers(topic: string, count: number): boolean {
+    const first = this.positionOf(topic, 0);
+    return first !== undefined && this.positionOf(topic, count - 1) === first + count - 1;
   }
 
   /** Returns the entries that have a `moveTo`. */
   moving(): PartitionAssignment[] {
-    return this.#moving.map((at) => this.entries[at]);
+    return this.unsettled.map((at) => this.entries[at]).filter(({ moveTo }) => moveTo !== undefined);
   }
 
   /** Returns the entries that may differ from those of `earlier`. Null unless both have the same partitions. */
@@ -62,6 +87,17 @@ export function indexOf(entries: Entries, earlier?: PartitionIndex): PartitionIn
 /** Returns the partitions and shards that are moving. */
 export function movesOf({ partitions, coordinators = [] }: Assignment): PartitionAssignment[] {
   return [...indexOf(partitions).moving(), ...indexOf(coordinators).moving()];
+}
+
+/** Whether a partition moves, has stalled, awaits its replica list, or is away from its preferred leader. */
+function isUnsettled({ broker, moveTo, stalled, factor, preferred, replicas }: PartitionAssignment): boolean {
+  return (moveTo ?? stalled ?? factor) !== undefined || (preferred ?? replicas?.[0] ?? broker) !== broker;
+}
+
+function addTo(counts: Map<string, number>, broker: string, step: number): void {
+  const count = (counts.get(broker) ?? 0) + step;
+  if (count === 0) counts.delete(broker);
+  else counts.set(broker, count);
 }
 
 function positionsOf(entries: Entries): Map<string, number[]> {
