@@ -96,8 +96,9 @@ const EARLY_REFRESH_MS = 1000;
 const VERIFY_INTERVAL_MS = 1000;
 /** Concurrent moves for balancing in a small cluster. A drain there moves one partition at a time. */
 const BALANCING_MOVES = 8;
-/** One more move may run for every this many partitions of the cluster. */
-const PARTITIONS_PER_MOVE = 32;
+const SMALL_CLUSTER_PARTITIONS = 64;
+/** One more move may run for every this many further partitions. */
+const PARTITIONS_PER_MOVE = 8;
 /** More moves would queue for the volume while their partitions are closed. */
 const MAX_MOVES = 128;
 const LISTED_AT_ONCE = 64;
@@ -555,7 +556,8 @@ function isVolumeError(error: unknown): boolean {
  * costs more with each partition, so in a larger cluster more moves share one.
  */
 function movesAtOnce(partitions: number, isDraining: boolean): number {
-  return Math.min(MAX_MOVES, Math.max(isDraining ? 1 : BALANCING_MOVES, Math.floor(partitions / PARTITIONS_PER_MOVE)));
+  const more = Math.floor(Math.max(0, partitions - SMALL_CLUSTER_PARTITIONS) / PARTITIONS_PER_MOVE);
+  return Math.min(MAX_MOVES, (isDraining ? 1 : BALANCING_MOVES) + more);
 }
 
 function asTopic({ name, partitionCount }: { readonly name: string; readonly partitionCount: number }) {
