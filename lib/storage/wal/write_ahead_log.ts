@@ -15,7 +15,7 @@
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { finishesWithin } from "../../base/clock.ts";
+import { finishesWithin, whenSettled } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
@@ -122,6 +122,8 @@ export class WriteAheadLog {
   #periodEndMs = -Infinity;
   #crowdedUntilMs = -Infinity;
   #pausedUntilMs = -Infinity;
+  /** The operations that were given up and have not returned. A new attempt would only make producers wait again. */
+  #hungCount = 0;
   #isClosed = false;
   /** Whether {@link sweep} has anything to do. The files of earlier sessions count from the first sweep on. */
   hasLeftovers = false;
@@ -223,7 +225,7 @@ export class WriteAheadLog {
   }
 
   #isUsable(nowMs = this.#options.clock.monotonicMs()): boolean {
-    if (this.#isClosed || this.#active?.hasFailed) return false;
+    if (this.#isClosed || this.#active?.hasFailed || this.#hungCount > 0) return false;
     return nowMs >= this.#pausedUntilMs && this.#roomBytes >= MIN_ROOM_BYTES;
   }
 
@@ -386,6 +388,8 @@ export class WriteAheadLog {
         logger.warn("write-ahead log failed; partitions sync by themselves", { folder, error: errorText(error) });
       }
       this.#pause(error instanceof FencedError ? Infinity : PATIENCE_MS);
+      this.#hungCount++;
+      whenSettled(work, () => this.#hungCount--);
       return null;
     }
   }

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { sleep } from "../../../lib/base/clock.ts";
 import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { inspectPartition } from "../../../lib/storage/inspection/partition_inspection.ts";
-import { closedExtent } from "../../../lib/storage/unopened_log.ts";
+import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
+import { closedExtent, retentionDueMs } from "../../../lib/storage/unopened_log.ts";
 import { WAL_LIMITS } from "../../../lib/storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { folderOfPartition, WalWorld } from "./wal_world.ts";
@@ -103,11 +104,29 @@ for (const trouble of ["hangs", "fails", "is removed"]) {
     await world.pass(1000);
     const [{ path }] = await world.walFiles();
     if (trouble === "is removed") await world.disk.remove(path);
-    else if (trouble === "hangs") leader.disk.hang(new RegExp(path));
+    else if (trouble === "hangs") world.clock.schedule(12_000, leader.disk.hang(new RegExp(path)));
     else leader.disk.before = (call) => call === `sync ${path}` && Promise.reject(new DiskError("io", "sync", path));
     assert.equal((await Promise.all([leader.write([0, 1]), world.pass(20_000)]))[0], 2);
     assert.ok(leader.counters.failures > 0);
     assert.equal(leader.resources.tails.unwrittenBytes, 0);
+    await leader.write();
+    assert.ok(leader.resources.tails.loggedBytes > 0);
+    await world.survivesCrash();
+  });
+}
+
+for (const [part, pattern] of [["manifest", /wal@kaas.*manifest/], ["files", /wal@kaas.*wal$/]] as const) {
+  Deno.test(`A lasting hang of the WAL's ${part} holds producers up only once`, async () => {
+    const { world, leader } = await WalWorld.create();
+    const resume = leader.disk.hang(pattern);
+    await Promise.all([leader.write(), world.pass(6000)]);
+    for (let round = 0; round < 12; round++) {
+      const passing = world.pass(1000);
+      assert.equal(await Promise.race([leader.write(), passing]), 4);
+      await passing;
+    }
+    resume();
+    await world.pass(6000);
     await leader.write();
     assert.ok(leader.resources.tails.loggedBytes > 0);
     await world.survivesCrash();
@@ -156,6 +175,17 @@ Deno.test("A planned move reads no WAL, and a clean stop leaves none", async () 
   await world.disk.remove("/data/.wal@kaas", { recursive: true });
   await world.disk.syncFolder("/data");
   await world.survivesCrash();
+});
+
+Deno.test("Maintenance opens an unused partition that depends on a WAL, whatever its retention", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write([0]);
+  await world.crash();
+  for (const changed of [{ retentionMs: -1 }, { deletes: false, compacts: true }]) {
+    const dueMs = (index: number) =>
+      retentionDueMs(world.disk, folderOfPartition(index), { ...defaultLogConfig, ...changed }, world.clock.wallMs());
+    assert.deepEqual([await dueMs(0), await dueMs(1)], [0, Infinity]);
+  }
 });
 
 Deno.test("An inspection opens no segment, and says when the newest records may be in a WAL", async () => {
