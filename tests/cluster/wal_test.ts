@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { brokerName } from "../../lib/cluster/membership/broker_record.ts";
+import { workerId } from "../../lib/cluster/membership/worker_ids.ts";
 import { clusterTest, withCluster } from "../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../support/brokers/keyed_load.ts";
@@ -95,6 +97,10 @@ clusterTest("No WAL exists while a broker of 0.1.0 could lead", { brokerCount: 2
   await older.kill();
   const { formatVersion: _, crc32: __, ...record } = read("brokers/1.json");
   Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/1.json`, JSON.stringify(record));
+  // The broker will return with fewer workers, and a single worker cannot be forgotten.
+  const nodeId = workerId(1, 1);
+  const worker = { ...record, nodeId, holder: brokerName(nodeId) };
+  Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/${nodeId}.json`, JSON.stringify(worker));
   await broker.terminate();
   await broker.restart();
   await cluster.createTopic("before", PARTITIONS, {}, 0);
@@ -115,6 +121,16 @@ clusterTest("No WAL exists while a broker of 0.1.0 could lead", { brokerCount: 2
   assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
   await broker.restart();
   await load.verify();
+});
+
+clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }, async (cluster) => {
+  const { brokers } = cluster;
+  await loggedTopic(cluster, "unused");
+  await brokers[1].terminate();
+  await brokers[0].kill();
+  for (const broker of brokers) await broker.restart();
+  await Promise.all(brokers.map((broker) => broker.terminate()));
+  await admin("downgrade", "--data", cluster.dataFolder);
 });
 
 troubleTest("The ballast has room for a replay under a quota", canInjectFaults && await mayMount(), async () => {

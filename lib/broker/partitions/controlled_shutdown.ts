@@ -9,6 +9,7 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
+import type { WalSweeper } from "./wal_sweeper.ts";
 
 export interface ControlledShutdownOptions {
   readonly clock: Clock;
@@ -17,6 +18,7 @@ export interface ControlledShutdownOptions {
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
+  readonly walSweeper: Pick<WalSweeper, "sweepNow">;
 }
 
 export class ControlledShutdown {
@@ -35,12 +37,14 @@ export class ControlledShutdown {
 
   /** Hands everything over to the other brokers, if there are any. Resolves when done, or after `timeoutMs`. */
   async handOver(timeoutMs: number): Promise<void> {
-    const { clock, logger, guardedDisk, membership, assignment } = this.options;
+    const { clock, logger, guardedDisk, membership, assignment, walSweeper } = this.options;
     const total = assignment.dutyCount;
     const others = () => this.successors();
     if (others().length === 0 || total === 0 || !await membership.confirm()) return;
     logger.info("draining", { partitions: total, to: others().join(",") });
     const deadline = clock.monotonicMs() + timeoutMs;
+    // A drain releases unopened partitions as they are, and their successors may be stopping too.
+    if (!guardedDisk?.hang) await finishesWithin(clock, timeoutMs / 4, walSweeper.sweepNow());
     await membership.drain(true);
     while (
       assignment.dutyCount > 0 && others().length > 0 && await membership.confirm() &&

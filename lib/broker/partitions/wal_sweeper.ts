@@ -49,6 +49,11 @@ export class WalSweeper {
   /** Sweeps once more, while partitions can still be opened. */
   async stop(): Promise<void> {
     for (const timer of this.#timers) timer.cancel();
+    await this.sweepNow();
+  }
+
+  /** Sweeps all data folders. That opens the partitions of this broker whose records are in a left WAL. */
+  async sweepNow(): Promise<void> {
     await Promise.all(this.options.dataFolders.map((dataFolder) => this.#sweep(dataFolder, this.#nodesToSweep())));
   }
 

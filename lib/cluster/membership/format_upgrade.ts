@@ -11,6 +11,7 @@ import type { Platform } from "../../volume/platform.ts";
 import { WAL_FORMAT } from "../../volume/state/format_version.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { BrokerRecord } from "./broker_record.ts";
+import { retiredWorkers } from "./worker_ids.ts";
 
 /** A broker that has stopped cleanly may come back with the same version within this time. */
 const RESTART_MS = 10 * 60_000;
@@ -37,12 +38,14 @@ export class FormatUpgrade {
   async #areAllCurrent(): Promise<boolean> {
     const { clock, logger, brokers } = this.options;
     await brokers.observe();
+    const observations = brokers.observations();
+    const retired = retiredWorkers(observations.map(({ record }) => record));
     // A broker whose session has merely expired may be paused, and would go on without checking the format.
-    const mayReturn = ({ unregistered, released, writtenMs = 0 }: BrokerRecord) =>
-      !unregistered && !(released && (this.#isRaised || clock.wallMs() - writtenMs > RESTART_MS));
-    const older = brokers.observations().map(({ record }) => record)
-      .filter((record) => (record.formatVersion ?? 0) < WAL_FORMAT && mayReturn(record));
-    const nodeIds = older.map(({ nodeId }) => nodeId).join();
+    const mayReturn = ({ nodeId, released, writtenMs = 0 }: BrokerRecord) =>
+      !retired.has(nodeId) && !(released && (this.#isRaised || clock.wallMs() - writtenMs > RESTART_MS));
+    const older = observations
+      .filter(({ record, alive }) => (record.formatVersion ?? 0) < WAL_FORMAT && (alive || mayReturn(record)));
+    const nodeIds = older.map(({ record }) => record.nodeId).join();
     if (older.length > 0 && nodeIds !== this.#reported) {
       logger.warn("no write-ahead log until these brokers are upgraded or forgotten", { nodeIds });
     }
