@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { WAL_LIMITS } from "../../lib/storage/wal/write_ahead_log.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { batchOf, fetchedValues, WireBroker } from "../support/brokers/wire_broker.ts";
@@ -111,6 +112,22 @@ backupTest("A write finds the active segment removed, and no offset is skipped",
   await until(async () => (await wire.produce("t", batchOf(["d"]))).errorCode === ErrorCode.NONE, "the next epoch");
   assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
 });
+
+for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]]) {
+  backupTest(`A ${what} finds its segment removed, and keeps the records of the WAL`, {}, async ({ wire }) => {
+    await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
+    using cleanup = new DisposableStack();
+    cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
+    WAL_LIMITS.fewLogs = 0;
+    const removedMs = steadyClock.monotonicMs();
+    Deno.removeSync(segmentsOf(wire)[0]);
+    for (const value of "de") await wire.append("t", { records: [{ value }] });
+    await until(() => steadyClock.monotonicMs() - removedMs > 1000, "the next look");
+    assert.equal((await wire.produce("t", batchOf(["x".repeat(70_000)]))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    await until(async () => (await wire.produce("t", batchOf(["f"]))).errorCode === ErrorCode.NONE, "the next epoch");
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcdef"]);
+  });
+}
 
 backupTest("Removed stubs are written again, and their objects stay", sweeping, async ({ wire, swept }) => {
   await backedUp(wire, "abcde", { ...tiered, "segment.bytes": "200" });

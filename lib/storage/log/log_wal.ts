@@ -5,7 +5,9 @@
  * the segments have all entries. A log that never uses the WAL has no pointer.
  */
 
-import { walPointerName } from "../../partition_state.ts";
+import { segmentStem, walPointerName } from "../../partition_state.ts";
+import { baseOffset, HEADER_BYTES } from "../../protocol/records/batch.ts";
+import type { Segment } from "../segment/segment.ts";
 import { encodeLabel, MAX_BATCHES_BYTES, type WalLabel } from "../wal/wal_entry.ts";
 import type { WalMember, WriteAheadLog } from "../wal/write_ahead_log.ts";
 import type { LogState } from "./log_state.ts";
@@ -16,12 +18,21 @@ export interface WalAccess {
   readonly label: WalLabel;
 }
 
+/** The batches of a segment that were committed to the WAL since the last write-back. */
+interface LoggedRange {
+  readonly segment: Segment;
+  readonly start: number;
+  end: number;
+  endOffset: number;
+}
+
 export class LogWal implements WalMember {
   readonly id: number;
   readonly label: Uint8Array;
   readonly #wal: WriteAheadLog;
   #pointerPath: string | null = null;
   #isLeaving = false;
+  #logged: LoggedRange | null = null;
 
   constructor(private readonly state: LogState, { wal, label }: WalAccess, readonly writeBack: () => Promise<unknown>) {
     this.#wal = wal;
@@ -60,7 +71,31 @@ export class LogWal implements WalMember {
     if (!this.hasPointer) await this.#createPointer();
     if (!this.hasPointer || !await this.#wal.commit(this, active, piece)) return false;
     active.logged(sizeBytes);
+    if (followsWriteBack) this.#logged = null;
+    this.#logged ??= { segment: active, start: position, end: 0, endOffset: 0 };
+    this.#logged.end = sizeBytes;
+    this.#logged.endOffset = endOffset;
     return true;
+  }
+
+  /** Returns whether a segment has acknowledged batches that wait for their write-back. */
+  awaitsWriteBack(segment: Segment): boolean {
+    return this.#logged?.segment === segment;
+  }
+
+  /**
+   * Makes a new segment of the batches whose write-back has found the file `lostPath` gone. They may have been
+   * acknowledged long after the loss. Durable when it resolves. @throws {DiskError}
+   */
+  async rescue(lostPath: string): Promise<void> {
+    const { fence, folder, leaderEpoch, highWatermark } = this.state;
+    if (this.#logged?.segment.logPath !== lostPath || this.#logged.endOffset !== highWatermark) return;
+    const { segment, start, end } = this.#logged;
+    const read = (position: number, into: Uint8Array) => segment.read(segment.file, position, into);
+    const header = new Uint8Array(HEADER_BYTES);
+    if (await read(start, header) < HEADER_BYTES) return;
+    await fence.copy({ read }, `${folder}/${segmentStem(leaderEpoch, baseOffset(header))}.log`, { start, end });
+    await fence.sync();
   }
 
   /** See {@link WriteAheadLog.withdraw}. */
@@ -70,6 +105,7 @@ export class LogWal implements WalMember {
 
   /** See {@link WriteAheadLog.synced}. */
   synced(): void {
+    this.#logged = null;
     this.#wal.synced(this);
   }
 
