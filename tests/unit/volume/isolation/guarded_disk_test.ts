@@ -146,6 +146,7 @@ for (
       isMounted: succeed,
       flush: succeed,
       unwrittenBytes: () => 100,
+      loggedBytes: () => 0,
     });
     assert.equal(space.admit(totalBytes - reserveBytes - 100), null);
     assert.match(space.admit(1)!, /is full/);
