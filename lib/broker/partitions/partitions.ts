@@ -34,6 +34,7 @@ import { type Disk, DiskError, isGone } from "../../volume/disk/disk.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { DeferredCheckpoints } from "./deferred_checkpoints.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
@@ -53,6 +54,8 @@ const BURST_GAP_MS = 1000;
 /** How many indexes are opened ahead, and the number of opens in progress at which that stops. */
 const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 16;
+/** With more takeovers than this in progress, their checkpoints wait for the end of the rush. */
+const FEW_OPENINGS = 4;
 
 export interface PartitionsOptions {
   readonly disk: Disk;
@@ -145,6 +148,7 @@ export class Partition implements ReadablePartition {
     private readonly openings: Map<Partition, number>,
     /** Called when a request has started to open the log. */
     private readonly onFirstUse: (partition: Partition) => void,
+    private readonly checkpoints: DeferredCheckpoints,
   ) {
     this.#recordUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
   }
@@ -391,6 +395,7 @@ export class Partition implements ReadablePartition {
       const fence = await this.#acquire();
       if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const directory = this.#directory = fence.folder;
+      const defersCheckpoint = this.openings.size > FEW_OPENINGS;
       const log = await PartitionLog.open(fence, {
         leaderEpoch: this.leaderEpoch,
         config: this.options.logConfigOf(this.topic),
@@ -398,6 +403,7 @@ export class Partition implements ReadablePartition {
         logger,
         resources: this.options.resources?.at(directory),
         handover,
+        defersCheckpoint,
         backup: this.#logBackup(),
         walAccess: this.#walAccess(directory),
         mayLead: this.options.mayLead,
@@ -418,6 +424,7 @@ export class Partition implements ReadablePartition {
         this.#wake();
       });
       this.#log = log;
+      if (defersCheckpoint) this.checkpoints.add(() => this.unlessHung(log.checkpoint()));
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guardedDisk?.spaceAt(directory) ?? null;
@@ -482,8 +489,11 @@ export class Partitions {
   readonly #closing = new Map<string, Promise<void>>();
   readonly #openings = new Map<Partition, number>();
   #burst = { opens: 0, lastMs: -Infinity };
+  readonly #checkpoints: DeferredCheckpoints;
 
-  constructor(private readonly options: PartitionsOptions) {}
+  constructor(private readonly options: PartitionsOptions) {
+    this.#checkpoints = new DeferredCheckpoints(options.clock);
+  }
 
   get(topic: string, index: number): Partition | undefined {
     return this.#topics.get(topic)?.get(index);
@@ -527,6 +537,7 @@ export class Partitions {
       isFree,
       this.#openings,
       this.#openAhead,
+      this.#checkpoints,
     );
     partitions.set(index, partition);
     return partition;

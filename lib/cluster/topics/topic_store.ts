@@ -272,12 +272,12 @@ export class FolderTopicStore {
   ): Promise<void> {
     const { disk, folders } = this.#options;
     const directories = content?.folders ?? await folders?.choose(partitions.length) ?? [];
-    for (const [at, partition] of partitions.entries()) {
+    await mapLimited([...partitions.entries()], FILLED_AT_ONCE, async ([at, partition]) => {
       const path = `${staging}/${partition}`;
       // No parents: a sweep whose clock is ahead may have removed the staging folder, which must not return empty.
       await disk.makeFolder(path, { parents: false });
       await folders?.place(path, topicId, directories[at]);
-    }
+    });
     if (content === undefined) return;
     await mapLimited(partitions, FILLED_AT_ONCE, async (index) => {
       const path = `${staging}/${index}`;
