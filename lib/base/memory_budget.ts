@@ -3,30 +3,34 @@
  * objects.
  *
  * The budget has a pool for each use, so that lasting state cannot block requests, and no stage of a request waits for
- * memory that an earlier stage holds. In a pool, a client may hold as much as stays free: half of the pool if it is
- * alone, a third if there are two greedy clients. So a modest client always finds room (Choudhury and Hahne, "Dynamic
- * queue length thresholds for shared-memory packet switches").
+ * memory that an earlier stage holds. In a pool, a client may take seven eighths of what the others leave, so a modest
+ * client finds room (Choudhury and Hahne, "Dynamic queue length thresholds for shared-memory packet switches"). Many
+ * applications can be one client, so a large item also leaves room for the smaller items of its own client.
  */
 
 import { currentClient } from "./client.ts";
 
-export const DEFAULT_BUDGET_BYTES = 1 << 30;
+export const DEFAULT_BUDGET_BYTES = 1536 << 20;
 
 /** The part of the budget that each pool gets. */
 const parts = {
   /** Large request frames, from their first byte until they are handled. */
-  requests: 8 / 32,
+  requests: 8 / 48,
   /** Decoded requests, and responses until they are written. */
-  responses: 8 / 32,
+  responses: 8 / 48,
   /** Groups, their offsets, and transactional ids. */
-  coordinators: 8 / 32,
-  console: 3 / 32,
-  fetchSessions: 2 / 32,
-  /** Batches that wait for the helper thread. */
-  decompression: 2 / 32,
+  coordinators: 24 / 48,
+  console: 2 / 48,
+  fetchSessions: 5 / 48,
+  /** Batches that wait for the helper thread. Most lie in request frames, so this part is not additional. */
+  decompression: 8 / 48,
   /** The growth of read buffers beyond their first size. */
-  connections: 1 / 32,
+  connections: 1 / 48,
 };
+/** The part of a pool that a client may hold while it is alone. */
+const SHARE = 7 / 8;
+/** An item leaves three times its size to smaller items, but no more than this part of the pool. */
+const LARGEST_MARGIN = 1 / 32;
 /** A wait for more than this part of a pool ends when this much is available. The wait would otherwise never end. */
 const LARGEST_WAIT = 0.4;
 
@@ -50,9 +54,11 @@ export class MemoryPool {
   shortages = 0;
   /** Called at each shortage. */
   onShortage: ((client: string) => void) | null = null;
+  /** Each frees some state that a client has long left idle, and returns whether there was any. */
+  readonly reclaimers = new Set<(client: string) => boolean>();
   readonly #held = new Map<string, number>();
   readonly #waiting = new Map<string, Set<Waiter>>();
-  /** Like `usedBytes`, but a client counts for half of the pool at most, so that its excess blocks nobody else. */
+  /** Like `usedBytes`, but a client counts for its share at most, so that its excess blocks nobody else. */
   #countedBytes = 0;
 
   constructor(readonly limitBytes: number) {}
@@ -64,7 +70,7 @@ export class MemoryPool {
 
   /** Returns how much more a client may take; negative if it is above its limit. */
   roomFor(client: string): number {
-    return (this.limitBytes - this.#countedBytes - (this.#held.get(client) ?? 0)) / 2;
+    return SHARE * (this.limitBytes - this.#countedBytes) - (1 - SHARE) * (this.#held.get(client) ?? 0);
   }
 
   /** Returns whether a client may take `bytes` more, and counts a shortage if not. */
@@ -72,12 +78,24 @@ export class MemoryPool {
     if (bytes <= 0 || bytes <= this.roomFor(client)) return true;
     this.shortages++;
     this.onShortage?.(client);
-    return false;
+    return this.#reclaim(client) && bytes <= this.roomFor(client);
+  }
+
+  /** Idle state is taken from the largest client, so that a greedy client cannot displace that of a modest client. */
+  #reclaim(client: string): boolean {
+    if (this.reclaimers.size === 0) return false;
+    const [largest] = this.#held.entries().reduce((a, b) => b[1] > a[1] ? b : a, [client, 0]);
+    return [largest, client].some((payer) => [...this.reclaimers].filter((reclaim) => reclaim(payer)).length > 0);
   }
 
   /** Like {@link admits}, for memory that is soon released: one item may be larger than the limit. */
   admitsBriefly(client: string, bytes: number): boolean {
-    return this.admits(client, Math.min(bytes, LARGEST_WAIT * this.limitBytes));
+    return this.admits(client, this.#roomNeededBy(bytes));
+  }
+
+  #roomNeededBy(bytes: number): number {
+    const marginBytes = Math.min(3 * bytes, LARGEST_MARGIN * this.limitBytes);
+    return Math.min(bytes + marginBytes, LARGEST_WAIT * this.limitBytes);
   }
 
   /** Returns whether some request waits because of what this client holds. */
@@ -92,15 +110,15 @@ export class MemoryPool {
     const before = this.#held.get(client) ?? 0;
     if (before + bytes === 0) this.#held.delete(client);
     else this.#held.set(client, before + bytes);
-    const half = this.limitBytes / 2;
-    this.#countedBytes += Math.min(before + bytes, half) - Math.min(before, half);
+    const shareBytes = Math.ceil(SHARE * this.limitBytes);
+    this.#countedBytes += Math.min(before + bytes, shareBytes) - Math.min(before, shareBytes);
     this.usedBytes += bytes;
     if (bytes < 0 && this.#waiting.size > 0) this.#wake();
   }
 
   /** After {@link admitsBriefly} has refused: calls `grant`, which must charge, once there is room. Can be cancelled. */
   whenRoom(client: string, bytes: number, grant: () => void): { cancel(): void } {
-    const waiter = { bytes: Math.min(bytes, LARGEST_WAIT * this.limitBytes), grant };
+    const waiter = { bytes: this.#roomNeededBy(bytes), grant };
     this.#waiting.set(client, (this.#waiting.get(client) ?? new Set<Waiter>()).add(waiter));
     return { cancel: () => this.#remove(client, waiter) };
   }

@@ -1,26 +1,20 @@
 /** Limits what one client can take of a worker: its memory, and the size of a request. */
 
 import { type MemoryBudget, memoryBudget } from "../base/memory_budget.ts";
+import type { ReportLimit } from "../base/observability/limit_hits.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
 import type { RequestContext } from "../network/server/handler.ts";
 import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
-import type { Platform } from "../volume/platform.ts";
 import type { Broker } from "./handlers/shared/served_broker.ts";
 
-/** A shortage in a pool is logged at most this often. */
-const LOG_INTERVAL_MS = 60_000;
-
-/** Creates the memory budget of a worker's clients. It logs shortages. */
-export function clientMemoryBudget({ clock, logger }: Platform, config: BrokerConfig): MemoryBudget {
+/** Creates the memory budget of a worker's clients, which reports shortages. */
+export function clientMemoryBudget(config: BrokerConfig, reportLimit: ReportLimit): MemoryBudget {
   const memory = memoryBudget(config.get("client.memory.max.bytes"), config.perWorker("queued.max.request.bytes"));
   for (const [name, pool] of Object.entries(memory)) {
-    let loggedMs = -Infinity;
-    pool.onShortage = (client) => {
-      if (clock.monotonicMs() < loggedMs + LOG_INTERVAL_MS) return;
-      loggedMs = clock.monotonicMs();
-      const fields = { pool: name, client, heldBytes: pool.held.get(client) ?? 0, poolBytes: pool.limitBytes };
-      logger.warn("a client has used its share of client.memory.max.bytes", fields);
-    };
+    const hasOwnSetting = name === "requests" && config.get("queued.max.request.bytes") > 0;
+    const setting = hasOwnSetting ? "queued.max.request.bytes" : "client.memory.max.bytes";
+    pool.onShortage = (client) =>
+      reportLimit(setting, client, { pool: name, heldBytes: pool.held.get(client) ?? 0, poolBytes: pool.limitBytes });
   }
   return memory;
 }

@@ -1,5 +1,6 @@
 /** Connects client connections to the request handlers, with their log-ins, limits and metrics. */
 
+import type { ReportLimit } from "../base/observability/limit_hits.ts";
 import type { MetricExport } from "../base/observability/metric_export.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
 import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
@@ -25,6 +26,7 @@ export interface SocketServerOptions {
   readonly authentication: Authentication;
   readonly counters: NetworkCounters;
   readonly requests: RequestMetrics;
+  readonly reportLimit: ReportLimit;
   readonly exported: MetricExport;
   /** Set if the broker has several workers. */
   readonly usage?: SharedUsage;
@@ -34,14 +36,17 @@ export interface SocketServerOptions {
 /** Returns the registry to which listeners hand their connections. Adds its metrics to `exported`. */
 export function createSocketServer(
   broker: Broker,
-  { guardedDisk, membership, authentication, counters, requests, exported, usage, instruments }: SocketServerOptions,
+  options: SocketServerOptions,
 ): ConnectionRegistry {
+  const { guardedDisk, membership, authentication, counters, requests, reportLimit, exported, usage, instruments } =
+    options;
   const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
   const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
   const dispatcher = new Dispatcher(handlers, logger, {
     clock,
     memory,
     yielder,
+    reportLimit,
     maxElements: elementLimit(broker),
     meter: { isActive: () => quotas.has("request_percentage"), spent: (context, ms) => quotas.spent(context, ms) },
   });
@@ -55,7 +60,7 @@ export function createSocketServer(
       loginOf: (connection) => authentication.loginOf(connection),
       maxRequestBytes: config.get("socket.request.max.bytes"),
     }),
-    { ...connectionLimitsOf(config), ...connectionRates(broker), sharedCount: usage?.count },
+    { ...connectionLimitsOf(config), ...connectionRates(broker, reportLimit), sharedCount: usage?.count },
   );
   exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
   exported.add(() => [brokerInfo(nodeId, broker.listeners)]);
@@ -64,12 +69,16 @@ export function createSocketServer(
   return registry;
 }
 
-function connectionRates({ quotas, authorizer: { audit } }: Broker): Partial<ConnectionLimits> {
+function connectionRates(
+  { quotas, authorizer: { audit } }: Broker,
+  reportLimit: ReportLimit,
+): Partial<ConnectionLimits> {
   return {
     accepted: () => quotas.accepted(),
     isTooFrequent(clientHost) {
       const rate = quotas.connecting(clientHost);
       if (rate !== null) {
+        reportLimit("connection_creation_rate", clientHost);
         audit.denied("connection refused", { clientHost }, {}, () => `connection_creation_rate=${rate}`);
       }
       return rate !== null;

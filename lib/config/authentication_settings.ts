@@ -170,7 +170,7 @@ export const authenticationSettings = {
       "Wrong passwords per second that one address may send to a worker, on all ports, after ten times as many at once. Not a Kafka setting.",
     ),
     "max.unauthenticated.connections": int(
-      2048,
+      8192,
       atLeast(1),
       "Connections of a listener that may be logging in at once. Beyond it, the address with the most loses the one that has waited longest. " +
         "Not a Kafka setting.",

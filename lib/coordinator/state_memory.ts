@@ -3,7 +3,7 @@
 import { currentClient } from "../base/client.ts";
 import { memoryBudget, MemoryPool, MemoryReservation } from "../base/memory_budget.ts";
 
-/** This part of the pool is not available for new groups and ids, so that a client's existing ones can go on. */
+/** New groups and ids must leave room for their client's existing state to grow by this part. */
 const HEADROOM = 1 / 32;
 
 /** The memory of one shard. */
@@ -11,11 +11,13 @@ export class StateMemory {
   readonly #reservations = new Map<object, MemoryReservation>();
   #isClosed = false;
 
-  constructor(private readonly pool: MemoryPool = memoryBudget().coordinators) {}
+  constructor(readonly pool: MemoryPool = memoryBudget().coordinators) {}
 
   /** Returns whether the current client may grow `entry` by `bytes`, or else create an entry of that size. */
   admits(entry: object | undefined, bytes: number): boolean {
-    return this.pool.admits(currentClient(), bytes + (entry === undefined ? HEADROOM * this.pool.limitBytes : 0));
+    const client = currentClient();
+    const headroomBytes = entry === undefined ? HEADROOM * (this.pool.held.get(client) ?? 0) : 0;
+    return this.pool.admits(client, bytes + headroomBytes);
   }
 
   /** Records the size of an entry; 0 when it is removed. */

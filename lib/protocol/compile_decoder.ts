@@ -41,6 +41,8 @@ const PREALLOCATED_ELEMENTS = 4096;
  * without a limit one frame of legal size could exhaust the heap.
  */
 export const MAX_REQUEST_ELEMENTS = 1 << 18;
+/** The error for more elements says this. */
+export const TOO_MANY_ELEMENTS = "too many elements";
 /**
  * V8 hashes a string of more than 16,383 characters by its length alone, so a set of them takes quadratic time. A string
  * longer than this counts as {@link LONG_STRING_ELEMENTS} elements, and so does each item listed under it.
@@ -288,7 +290,7 @@ class DecoderWriter {
   #count(amount: string, where: string): void {
     if (!this.#bounded) return;
     this.#emit(`if ((elements += ${amount}) > maxElements)`);
-    this.#emit(`  fail(p, ${where}, "too many elements: " + elements + ", allowed " + maxElements);`);
+    this.#emit(`  fail(p, ${where}, "${TOO_MANY_ELEMENTS}: " + elements + ", allowed " + maxElements);`);
   }
 
   #lengthPrefixed(kind: ScalarKind, variable: string, path: string, nullable: boolean): void {

@@ -36,7 +36,7 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   const attempt = (clientHost: string) =>
     accounts.checkPassword("a", "x", [], { clientHost, signal: leaving.signal })
       .catch(({ message }) => outcomes.push(`${clientHost}: ${message}`));
-  const flood = Array.from({ length: 4097 }, () => attempt("flood"));
+  const flood = Array.from({ length: 8193 }, () => attempt("flood"));
   await attempt("other");
   const expected = ["flood: too many log-ins at once", "flood: unknown user", "other: unknown user"];
   assert.deepEqual(outcomes, expected);
@@ -122,5 +122,15 @@ Deno.test("Costly steps end their turn, and do not make the next turn longer", a
     await yieldToEventLoop();
     assert.equal(steps, turn);
     clock.advance(100);
+  }
+});
+
+Deno.test("Hundreds of clients may send a large token at once, but few a huge token", () => {
+  for (const [bytes, expected] of [[20_000, 256], [500_000, 64]]) {
+    const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10);
+    const clients = Array.from({ length: 300 }, () => ({ clientHost: "a", close() {} }));
+    assert.equal(clients.filter((one) => pending.admitsFrame(one, bytes)).length, expected);
+    pending.delete(clients[0]);
+    assert.ok(pending.admitsFrame(clients[299], bytes));
   }
 });

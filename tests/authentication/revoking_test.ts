@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { yieldToEventLoop } from "../../lib/base/clock.ts";
 import { FailedLogins } from "../../lib/security/authentication/failed_logins.ts";
-import { LoginFailure } from "../../lib/security/sasl/server.ts";
+import { claimOf, LoginFailure } from "../../lib/security/sasl/server.ts";
 import { SimulatedClock } from "../simulation/machine/simulated_clock.ts";
 import { LooseClient } from "../support/clients/loose_client.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
@@ -100,7 +100,10 @@ Deno.test("A guesser learns one verdict a second, right or wrong, and other addr
   const failures = new FailedLogins(clock, 1);
   const told: string[] = [];
   const attempt = (host: string, isRight: boolean) =>
-    failures.attempt(host, () => isRight ? Promise.resolve("right") : Promise.reject(new LoginFailure("wrong")))
+    failures.attempt(
+      { clientHost: host, claim: crypto.randomUUID() },
+      () => isRight ? Promise.resolve("right") : Promise.reject(new LoginFailure("wrong")),
+    )
       .catch(({ message }) => message).then((verdict) => told.push(verdict));
   const toldWithin = async (ms: number) => {
     await yieldToEventLoop();
@@ -114,4 +117,23 @@ Deno.test("A guesser learns one verdict a second, right or wrong, and other addr
   assert.deepEqual(await toldWithin(1000), ["wrong"]);
   assert.deepEqual((await toldWithin(1000)).sort(), ["right", "wrong"]);
   assert.deepEqual((await toldWithin(3000)).filter((one) => !one.startsWith("too many")), ["wrong", "wrong", "wrong"]);
+});
+
+Deno.test("Retries of outdated passwords delay no other claim of their address, and get one verdict a second", async () => {
+  const clock = new SimulatedClock();
+  const failures = new FailedLogins(clock, 1);
+  let verdicts = 0;
+  let logins = 0;
+  for (let second = 0; second < 60; second++) {
+    for (let client = 0; client < 20; client++) {
+      const claim = claimOf("SCRAM-SHA-512", `n,,n=user${client % 3},r=${crypto.randomUUID()}`);
+      failures.attempt({ clientHost: "a", claim }, () => Promise.reject(new LoginFailure("wrong")))
+        .catch(({ message }) => verdicts += Number(message === "wrong"));
+    }
+    failures.attempt({ clientHost: "a", claim: "other" }, () => Promise.resolve()).then(() => logins++);
+    await yieldToEventLoop();
+    assert.equal(logins, second + 1);
+    clock.advance(1000);
+  }
+  assert.ok(verdicts >= 60 && verdicts <= 70, `${verdicts}`);
 });

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { scrape } from "../metrics/scrape.ts";
 import { LooseClient, servedApis } from "../support/clients/loose_client.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import {
@@ -16,6 +17,7 @@ import {
 } from "../support/security/besieged_broker.ts";
 import { largestRequests, MAX_ELEMENTS } from "../support/security/largest_requests.ts";
 import { hasOpenssl } from "../support/security/pki.ts";
+import { run } from "../unit/cli/support.ts";
 
 const ignore = !hasOpenssl() || !brokersAreOwned || !brokerIsKaas;
 const [SCALE, CONNECTIONS] = Deno.env.has("KAAS_TEST_FUZZ_SECONDS") ? [1, 20] : [1 / 8, 4];
@@ -77,7 +79,8 @@ Deno.test("With default settings", { ignore }, async (t) => {
   await t.step("unfinished requests are bounded", () =>
     unfinishedRequests(broker, async () => {
       await broker.produce(900_000);
-      assert.equal(await broker.pool("requests"), 100 * MIB);
+      await until(async () => await broker.pool("requests", "shortages_total") > 0, "the limit");
+      assert.equal(await broker.pool("requests"), 200 * MIB);
     }));
   await t.step("the console's messages are bounded", async () => {
     assert.deepEqual((await broker.during(hugeMessages(broker))).sort(), [200, ...new Array(63).fill(503)]);
@@ -95,7 +98,7 @@ Deno.test("With default settings", { ignore }, async (t) => {
 for (const [kind, request] of Object.entries(stateRequests)) {
   Deno.test(`A user's ${kind} are bounded, and others go on`, { ignore }, async () => {
     await using broker = await BesiegedBroker.start({
-      "client.memory.max.bytes": `${8 * MIB}`,
+      "client.memory.max.bytes": `${2 * MIB}`,
       "queued.max.request.bytes": `${5 * MIB}`,
       "group.initial.rebalance.delay.ms": "0",
     });
@@ -114,6 +117,11 @@ for (const [kind, request] of Object.entries(stateRequests)) {
     }
     const used = await broker.pool("coordinators");
     assert.ok(used > MIB / 2 && used <= MIB, `${used} bytes`);
+    const hits = 'kaas_limit_hits_total{setting="client.memory.max.bytes",client="User:tenant"}';
+    assert.ok((await scrape(broker.ports.health))[hits] > 0);
+    await until(() => /reached a limit.*client.memory.max.bytes.*User:tenant/.test(broker.process.logs()), "the log");
+    const health = await run(["health", "--bootstrap", broker.process.bootstrap]);
+    assert.match(health.out, /client.memory.max.bytes limits User:tenant/);
     // A second classic member would wait for the first.
     if (kind !== "classic members") assert.equal(await request(tenant, "t", "t"), 0, "what exists goes on");
     assert.deepEqual(await broker.as("ordinary", 1, (client) => request(client, "orders", "orders")), [0]);

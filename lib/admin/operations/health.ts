@@ -107,7 +107,9 @@ export async function clusterHealth(client: ClusterClient) {
   }
   for (const { nodeId, problems } of told) {
     for (const { check, isOutage, text } of problems) {
-      add(isOutage ? "unavailable" : "degraded", check, nodeId, `broker ${nodeId}: ${text}`);
+      // Any stranger can reach a limit, and must not be able to change the verdict.
+      const verdict = check === "limits" ? "healthy" : "degraded";
+      add(isOutage ? "unavailable" : verdict, check, nodeId, `broker ${nodeId}: ${text}`);
     }
   }
   if (answering.has(controllerId)) {

@@ -9,6 +9,7 @@ import {
   brokerProblems,
 } from "../../base/observability/health.ts";
 import type { HealthSource } from "../../base/observability/health_server.ts";
+import type { LimitHits } from "../../base/observability/limit_hits.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { Connection } from "../../network/server/connection.ts";
@@ -60,7 +61,12 @@ export class BrokerHealth implements HealthSource {
     "/partitions": (query) => [...this.partitions(query.get("topic"))],
   };
 
-  constructor(private readonly clock: Clock, private readonly disk: GuardedDisk, private readonly sessionMs: number) {
+  constructor(
+    private readonly clock: Clock,
+    private readonly disk: GuardedDisk,
+    private readonly sessionMs: number,
+    private readonly limitHits: LimitHits,
+  ) {
     this.#startedMs = clock.monotonicMs();
   }
 
@@ -114,7 +120,7 @@ export class BrokerHealth implements HealthSource {
     };
   }
 
-  /** For the verdict on the cluster. Only the details name topics. */
+  /** For the verdict on the cluster. Only the details name topics and clients. */
   summary(withDetails: boolean) {
     const { membership, lostFiles, topics, partitions, resources, wals } = this.#node!;
     const nowMs = this.clock.monotonicMs();
@@ -128,6 +134,7 @@ export class BrokerHealth implements HealthSource {
       ),
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
+    for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }
 

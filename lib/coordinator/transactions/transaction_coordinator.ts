@@ -18,7 +18,7 @@
  */
 
 import { Backoff } from "../../base/async/retry.ts";
-import { NO_CLIENT, runAsClient } from "../../base/client.ts";
+import { currentClient, NO_CLIENT, runAsClient } from "../../base/client.ts";
 import { type Clock, finishesWithin, inheritedAgeMs, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
@@ -27,6 +27,7 @@ import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import type { SentMarker } from "../../protocol/records/control.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import { StateMemory } from "../state_memory.ts";
+import { IdleIds } from "./idle_ids.ts";
 import {
   type EndRequest,
   type InitRequest,
@@ -35,7 +36,7 @@ import {
   Transaction,
   type TransitionOutcome,
 } from "./transaction.ts";
-import { readTransaction, transactionEntry, transactionRemoval } from "./transaction_store.ts";
+import { readTransaction, transactionEntry, transactionKey, transactionRemoval } from "./transaction_store.ts";
 
 /** Transaction settings, read on every use. */
 export interface TransactionSettings {
@@ -100,8 +101,6 @@ interface TransactionEntry {
   finishing: Promise<void> | null;
   /** When the ongoing transaction times out, in monotonic ms. */
   deadlineMs: number;
-  /** The time of the last change, in monotonic ms. */
-  changedAtMs: number;
 }
 
 /** How long EndTxn and a stop wait for the markers. They then succeed anyway, because the outcome is final. */
@@ -111,6 +110,9 @@ const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
 const REPORTED_RETRIES = 4;
 /** Minimum interval between checks for timed-out transactions. */
 const MIN_CHECK_INTERVAL_MS = 20;
+/** When memory is short, ids expire after this time, a few at once. */
+const EARLY_EXPIRY_MS = 60 * 60 * 1000;
+const EARLY_EXPIRY_COUNT = 256;
 /** Approximate memory of a transactional id, of a topic in its transaction, and of a partition. */
 const ID_BYTES = 1024;
 const TOPIC_BYTES = 512;
@@ -120,7 +122,9 @@ const PARTITION_BYTES = 32;
 export class TransactionCoordinator {
   readonly #options: Omit<TransactionCoordinatorOptions, "journal">;
   readonly #coordinatorEpoch: number;
+  /** The ids with a transaction or a save in flight. All others are in `#idle`. */
   readonly #entries = new Map<string, TransactionEntry>();
+  readonly #idle: IdleIds;
   /** Until when a topic joins no transaction, in monotonic ms. */
   readonly #pausedUntilMs = new Map<string, number>();
   readonly #memory: StateMemory;
@@ -140,6 +144,7 @@ export class TransactionCoordinator {
   constructor(options: Omit<TransactionCoordinatorOptions, "journal"> & Partial<TransactionCoordinatorOptions>) {
     this.#options = options;
     this.#memory = new StateMemory(options.memory);
+    this.#idle = new IdleIds(this.#memory.pool);
     this.#coordinatorEpoch = options.journal?.epoch ?? -1;
     if (options.journal === undefined) this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.loaded = options.journal === undefined ? Promise.resolve() : this.#load(options.journal);
@@ -162,6 +167,8 @@ export class TransactionCoordinator {
     this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.#stopping.abort();
     this.#memory.close();
+    this.#memory.pool.reclaimers.delete(this.#reclaim);
+    this.#idle.clear();
     this.#timeoutTimer?.cancel();
     this.#expiryTimer?.cancel();
     // A marker may wait for a hung partition. The next owner sends it again, under a higher epoch.
@@ -177,11 +184,11 @@ export class TransactionCoordinator {
     const refusal = isInvalid ? ErrorCode.INVALID_TRANSACTION_TIMEOUT : this.availability;
     if (refusal !== ErrorCode.NONE) return refusedIdentity(refusal);
     return await this.#withProducerId((freshId) => {
-      let entry = this.#entries.get(transactionalId);
+      let entry = this.#entryOf(transactionalId);
       if (entry === undefined) {
         if (!this.#memory.admits(entry, ID_BYTES)) return Promise.resolve(refusedIdentity(ErrorCode.POLICY_VIOLATION));
         if (freshId === null) return null;
-        entry = this.#register(new Transaction(transactionalId));
+        entry = newEntry(new Transaction(transactionalId));
       }
       const { transaction } = entry;
       if (transaction.state === "Ongoing" && transaction.mayInit(request)) this.#fence(entry);
@@ -198,7 +205,7 @@ export class TransactionCoordinator {
     producer: ProducerIdentity,
     participants: readonly TopicPartition[],
   ): ErrorCode | Promise<ErrorCode> {
-    const entry = this.#entries.get(transactionalId);
+    const entry = this.#entryOf(transactionalId);
     const refusal = this.#refusalFor(transactionalId, entry);
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
     if (participants.some(({ topic }) => this.#isPaused(topic))) return ErrorCode.CONCURRENT_TRANSACTIONS;
@@ -244,7 +251,7 @@ export class TransactionCoordinator {
 
   /** Returns NONE if the transaction may write to these partitions now, or else the error. */
   verify(transactionalId: string, producer: ProducerIdentity, participants: readonly TopicPartition[]): ErrorCode {
-    const entry = this.#entries.get(transactionalId);
+    const entry = this.#entryOf(transactionalId);
     const refusal = this.#refusalFor(transactionalId, entry);
     if (refusal !== ErrorCode.NONE || entry === undefined) return refusal;
     const verdict = entry.transaction.verify(producer, participants);
@@ -260,7 +267,7 @@ export class TransactionCoordinator {
    */
   end(transactionalId: string, request: EndRequest): Promise<IdentityReply> {
     return this.#withProducerId((freshId) => {
-      const entry = this.#entries.get(transactionalId);
+      const entry = this.#entryOf(transactionalId);
       const refusal = this.#refusalFor(transactionalId, entry);
       if (refusal !== ErrorCode.NONE || entry === undefined) return Promise.resolve(refusedIdentity(refusal));
       const { clock } = this.#options;
@@ -277,29 +284,41 @@ export class TransactionCoordinator {
 
   /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
   *list(): Iterable<Transaction> {
-    for (const { transaction } of this.#entries.values()) yield transaction;
+    // The caller may pause, while ids change between idle and busy.
+    for (const id of [...this.#idle, ...this.#entries.keys()]) {
+      const transaction = this.describe(id);
+      if (transaction !== undefined) yield transaction;
+    }
   }
 
   /** Returns the state of a transactional id, or undefined. Call only while {@link availability} is NONE. */
   describe(transactionalId: string): Transaction | undefined {
-    return this.#entries.get(transactionalId)?.transaction;
+    return this.#entryOf(transactionalId)?.transaction;
   }
 
   /** Removes expired transactional ids. Resolves when that is durable or has failed. */
   async expire(): Promise<void> {
-    if (this.availability !== ErrorCode.NONE || this.#journal === null) return;
-    const nowMs = this.#options.clock.monotonicMs();
-    const { idExpirationMs } = this.#options.settings();
-    const removals: JournalEntry[] = [];
-    for (const [id, entry] of this.#entries) {
-      if (entry.saving !== null || entry.finishing !== null) continue;
-      if (!entry.transaction.isIdle || nowMs - entry.changedAtMs < idExpirationMs) continue;
-      this.#entries.delete(id);
-      this.#memory.set(entry, 0);
-      removals.push(transactionRemoval(id));
-    }
+    if (this.availability !== ErrorCode.NONE) return;
+    const untilMs = this.#options.clock.monotonicMs() - this.#options.settings().idExpirationMs;
+    await this.#remove(this.#idle.clients().flatMap((client) => this.#idle.take(client, untilMs)));
+  }
+
+  readonly #reclaim = (client: string): boolean => {
+    const ids = this.#idle.take(client, this.#options.clock.monotonicMs() - EARLY_EXPIRY_MS, EARLY_EXPIRY_COUNT);
+    if (ids.length > 0) void this.#remove(ids);
+    return ids.length > 0;
+  };
+
+  async #remove(ids: readonly string[]): Promise<void> {
     // A concurrent InitProducerId for such an id is appended after its tombstone.
-    await this.#journal.append(removals).catch(() => {});
+    await this.#journal?.append(ids.values().map(transactionRemoval)).catch(() => {});
+  }
+
+  /** Returns the entry of an id. For an idle id that is a copy, which is kept only if it is saved. */
+  #entryOf(id: string): TransactionEntry | undefined {
+    const entry = this.#entries.get(id);
+    if (entry !== undefined || this.#idle.clientOf(id) === undefined) return entry;
+    return newEntry(readTransaction(this.#journal!.get(transactionKey(id))!)!);
   }
 
   #refusalFor(transactionalId: string, entry: TransactionEntry | undefined): ErrorCode {
@@ -331,36 +350,33 @@ export class TransactionCoordinator {
     return Promise.resolve(entry.saving).then((failure) => failure ? refusedIdentity(failure) : reply);
   }
 
-  #register(transaction: Transaction): TransactionEntry {
-    const entry: TransactionEntry = {
-      transaction,
-      saving: null,
-      unsaved: new Set(),
-      finishing: null,
-      deadlineMs: Infinity,
-      changedAtMs: 0,
-    };
-    this.#entries.set(transaction.transactionalId, entry);
-    return entry;
-  }
-
-  #measure(entry: TransactionEntry): void {
+  /** Keeps an entry as busy, and charges for its present size. */
+  #keep(entry: TransactionEntry): void {
     const { transactionalId, partitions } = entry.transaction;
+    const payer = this.#entries.has(transactionalId) ? undefined : this.#idle.clientOf(transactionalId);
+    if (payer !== undefined) this.#idle.delete(transactionalId, payer);
+    this.#entries.set(transactionalId, entry);
     const bytes = partitions.values().reduce((sum, { size }) => sum + TOPIC_BYTES + size * PARTITION_BYTES, ID_BYTES);
     this.#memory.set(entry, bytes + 3 * transactionalId.length);
   }
 
   #save(entry: TransactionEntry): void {
-    this.#measure(entry);
+    this.#keep(entry);
     if (this.#journal === null) return;
     const saving = this.#journal.append([transactionEntry(entry.transaction)]).then(
       () => ErrorCode.NONE,
       () => ErrorCode.COORDINATOR_NOT_AVAILABLE,
     );
     entry.saving = saving;
-    entry.changedAtMs = this.#options.clock.monotonicMs();
-    void saving.then(() => {
-      if (entry.saving === saving) entry.saving = null;
+    const changedAtMs = this.#options.clock.monotonicMs();
+    void saving.then((errorCode) => {
+      if (entry.saving !== saving) return;
+      entry.saving = null;
+      const { isIdle, transactionalId } = entry.transaction;
+      if (!isIdle || errorCode !== ErrorCode.NONE || this.#stopping.signal.aborted) return;
+      this.#entries.delete(transactionalId);
+      this.#memory.set(entry, 0);
+      this.#idle.add(transactionalId, currentClient(), changedAtMs);
     });
   }
 
@@ -426,16 +442,14 @@ export class TransactionCoordinator {
     try {
       await this.#options.ready;
       const journal = await Journal.open(options);
-      for (const entry of journal.entries()) {
-        const transaction = this.#read(entry);
-        if (transaction !== null) runAsClient(NO_CLIENT, () => this.#measure(this.#register(transaction)));
-      }
+      this.#restore(journal);
       this.#journal = journal;
       // Confirm the session before sending markers: if it has ended, a successor may have loaded a different state.
       await journal.append([]);
       this.#refusal = ErrorCode.NONE;
       for (const entry of this.#entries.values()) this.#resume(entry);
       this.#scheduleCheck();
+      this.#memory.pool.reclaimers.add(this.#reclaim);
       const { clock, settings } = this.#options;
       this.#expiryTimer = repeat(clock, () => settings().idExpiryIntervalMs, () => this.expire());
     } catch (error) {
@@ -443,6 +457,21 @@ export class TransactionCoordinator {
       this.#options.onProblem("transaction coordinator unavailable: transaction state cannot be read", error);
       options.onFailure?.();
     }
+  }
+
+  #restore(journal: Journal): void {
+    const { clock, settings } = this.#options;
+    const { idExpirationMs } = settings();
+    const idle: { id: string; ageMs: number }[] = [];
+    for (const stored of journal.entries()) {
+      const transaction = this.#read(stored);
+      if (transaction === null) continue;
+      const { transactionalId: id, updatedAtMs, isIdle } = transaction;
+      if (isIdle) idle.push({ id, ageMs: inheritedAgeMs(clock, updatedAtMs, idExpirationMs) });
+      else runAsClient(NO_CLIENT, () => this.#keep(newEntry(transaction)));
+    }
+    const nowMs = clock.monotonicMs();
+    for (const { id, ageMs } of idle.sort((a, b) => b.ageMs - a.ageMs)) this.#idle.add(id, NO_CLIENT, nowMs - ageMs);
   }
 
   #read(entry: JournalEntry): Transaction | null {
@@ -458,12 +487,11 @@ export class TransactionCoordinator {
   /** Resumes the timeouts and markers of the previous owner. */
   #resume(entry: TransactionEntry): void {
     const { transaction } = entry;
-    const { clock, settings } = this.#options;
-    const { updatedAtMs, startedAtMs, timeoutMs } = transaction;
+    const { clock } = this.#options;
+    const { startedAtMs, timeoutMs } = transaction;
     const nowMs = clock.monotonicMs();
-    entry.changedAtMs = nowMs - inheritedAgeMs(clock, updatedAtMs, settings().idExpirationMs);
     if (transaction.isPrepared) void this.#finish(entry);
-    else if (!transaction.isIdle) entry.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
+    else entry.deadlineMs = nowMs + timeoutMs - inheritedAgeMs(clock, startedAtMs, timeoutMs);
   }
 
   /** Sets the transaction's deadline and ensures that a timeout check runs then. */
@@ -495,6 +523,10 @@ export class TransactionCoordinator {
       if (entry.deadlineMs <= nowMs && entry.transaction.state === "Ongoing") this.#fence(entry);
     }
   }
+}
+
+function newEntry(transaction: Transaction): TransactionEntry {
+  return { transaction, saving: null, unsaved: new Set(), finishing: null, deadlineMs: Infinity };
 }
 
 function refusedIdentity(errorCode: ErrorCode): IdentityReply {

@@ -46,6 +46,10 @@ export function transactionRemoval(transactionalId: string): JournalEntry {
   return transactionType.encode({ transactionalId }, null);
 }
 
+export function transactionKey(transactionalId: string): Uint8Array {
+  return transactionRemoval(transactionalId).key;
+}
+
 /** Decodes an entry. Returns null for an unknown type or version. @throws {MalformedFrame} */
 export function readTransaction(entry: JournalEntry): Transaction | null {
   const stored = transactionType.decode(entry);

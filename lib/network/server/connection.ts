@@ -132,6 +132,8 @@ export class Connection implements ExchangeOwner {
   #holder: Exchange | null = null;
   /** Whether the parked request waits for its turn, or has just got it. */
   #turn: "awaited" | "granted" | null = null;
+  /** Tells a Kafka client from a probe in another protocol. */
+  #hasRequested = false;
   #writing = false;
   #advanceQueued = false;
   #resumeReading: (() => void) | null = null;
@@ -221,6 +223,7 @@ export class Connection implements ExchangeOwner {
     const reason = this.#memory.overdue(this.#reader.isReceiving);
     if (reason === null) return;
     this.#services.logger.warn("connection closed: it held memory for too long", { client: this.#client, reason });
+    this.#services.dispatcher.reportLimit("client.memory.max.bytes", this.#client);
     this.close(reason);
   }
 
@@ -297,6 +300,7 @@ export class Connection implements ExchangeOwner {
       }
       if (count === null) return this.#end();
       counters.receivedBytes += count;
+      this.#memory.received.add(count);
       this.#lastActivityMs = clock.monotonicMs();
       if (!isFinishing) {
         this.#reader.received(count);
@@ -375,6 +379,7 @@ export class Connection implements ExchangeOwner {
       return false;
     }
     this.#services.counters.requests++;
+    this.#hasRequested = true;
     return this.#start(exchange, frame);
   }
 
@@ -424,6 +429,9 @@ export class Connection implements ExchangeOwner {
     this.#beginFinishing(LAST_REPLIES_MS);
     const { login } = this.connectionState;
     if (login && claimedBytes >>> 16 === TLS_HANDSHAKE) return login.sawTls();
+    if (claimedBytes > this.#services.maxRequestBytes && this.#hasRequested) {
+      this.#services.dispatcher.reportLimit("socket.request.max.bytes", this.#client);
+    }
     this.#services.logger.warn("connection closed: invalid request size", {
       claimedBytes,
       allowedBytes: this.#services.maxRequestBytes,
@@ -445,6 +453,7 @@ export class Connection implements ExchangeOwner {
             const count = await this.#socket.write(sent === 0 ? piece : piece.subarray(sent));
             sent += count;
             counters.sentBytes += count;
+            this.#memory.sent.add(count);
             this.#lastActivityMs = clock.monotonicMs();
           }
         }

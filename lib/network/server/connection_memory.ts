@@ -4,10 +4,14 @@ import type { Clock } from "../../base/clock.ts";
 import { type MemoryBudget, MemoryReservation } from "../../base/memory_budget.ts";
 import type { FrameAdmission } from "./frame_reader.ts";
 
-/** How long a client may take to send a large request. Clients themselves give up after 30 s by default. */
+/** How long a large request may make no progress. Clients themselves give up after 30 s by default. */
 export const FRAME_TIMEOUT_MS = 60_000;
-/** How long a request may stay unfinished, or a response unread, while other requests wait for its memory. */
+/** The same, while other requests wait for its memory. */
 export const CONTENDED_TIMEOUT_MS = 10_000;
+/** How long a response may make no progress while others wait for its memory. Consumers pause to process records. */
+export const UNREAD_TIMEOUT_MS = 30_000;
+/** A trickle of fewer bytes is no progress. */
+export const PROGRESS_BYTES = 32 * 1024;
 /** Smaller responses go straight into the socket's buffer, and are not worth counting. */
 const UNCOUNTED_BYTES = 4096;
 
@@ -18,15 +22,38 @@ interface Owner {
   granted(): void;
 }
 
+/** Measures for how long a transfer has stood still. */
+class Progress {
+  #sinceMs = 0;
+  #bytes = 0;
+
+  constructor(private readonly clock: Clock) {}
+
+  get stalledMs(): number {
+    return this.clock.monotonicMs() - this.#sinceMs;
+  }
+
+  restart(): void {
+    this.#sinceMs = this.clock.monotonicMs();
+    this.#bytes = 0;
+  }
+
+  add(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes >= PROGRESS_BYTES) this.restart();
+  }
+}
+
 export class ConnectionMemory implements FrameAdmission {
   readonly #buffer: MemoryReservation;
   readonly #frame: MemoryReservation;
   readonly #unwritten: MemoryReservation;
-  /** In monotonic ms. */
-  #frameSinceMs = 0;
-  #unwrittenSinceMs = 0;
+  readonly received: Progress;
+  readonly sent: Progress;
 
-  constructor(private readonly budget: MemoryBudget, private readonly clock: Clock, private readonly owner: Owner) {
+  constructor(private readonly budget: MemoryBudget, clock: Clock, private readonly owner: Owner) {
+    this.received = new Progress(clock);
+    this.sent = new Progress(clock);
     this.#buffer = new MemoryReservation(budget.connections);
     this.#frame = new MemoryReservation(budget.requests);
     this.#unwritten = new MemoryReservation(budget.responses);
@@ -49,7 +76,7 @@ export class ConnectionMemory implements FrameAdmission {
   }
 
   reserve(bytes: number): boolean {
-    this.#frameSinceMs = this.clock.monotonicMs();
+    this.received.restart();
     return this.#frame.reserve(bytes, this.owner.client(), this.owner.granted);
   }
 
@@ -62,21 +89,20 @@ export class ConnectionMemory implements FrameAdmission {
     const counted = bytes > UNCOUNTED_BYTES ? bytes : 0;
     const before = this.#unwritten.bytes;
     if (counted === before) return;
-    if (before === 0 || counted < before) this.#unwrittenSinceMs = this.clock.monotonicMs();
+    if (before === 0 || counted < before) this.sent.restart();
     this.#unwritten.resize(counted, this.owner.client());
   }
 
   /** Returns why the connection has to give up its memory, or null. @param isUnfinished whether the frame is incomplete */
   overdue(isUnfinished: boolean): string | null {
     const { requests, responses } = this.budget;
-    const nowMs = this.clock.monotonicMs();
     const client = this.owner.client();
-    const frameMs = isUnfinished && this.#frame.bytes > 0 ? nowMs - this.#frameSinceMs : 0;
+    const frameMs = isUnfinished && this.#frame.bytes > 0 ? this.received.stalledMs : 0;
     if (frameMs >= FRAME_TIMEOUT_MS || (frameMs >= CONTENDED_TIMEOUT_MS && requests.isBlockedBy(client))) {
       return "did not finish its request";
     }
-    const unreadMs = this.#unwritten.bytes > 0 ? nowMs - this.#unwrittenSinceMs : 0;
-    return unreadMs >= CONTENDED_TIMEOUT_MS && responses.isBlockedBy(client) ? "did not read its response" : null;
+    const unreadMs = this.#unwritten.bytes > 0 ? this.sent.stalledMs : 0;
+    return unreadMs >= UNREAD_TIMEOUT_MS && responses.isBlockedBy(client) ? "did not read its response" : null;
   }
 
   /** Frees all but the frame, which a handler may still use. */

@@ -49,8 +49,6 @@ function countFor(clientHost: string, overrides: string): number | null {
 }
 
 const ALL_HOSTS = "*";
-/** Limit of the refused addresses that are remembered so as to log each once. */
-const MAX_REMEMBERED = 10_000;
 
 interface Counts {
   readonly total: number;
@@ -68,8 +66,6 @@ export class ConnectionRegistry {
   /** How many of the process's file descriptors connections may use. */
   #maxOpen = Infinity;
   #sweep: Timer | null = null;
-  /** Limits that are currently reached and were already logged. */
-  readonly #reached = new Set<string>();
 
   constructor(services: ConnectionServices, limits: ConnectionLimits) {
     this.#services = services;
@@ -146,18 +142,9 @@ export class ConnectionRegistry {
       this.#isReached("max.connections.per.ip", ofHost - 1, this.#limits.maxConnectionsOf(clientHost), clientHost);
   }
 
-  /** Logs once when a limit is reached, not for each connection that it refuses. */
   #isReached(setting: string, present: number, limit: number, clientHost: string): boolean {
-    const topic = setting === "max.connections.per.ip" ? `${setting} ${clientHost}` : setting;
-    if (present < limit) {
-      this.#reached.delete(topic);
-      return false;
-    }
-    if (!this.#reached.has(topic)) {
-      if (this.#reached.size >= MAX_REMEMBERED) this.#reached.clear();
-      this.#reached.add(topic);
-      this.#services.logger.warn("connections are refused: a limit is reached", { setting, limit, client: clientHost });
-    }
+    if (present < limit) return false;
+    this.#services.dispatcher.reportLimit(setting, clientHost, { limit });
     return true;
   }
 
@@ -165,7 +152,6 @@ export class ConnectionRegistry {
     const { clientHost } = connection;
     this.#connections.delete(connection);
     this.#count(clientHost, -1);
-    if (!this.#countByHost.has(clientHost)) this.#reached.delete(`max.connections.per.ip ${clientHost}`);
     if (this.#connections.size > 0) return;
     this.#sweep?.cancel();
     this.#sweep = null;

@@ -21,9 +21,11 @@ import { clientOf, runAsClient } from "../../base/client.ts";
 import { afterMicrotasks, type Clock, systemClock } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { type MemoryBudget, memoryBudget, MemoryReservation } from "../../base/memory_budget.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Principal } from "../../base/principal.ts";
 import { decodeAt, encode, MalformedFrame } from "../../protocol/codec.ts";
+import { TOO_MANY_ELEMENTS } from "../../protocol/compile_decoder.ts";
 import {
   parseRequestHeader,
   type RequestHeader,
@@ -61,7 +63,7 @@ const LARGE_BYTES = 2 << 20;
 const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
-/** A client that holds twice its limit gets no response that takes more memory than this. */
+/** A client that holds more than the whole pool gets no response that takes more memory than this. */
 const SMALL_RESPONSE_BYTES = 64 << 10;
 
 /** An exchange's view of its connection. */
@@ -169,6 +171,7 @@ export interface DispatcherOptions {
   readonly meter?: RequestMeter;
   readonly memory?: MemoryBudget;
   readonly yielder?: Yielder;
+  readonly reportLimit?: ReportLimit;
   /** Returns how many elements a request may have, which bounds the time of one step. */
   readonly maxElements?: (context: RequestContext) => number;
 }
@@ -192,6 +195,7 @@ export class Dispatcher {
   readonly #maxElements: DispatcherOptions["maxElements"];
   readonly memory: MemoryBudget;
   readonly yielder: Yielder;
+  readonly reportLimit: ReportLimit;
 
   constructor(handlers: readonly AnyHandler[], logger: Logger, options: DispatcherOptions = {}) {
     for (const handler of handlers) this.#handlers[handler.request.apiKey] = handler;
@@ -201,6 +205,7 @@ export class Dispatcher {
     this.#clock = options.clock ?? systemClock;
     this.memory = options.memory ?? memoryBudget();
     this.yielder = options.yielder ?? new Yielder();
+    this.reportLimit = options.reportLimit ?? (() => {});
   }
 
   readonly #headerVersionOf = (apiKey: number, apiVersion: number): RequestHeaderVersion => {
@@ -282,7 +287,9 @@ export class Dispatcher {
       const request = decodeAt(handler.request, apiVersion, frame, cursor);
       return { request, bytes: cursor.elements * ELEMENT_BYTES + (handler.hasRecords ? 0 : frame.length) };
     } catch (error) {
-      throw error instanceof MalformedFrame ? new MalformedRequest(error.message) : error;
+      if (!(error instanceof MalformedFrame)) throw error;
+      if (error.message.includes(TOO_MANY_ELEMENTS)) this.reportLimit("max.request.elements", exchange.client);
+      throw new MalformedRequest(error.message);
     }
   }
 

@@ -45,7 +45,7 @@ export interface LoginAttempt {
 }
 
 /** Beyond this, a password is refused if another from the same address is waiting. */
-const MAX_WAITING_HASHES = 4096;
+const MAX_WAITING_HASHES = 8192;
 /** Of name and password together, which stay in memory while they wait. */
 const MAX_PLAIN_LENGTH = 8192;
 

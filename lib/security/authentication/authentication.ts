@@ -2,6 +2,7 @@
 
 import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
 import type { Audit } from "../../base/observability/audit.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -42,6 +43,7 @@ export interface AuthenticationOptions {
   readonly stateFiles: StateOptions;
   readonly config: BrokerConfig;
   readonly audit: Audit;
+  readonly reportLimit?: ReportLimit;
   readonly secret: ClusterSecret;
   /** The TLS files of the listeners that have TLS. */
   readonly tls: readonly ListenerTls[];
@@ -67,7 +69,7 @@ export class Authentication {
     const secretKey = config.get("delegation.token.secret.key");
     this.users = new UserStore(stateFiles);
     this.tokens = secretKey ? new TokenStore(stateFiles, secretKey, (user) => this.#secretsOf(user)) : null;
-    this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
+    this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"), options.reportLimit);
     this.accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);
     this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
@@ -178,7 +180,7 @@ export class Authentication {
     if (accepted.length === 0) throw new LoginFailure("no listener takes passwords");
     const only = accepted.length === 1 ? accepted[0] : undefined;
     return await this.#failures.attempt(
-      clientHost,
+      { clientHost, claim: value },
       () => this.accounts.checkPassword(name, password, configured, { clientHost }, only),
     );
   }
@@ -213,6 +215,7 @@ export class Authentication {
         clock,
         config.get("max.unauthenticated.connections"),
         security.get("sasl.server.max.receive.size"),
+        this.options.reportLimit,
       ),
       failures: this.#failures,
       revocable: this.#revocable,

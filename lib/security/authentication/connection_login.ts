@@ -19,7 +19,7 @@ import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } fro
 import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
-import { LoginFailure, type SaslExchange } from "../sasl/server.ts";
+import { claimOf, LoginFailure, type SaslExchange } from "../sasl/server.ts";
 import type { LoginAttempt, LoginProof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
@@ -65,7 +65,9 @@ const ANONYMOUS_SESSION: Session = { proof: { principal: ANONYMOUS_PRINCIPAL }, 
 export class ConnectionLogin implements Login {
   #session: Session | null = null;
   /** The SASL exchange in progress. */
-  #attempt: { readonly mechanism: string; readonly isBare: boolean; steps?: SaslExchange<LoginProof> } | null = null;
+  #attempt:
+    | { readonly mechanism: string; readonly isBare: boolean; claim?: string; steps?: SaslExchange<LoginProof> }
+    | null = null;
   #certificate: LoginProof | null = null;
   #serverCertificate: Uint8Array | null = null;
   /** Set if the client has come without a required certificate. */
@@ -186,8 +188,9 @@ export class ConnectionLogin implements Login {
       const isExempt = mechanism === BROKER_MECHANISM || mechanism === "OAUTHBEARER" ||
         this.principal?.byToken === false;
       const next = () => steps.next(message);
-      const step = await (isExempt ? next() : this.shared.failures.attempt(applicant.clientHost, next, ({ done }) =>
-        done!));
+      const claim = attempt.claim ??= claimOf(mechanism, message);
+      const limited = () => this.shared.failures.attempt({ ...applicant, claim }, next, ({ done }) => done!);
+      const step = await (isExempt ? next() : limited());
       return step.done ? success(step.value.reply, this.#accept(mechanism, step.value.proof)) : success(step.value, 0);
     } catch (error) {
       await this.#fail(error instanceof LoginFailure ? error : new LoginFailure(errorText(error)));

@@ -2,11 +2,13 @@
 
 import { SLICE_MS } from "../../base/async/yielding.ts";
 import { afterMicrotasks, type Clock, nextTurn, sleep } from "../../base/clock.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
+import { memoryOfFrame } from "../../network/server/frame_buffers.ts";
 
 /** Enough for all but an unusually large OAuth token. Frame and length prefix fit the connection's own buffer. */
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
-/** How many clients may send larger frames at once. */
-const MAX_LARGE_SENDERS = 64;
+/** The memory of the larger frames that clients may send at once. */
+const MAX_LARGE_BYTES = 32 << 20;
 /** The pause between turns, so that log-ins never take the whole event loop. */
 const PAUSE_MS = 2;
 /** Timers fire late on a busy broker. One step runs per this many ms of delay, or a burst would time out. */
@@ -20,7 +22,9 @@ interface Pending {
 
 export class PendingLogins {
   readonly #byHost = new Map<string, Set<Pending>>();
-  readonly #largeSenders = new Set<Pending>();
+  /** The memory of each client's longest such frame. */
+  readonly #largeSenders = new Map<Pending, number>();
+  #largeBytes = 0;
   /** Log-ins that wait for their first step, and log-ins that wait for a later step. */
   readonly #beginning = new Map<Pending, () => void>();
   readonly #continuing = new Map<Pending, () => void>();
@@ -31,6 +35,7 @@ export class PendingLogins {
     private readonly clock: Clock,
     private readonly maxCount: number,
     private readonly maxFrameBytes: number,
+    private readonly reportLimit?: ReportLimit,
   ) {}
 
   /**
@@ -40,6 +45,7 @@ export class PendingLogins {
   add(connection: Pending): void {
     if (this.#count >= this.maxCount) {
       const [oldest] = this.#byHost.values().reduce((most, own) => own.size > most.size ? own : most);
+      this.reportLimit?.("max.unauthenticated.connections", oldest.clientHost);
       oldest.close("max.unauthenticated.connections is reached");
     }
     const { clientHost } = connection;
@@ -52,6 +58,7 @@ export class PendingLogins {
     const own = this.#byHost.get(connection.clientHost);
     if (own?.delete(connection)) this.#count--;
     if (own?.size === 0) this.#byHost.delete(connection.clientHost);
+    this.#largeBytes -= this.#largeSenders.get(connection) ?? 0;
     this.#largeSenders.delete(connection);
     this.#release(connection);
   }
@@ -59,8 +66,12 @@ export class PendingLogins {
   admitsFrame(connection: Pending, bytes: number): boolean {
     if (bytes > this.maxFrameBytes) return false;
     if (bytes <= SMALL_FRAME_BYTES) return true;
-    if (this.#largeSenders.size < MAX_LARGE_SENDERS) this.#largeSenders.add(connection);
-    return this.#largeSenders.has(connection);
+    const growthBytes = memoryOfFrame(bytes) - (this.#largeSenders.get(connection) ?? 0);
+    if (growthBytes <= 0) return true;
+    if (this.#largeBytes + growthBytes > MAX_LARGE_BYTES) return false;
+    this.#largeSenders.set(connection, memoryOfFrame(bytes));
+    this.#largeBytes += growthBytes;
+    return true;
   }
 
   /**

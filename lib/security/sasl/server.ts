@@ -63,6 +63,11 @@ export async function* scramExchange<Proof>(
   return { proof, reply: `v=${hmac(mechanism, fromBase64(credential.serverKey), transcript).toString("base64")}` };
 }
 
+/** Returns the part of a client's first message that each retry repeats. SCRAM's nonce follows the name. */
+export function claimOf(mechanism: string, first: string): string {
+  return mechanism === "PLAIN" ? first : first.split(",r=", 1)[0];
+}
+
 /** Parses the only message of PLAIN (RFC 4616). @throws {LoginFailure} */
 export function parsePlain(message: string): { name: string; password: string } {
   const [, authorizationId, name, password] = parse(/^([^\0]*)\0([^\0]+)\0([^\0]+)$/, message);

@@ -170,6 +170,11 @@ export class Journal {
     return this.#live.values();
   }
 
+  /** Returns the live, durable entry with this key. */
+  get(key: Uint8Array): JournalEntry | undefined {
+    return this.#live.get(key);
+  }
+
   /** The owner's epoch. */
   get epoch(): number {
     return this.#options.epoch;

@@ -1,9 +1,13 @@
 /** The durable entries of a journal in memory: the live ones by key, and the feed of changes. */
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
+import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { ChangeFeed, type JournalRecord } from "./change_feed.ts";
 
 /** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
+/** V8 hashes longer strings by their length alone. */
+const MAX_PLAIN_KEY_BYTES = 16_000;
 
 /** Selects the keys whose changes go to the feed. */
 export type FeedFilter = (key: Uint8Array) => boolean;
@@ -13,7 +17,8 @@ export class JournalState {
   readonly feed = new ChangeFeed();
   /** Approximate on-disk size of the live entries. */
   bytes = 0;
-  readonly #live = new Map<string, JournalRecord>();
+  /** A record that has nothing but key and value is kept as two Latin-1 strings, in a quarter of the memory. */
+  readonly #live = new Map<string, JournalRecord | string>();
 
   constructor(private readonly isInFeed: FeedFilter = () => false) {}
 
@@ -24,22 +29,30 @@ export class JournalState {
 
   /** Returns the live entries. */
   values(): Iterable<JournalRecord> {
-    return this.#live.values();
+    return this.#live.entries().map(([key, kept]) => typeof kept === "string" ? unpack(bytesIn(key), kept) : kept);
+  }
+
+  get(key: Uint8Array): JournalRecord | undefined {
+    const kept = this.#live.get(mapKey(key));
+    return typeof kept === "string" ? unpack(key, kept) : kept;
   }
 
   apply(record: JournalRecord): void {
     const key = mapKey(record.key);
     const before = this.#live.get(key);
-    if (before !== undefined) {
+    const isInFeed = this.isInFeed(record.key);
+    if (typeof before === "string") this.bytes -= key.length + before.length + ENTRY_OVERHEAD_BYTES;
+    else if (before !== undefined) {
       before.isReplaced = true;
       this.bytes -= bytesOf(before);
     }
     if (record.value === null) this.#live.delete(key);
     else {
-      this.#live.set(key, record);
+      const isPacked = !isInFeed && record.timestamp === NO_TIMESTAMP && record.key.length <= MAX_PLAIN_KEY_BYTES;
+      this.#live.set(key, isPacked ? latin1Of(record.value) : record);
       this.bytes += bytesOf(record);
     }
-    if (this.isInFeed(record.key)) this.feed.add(record);
+    if (isInFeed) this.feed.add(record);
   }
 
   /** Returns records that rebuild this state, with the offsets of the feed. */
@@ -56,12 +69,24 @@ export function bytesOf({ key, value }: JournalRecord): number {
   return key.length + (value?.length ?? 0) + ENTRY_OVERHEAD_BYTES;
 }
 
-const latin1 = new TextDecoder("latin1");
+function unpack(key: Uint8Array, value: string): JournalRecord {
+  return { key, value: bytesIn(value), offset: 0, timestamp: NO_TIMESTAMP, isReplaced: false };
+}
 
 /** Converts a key to a string. Distinct keys give distinct strings. */
 function mapKey(key: Uint8Array): string {
-  // V8 hashes long strings by their length alone. No other key starts with this character.
-  if (key.length > 16_000) return `\uffff${createHash("sha256").update(key).digest("base64")}`;
-  // The decoder is slow for short input, and the number of arguments is limited.
-  return key.length <= 1024 ? Reflect.apply(String.fromCharCode, null, key) : latin1.decode(key);
+  if (key.length <= MAX_PLAIN_KEY_BYTES) return latin1Of(key);
+  // No other key starts with this character.
+  return `\uffff${createHash("sha256").update(key).digest("base64")}`;
+}
+
+function latin1Of(bytes: Uint8Array): string {
+  // Buffer is slow for short input, and the number of arguments is limited.
+  return bytes.length <= 1024 ? Reflect.apply(String.fromCharCode, null, bytes) : Buffer.from(bytes).toString("latin1");
+}
+
+function bytesIn(latin1: string): Uint8Array {
+  const bytes = new Uint8Array(latin1.length);
+  for (let at = 0; at < bytes.length; at++) bytes[at] = latin1.charCodeAt(at);
+  return bytes;
 }

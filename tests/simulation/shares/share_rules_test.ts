@@ -393,7 +393,7 @@ shareTest("Partitions take turns, and a record that keeps failing goes alone", {
 
 shareTest("A leader makes no state for a client that has used its share of memory", {}, async (world) => {
   const { shares, memory: { coordinators } } = world.server.broker;
-  coordinators.charge("greedy", coordinators.limitBytes / 2);
+  coordinators.charge("greedy", coordinators.roomFor("greedy"));
   const reset = () =>
     fetchShareStatuses(shares, "other", [{ topic: "t", partition: 0, startOffset: 0 }], { resets: true });
   assert.equal((await runAsClient("greedy", reset))[0].errorCode, ErrorCode.KAFKA_STORAGE_ERROR);

@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { FairCache, runAsClient } from "../../../lib/base/client.ts";
 import { MemoryPool, MemoryReservation } from "../../../lib/base/memory_budget.ts";
 
-Deno.test("Each greedy client gets half of what the others have left", () => {
+Deno.test("Each greedy client gets seven eighths of what the others have left", () => {
   const pool = new MemoryPool(1024);
   for (const client of "abc") while (pool.admits(client, 1)) pool.charge(client, 1);
-  assert.deepEqual([...pool.held.values(), pool.shortages], [512, 256, 128, 3]);
+  assert.deepEqual([...pool.held.values(), pool.shortages], [896, 112, 14, 3]);
 });
 
 Deno.test("An item larger than its pool is admitted alone, and leaves room for other clients", () => {
@@ -20,7 +20,7 @@ Deno.test("An item larger than its pool is admitted alone, and leaves room for o
     false,
     false,
   ]);
-  assert.ok(pool.admits("b", 250));
+  assert.ok(pool.admits("b", 100));
   reservations[1].release();
   reservations[0].release();
   assert.deepEqual([granted, pool.usedBytes], [[2], 5000]);
@@ -41,4 +41,10 @@ Deno.test("A flood of entries displaces only those of its own client", async () 
   await runAsClient("modest", () => Promise.resolve().then(() => cache.set("kept", 1)));
   for (let key = 0; key < 100; key++) cache.set(`${key}`, key);
   assert.deepEqual([cache.size, cache.get("kept"), cache.get("90"), cache.get("91")], [10, 1, undefined, 91]);
+});
+
+Deno.test("Large items leave room for the smaller items of their client", () => {
+  const pool = new MemoryPool(1024);
+  while (pool.admitsBriefly("a", 64)) pool.charge("a", 64);
+  assert.ok(pool.admitsBriefly("a", 16));
 });

@@ -6,7 +6,6 @@
  *
  * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
  */
-import { clientOf } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import {
   CONNECTION_CLOSING,
@@ -22,7 +21,12 @@ import { type FetchPartition, type FetchSession, sessionKey } from "../../partit
 import type { SessionOutcome } from "../../partitions/fetch_sessions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { nodeEndpoints, withoutStorageError } from "../shared/leader_hint.ts";
-import { MAX_REFUSED_IN_SESSION, maxResponseBytes, MIN_RESPONSE_BYTES } from "../shared/response_size.ts";
+import {
+  MAX_REFUSED_IN_SESSION,
+  maxResponseBytes,
+  MIN_RESPONSE_BYTES,
+  RecordsMemory,
+} from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import {
   type FetchParams,
@@ -76,7 +80,7 @@ export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, Fetc
 /** One Fetch request. */
 class FetchOperation {
   readonly #deadlineMs: number;
-  readonly #params: FetchParams;
+  #params: FetchParams;
   /** Bytes to wait for, capped at the maximum response size. */
   readonly #minBytes: number;
   /** The partitions of a fetch without a session. */
@@ -173,17 +177,36 @@ class FetchOperation {
   }
 
   reply(fetchResult: FetchResult): Reply<FetchResponse> {
+    if (fetchResult.bytes <= MIN_RESPONSE_BYTES) return this.#replyWith(fetchResult);
+    const memory = new RecordsMemory(this.broker, this.context, fetchResult.bytes);
+    if (memory.wait === null) {
+      using _ = memory;
+      return this.#replyWith(fetchResult);
+    }
+    fetchResult.release();
+    this.#params = { ...this.#params, maxBytes: Math.min(this.#params.maxBytes, fetchResult.bytes) };
+    return deferReply(this.#replyOnceReserved(memory));
+  }
+
+  async #replyOnceReserved(memory: RecordsMemory): Promise<Reply<FetchResponse>> {
+    using _ = memory;
+    return await memory.wait ? this.#replyWith(await this.read()) : this.#emptyReply();
+  }
+
+  /** Like a throttled fetch in Kafka, returns no records and creates no session. */
+  #emptyReply(): FetchResponse {
+    const { kind, session } = this.session;
+    if (kind === "full" && session !== null) this.broker.fetchSessions.abandon(session);
+    return replyOf(ErrorCode.NONE, kind === "full" ? 0 : session.id, []);
+  }
+
+  #replyWith(fetchResult: FetchResult): Reply<FetchResponse> {
     let { session } = this.session;
-    // Long polls and conversions of one client can end together, after each has found room.
-    const isExcessive = fetchResult.bytes > MIN_RESPONSE_BYTES &&
-      this.broker.memory.responses.roomFor(clientOf(this.context)) < 0;
-    const throttleMs = isExcessive ? 0 : this.broker.quotas.fetching(this.context, fetchResult.bytes);
-    if (throttleMs > 0 || isExcessive) {
-      // As in Kafka, a throttled fetch returns no records and creates no session.
+    const throttleMs = this.broker.quotas.fetching(this.context, fetchResult.bytes);
+    if (throttleMs > 0) {
       fetchResult.release();
       this.context.throttle(throttleMs);
-      if (this.session.kind === "full" && session !== null) this.broker.fetchSessions.abandon(session);
-      return replyOf(ErrorCode.NONE, this.session.kind === "full" ? 0 : this.session.session.id, []);
+      return this.#emptyReply();
     }
     for (const { partition, errorCode, records } of fetchResult.parts) {
       if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);

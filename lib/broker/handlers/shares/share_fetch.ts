@@ -3,6 +3,7 @@
  * partitions, waiting for them if asked to. The read overlaps with the sync of the acknowledgements.
  */
 
+import { clientOf } from "../../../base/client.ts";
 import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
 import { deferReply, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
@@ -18,7 +19,7 @@ import { partitionRefusal, type TopicIdPartition } from "../../shares/share_cont
 import { type Delivery, SharePartition } from "../../shares/share_partition.ts";
 import { type SessionPartition, shareKey, type ShareSession } from "../../shares/share_sessions.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
-import { MAX_REFUSED_IN_SESSION, maxResponseBytes } from "../shared/response_size.ts";
+import { MAX_REFUSED_IN_SESSION, maxResponseBytes, RecordsMemory } from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import { acknowledge, byTopic, type NamedPartition, namedPartitions, shareReadRefusal } from "./acknowledgements.ts";
 
@@ -190,6 +191,15 @@ class ShareFetchOperation {
     const { broker, context, request: { batchSize, shareAcquireMode }, session: { memberId, partitions } } = this;
     const isStrict = shareAcquireMode === AcquireMode.recordLimit;
     const isWanted = () => this.#isWanted();
+    // Records are locked as they are read, so the wait for memory comes before their size is known.
+    const batchBytes = open.reduce(
+      (most, { topicId }) => Math.max(most, broker.topics.getById(topicId)?.settings["max.message.bytes"] ?? 0),
+      0,
+    );
+    if (batchBytes > broker.memory.responses.roomFor(clientOf(context)) / 2) {
+      using memory = new RecordsMemory(broker, context, batchBytes);
+      if (await memory.wait === false) return;
+    }
     const limit = maxResponseBytes(broker, context, this.request.maxBytes);
     let { maxRecords } = this.request;
     for (const one of open) {

@@ -23,7 +23,7 @@ function packed(compression: Compression, { lastKey = "c" as string | null } = {
 }
 
 async function withWork(run: (work: BatchThread) => Promise<void>, module: string | null = MODULE): Promise<void> {
-  const work = new BatchThread({ module, clock: systemClock, memory: new MemoryPool(128 << 20) });
+  const work = new BatchThread({ module, clock: systemClock, memory: new MemoryPool(64 << 20) });
   try {
     await run(work);
   } finally {

@@ -81,7 +81,7 @@ Deno.test("A full cache keeps its busy sessions and gives up idle ones", () => {
 });
 
 Deno.test("The partitions of the sessions of one client are bounded", () => {
-  const cache = new FetchSessionCache(1000, 0);
+  const cache = new FetchSessionCache(1000, 0, new MemoryPool(50 << 20));
   const many = (n: number) => Array.from({ length: n }, (_, partition) => wanted(partition));
   assert(created(cache, many(70_000)) !== null);
   assert.equal(created(cache, many(35_000)), null);
@@ -144,7 +144,7 @@ Deno.test("No session keeps a name that is too long for a topic", () => {
 });
 
 Deno.test("Idle sessions give up their partitions to a new one", () => {
-  const cache = new FetchSessionCache(10, 0.5, new MemoryPool(90_000));
+  const cache = new FetchSessionCache(10, 0.5, new MemoryPool(51_500));
   created(cache, Array.from({ length: 100 }, (_, partition) => wanted(partition)));
   assert.equal(created(cache, [wanted(0)], 1000), null);
   assert.notEqual(created(cache, [wanted(0)], 3_600_000), null);

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
+import { runAsClient } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 import type { ProducerIdentity, TransactionProtocol } from "../../../../lib/coordinator/transactions/transaction.ts";
 import {
   TransactionCoordinator,
@@ -15,6 +17,7 @@ const one = [{ topic: "t", partition: 0 }];
 
 /** A coordinator whose environment note what they are told, and may be out of reach. */
 class World {
+  memory: MemoryPool | undefined;
   readonly clock = new SimulatedClock();
   settings: TransactionSettings = {
     maxTimeoutMs: 900_000,
@@ -64,6 +67,7 @@ class World {
         mayAcknowledge: () => this.hasSession,
       },
       clock: this.clock,
+      memory: this.memory,
       environment: {
         newProducerId: () => Promise.resolve(this.noProducerIds ? null : this.nextProducerId++),
         topicIdOf: () => undefined,
@@ -408,4 +412,25 @@ Deno.test("A coordinator that loses its session while it loads sends no marker",
   world.hasSession = true;
   await world.crash();
   assert.equal(world.markers.length, 1);
+});
+
+Deno.test("When memory is short, the oldest ids of the largest client expire after an hour", async () => {
+  const world = await World.start();
+  world.memory = new MemoryPool(100_000);
+  world.settings = { ...world.settings, idExpirationMs: 1e9, timeoutIntervalMs: 1e9 };
+  await world.crash();
+  const init = async (client: string, id: string) =>
+    (await runAsClient(client, () => world.coordinator.init(id, { expected: null, timeoutMs: 1000 }))).errorCode;
+  await init("modest", "kept");
+  let count = 0;
+  while (await init("job", `${count}`) === ErrorCode.NONE) count++;
+  world.clock.advance(3_599_000);
+  assert.equal(await init("job", "new"), ErrorCode.POLICY_VIOLATION);
+  world.clock.advance(1000);
+  assert.equal(await init("job", "new"), ErrorCode.NONE);
+  await world.coordinator.stop();
+  assert.equal(world.memory.usedBytes, 0);
+  await world.open();
+  const exists = (id: string) => world.coordinator.describe(id) !== undefined;
+  assert.deepEqual(["0", `${count - 1}`, "new", "kept"].map(exists), [false, true, true, true]);
 });

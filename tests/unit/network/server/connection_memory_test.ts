@@ -2,10 +2,17 @@
 
 import assert from "node:assert/strict";
 import { memoryBudget } from "../../../../lib/base/memory_budget.ts";
-import { CONTENDED_TIMEOUT_MS, FRAME_TIMEOUT_MS } from "../../../../lib/network/server/connection_memory.ts";
+import {
+  ConnectionMemory,
+  CONTENDED_TIMEOUT_MS,
+  FRAME_TIMEOUT_MS,
+  PROGRESS_BYTES,
+  UNREAD_TIMEOUT_MS,
+} from "../../../../lib/network/server/connection_memory.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/messages/heartbeat.ts";
 import { produceRequest } from "../../../../lib/protocol/messages/produce.ts";
+import { SimulatedClock } from "../../../simulation/machine/simulated_clock.ts";
 import { requestFrame } from "../../../support/clients/raw_client.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { fetched, fetchOf, heartbeat, produceOf, toyBroker } from "./toy_broker.ts";
@@ -44,7 +51,23 @@ Deno.test("Unread responses hold up the further fetches of their client for a wh
   await until(() => memory.responses.shortages > 0, "the wait");
   await beating.call(heartbeatRequest, heartbeatResponse, 4, heartbeat("1"));
   assert.equal(broker.handled.length, 2);
-  broker.clock.advance(CONTENDED_TIMEOUT_MS);
+  broker.clock.advance(UNREAD_TIMEOUT_MS);
   await fetching;
   await until(() => memory.responses.usedBytes === 0, "the release");
+});
+
+Deno.test("A connection that makes progress keeps contended memory, unlike one that trickles", () => {
+  for (const [direction, pool] of [["received", "requests"], ["sent", "responses"]] as const) {
+    const clock = new SimulatedClock();
+    const budget = memoryBudget();
+    const memory = new ConnectionMemory(budget, clock, { client: () => "a", admits: () => true, granted() {} });
+    if (direction === "sent") memory.setUnwritten(MIB);
+    else memory.reserve(MIB);
+    budget[pool].whenRoom("a", MIB, () => {});
+    for (const bytes of [PROGRESS_BYTES, PROGRESS_BYTES, PROGRESS_BYTES - 1]) {
+      clock.advance(FRAME_TIMEOUT_MS);
+      memory[direction].add(bytes);
+      assert.equal(memory.overdue(true) === null, bytes === PROGRESS_BYTES);
+    }
+  }
 });

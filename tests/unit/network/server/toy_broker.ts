@@ -4,6 +4,7 @@
  */
 
 import type { MemoryBudget } from "../../../../lib/base/memory_budget.ts";
+import { LimitHits } from "../../../../lib/base/observability/limit_hits.ts";
 import { createLogger } from "../../../../lib/base/observability/logger.ts";
 import { apiVersionsHandler } from "../../../../lib/broker/handlers/api_versions.ts";
 import {
@@ -98,7 +99,8 @@ export function toyBroker(
   const clock = new SimulatedClock();
   const { logged, logger } = loggedLines();
   const handled: RequestContext[] = [];
-  const dispatcher = new Dispatcher(toyHandlers(toys, handled), logger, { clock, memory });
+  const reportLimit = new LimitHits(clock, logger).report;
+  const dispatcher = new Dispatcher(toyHandlers(toys, handled), logger, { clock, memory, reportLimit });
   const services = connectionServices({ dispatcher, clock, logger, maxRequestBytes });
   const registry = new ConnectionRegistry(services, { ...noLimits, ...limits });
   const address = { name: "TOY", hostname: "127.0.0.1", port: 0, advertisedHost: "toy.example", advertisedPort: null };
