@@ -20,7 +20,8 @@ import { withWorkerCount } from "../lib/broker/workers/worker_plan.ts";
 import type { BrokerConfig } from "../lib/config/broker_config.ts";
 import { dataFoldersOf } from "../lib/config/data_folder_settings.ts";
 import { ListenerSecurity } from "../lib/config/listener_security.ts";
-import { spareDescriptor } from "../lib/volume/disk/machine.ts";
+import { AUTO_WORKER_BYTES, fitToMemory } from "../lib/config/memory_plan.ts";
+import { memoryLimit, spareDescriptor } from "../lib/volume/disk/machine.ts";
 import { realDisk } from "../lib/volume/disk/real_disk.ts";
 import { adviceIfFull } from "../lib/volume/isolation/ballast.ts";
 import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
@@ -81,10 +82,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   let broker: RunningBroker;
   try {
     const { healthAddress, savedSettings } = settings;
-    const config = withWorkerCount(
-      await unlessStopped(secured(settings, context), stopSignal),
-      navigator.hardwareConcurrency,
-    );
+    const config = await fitted(await unlessStopped(secured(settings, context), stopSignal));
     const setup = { module: Deno.mainModule, log, environment: context.environment, savedSettings };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
     const otlp = otlpSettingsOf(context.environment, logger);
@@ -129,6 +127,16 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   }
   logger.info("stopped");
   return true;
+}
+
+/** Returns the settings with the workers and budgets that fit this machine or container. @throws {Error} */
+async function fitted(given: BrokerConfig): Promise<BrokerConfig> {
+  const limitBytes = memoryLimit();
+  const fittingWorkers = Math.max(1, Math.floor(limitBytes / AUTO_WORKER_BYTES));
+  const config = withWorkerCount(given, Math.min(navigator.hardwareConcurrency, fittingWorkers));
+  if (limitBytes === Infinity) return config;
+  const { diskThreadCount } = await import("../lib/volume/isolation/volume_access.ts");
+  return fitToMemory(config, limitBytes, await diskThreadCount({ clock: systemClock, config }));
 }
 
 function adviceIfTaken(error: unknown): string {

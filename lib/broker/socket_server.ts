@@ -3,6 +3,7 @@
 import type { ReportLimit } from "../base/observability/limit_hits.ts";
 import type { MetricExport } from "../base/observability/metric_export.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
+import { bufferScale } from "../config/memory_plan.ts";
 import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
 import {
   type ConnectionLimits,
@@ -10,6 +11,7 @@ import {
   ConnectionRegistry,
 } from "../network/server/connection_registry.ts";
 import { Dispatcher } from "../network/server/dispatcher.ts";
+import { FrameBuffers } from "../network/server/frame_buffers.ts";
 import type { Authentication } from "../security/authentication/authentication.ts";
 import type { GuardedDisk } from "../volume/isolation/guarded_disk.ts";
 import { elementLimit } from "./client_limits.ts";
@@ -54,6 +56,7 @@ export function createSocketServer(
   const registry = new ConnectionRegistry(
     connectionServices({
       dispatcher,
+      buffers: new FrameBuffers(bufferScale(config)),
       clock,
       logger,
       counters,

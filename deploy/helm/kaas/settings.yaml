@@ -76,6 +76,10 @@ broker.session.timeout.ms:
   type: "int"
   wanted: "at least 100"
   least: 100
+buffer.memory.max.bytes:
+  type: "long"
+  wanted: "at least -1"
+  least: -1
 client.memory.max.bytes:
   type: "long"
   wanted: "at least 1048576"

@@ -4,6 +4,7 @@ import { connectStores } from "../../backup/store_thread.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { type Component, inOrder } from "../../base/lifecycle.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import { bufferScale } from "../../config/memory_plan.ts";
 import { withDeadline } from "../../storage/remote/object_store.ts";
 import { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -28,6 +29,7 @@ export function connectObjectStores(
   const reader = new RemoteReader(
     clock,
     (url, extent) => withDeadline(deadline, url, () => stores.extent(url, extent)),
+    bufferScale(config),
   );
   return { stores, reader, ...inOrder({ stop: close }, { stop: () => reader.clear() }) };
 }

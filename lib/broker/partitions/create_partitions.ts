@@ -11,8 +11,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
-import { FolderResources } from "../../storage/log/resources.ts";
-import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
+import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -82,7 +81,7 @@ export function storageResources(
   clock: Clock,
   batchThread: BatchThread,
   yielder: Yielder,
-  remote?: RemoteReader,
+  { remote, scale }: Pick<ResourceLimits, "remote" | "scale">,
 ): FolderResources {
   const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
     const turn = yielder.beforeNext();
@@ -94,6 +93,7 @@ export function storageResources(
   };
   return new FolderResources({
     remote,
+    scale,
     findByTime: (batch, query) => exclusively(() => batchThread.run("findByTime", [batch, query])),
     summarize: (batch) =>
       exclusively(() => batchThread.run("summarize", [batch])).catch((cause) => {

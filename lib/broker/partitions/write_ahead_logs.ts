@@ -5,7 +5,7 @@ import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { FormatUpgrade } from "../../cluster/membership/format_upgrade.ts";
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
-import { WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
+import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 
@@ -16,6 +16,8 @@ export interface WriteAheadLogsOptions {
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly resources: FolderResources;
+  /** The part of their full size that files may reach. A file's batches stay in memory until their write-back. */
+  readonly scale: number;
 }
 
 /** The write-back counts as behind for this long after commits have waited for it. */
@@ -44,6 +46,7 @@ export class WriteAheadLogs implements MembershipListener {
       nodeId,
       brokerEpoch: record.epoch,
       handles,
+      limits: { ...WAL_LIMITS, maxFileBytes: this.options.scale * WAL_LIMITS.maxFileBytes },
       counters: this.#countersOf(dataFolder),
       mayBegin: () => this.#format.upgrade(),
       roomBytes: () => space?.roomBytes ?? Infinity,

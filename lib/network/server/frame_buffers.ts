@@ -18,6 +18,9 @@ export class FrameBuffers {
   readonly #surplus = new Map<number, WeakRef<Uint8Array>[]>();
   #keptBytes = 0;
 
+  /** @param scale the part of {@link KEPT_BYTES} to use */
+  constructor(private readonly scale = 1) {}
+
   /** Bytes in the pool. */
   get keptBytes(): number {
     return this.#keptBytes;
@@ -36,8 +39,10 @@ export class FrameBuffers {
   give(buffer: Uint8Array): void {
     const { length } = buffer;
     // The budget counts the buffer as free from now on, so it cannot wait for the garbage collector.
-    if (length > LARGEST_KEPT_BYTES) return void (buffer.buffer as ArrayBuffer).transfer(0);
-    if (this.#keptBytes + length > KEPT_BYTES) return add(this.#surplus, length, new WeakRef(buffer));
+    if (length > Math.min(LARGEST_KEPT_BYTES, this.scale * KEPT_BYTES)) {
+      return void (buffer.buffer as ArrayBuffer).transfer(0);
+    }
+    if (this.#keptBytes + length > this.scale * KEPT_BYTES) return add(this.#surplus, length, new WeakRef(buffer));
     this.#keptBytes += length;
     add(this.#free, length, buffer);
   }

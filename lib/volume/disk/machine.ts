@@ -5,6 +5,7 @@
  */
 
 import { setPriority } from "node:os";
+import process from "node:process";
 import { systemClock, within } from "../../base/clock.ts";
 import { asDiskError } from "./system_errors.ts";
 
@@ -178,3 +179,9 @@ const awaited = new Set<string>();
 
 /** Referenced so that the garbage collector does not close them, which would release the locks. */
 const locked = new Map<string, Deno.FsFile>();
+
+/** Returns the memory limit of this process's cgroup, v1 or v2, in bytes. Infinity if none binds, or Deno cannot tell. */
+export function memoryLimit(): number {
+  const bytes = process.constrainedMemory?.() ?? 0;
+  return bytes > 0 && bytes < Deno.systemMemoryInfo().total ? bytes : Infinity;
+}

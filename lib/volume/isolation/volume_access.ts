@@ -25,9 +25,7 @@ export async function accessVolume(
   module: string | null,
 ): Promise<{ disk: GuardedDisk; locks: MachineLocks }> {
   if (module === null) return { disk: new GuardedDisk({ disk, clock, logger, config }), locks: machineLocks };
-  const isLocal = (folder: string) =>
-    within(clock, STATFS_TIMEOUT_MS, fileSystemOf(folder).then((kind) => kind === "local", () => false), false);
-  const areLocal = await Promise.all(dataFoldersOf(config).map(isLocal));
+  const areLocal = await localFolders({ clock, config });
   const starts: Promise<unknown>[] = [];
   const startThread = () => {
     const thread = new DiskThread(module, clock);
@@ -45,4 +43,16 @@ export async function accessVolume(
     disk: new GuardedDisk({ disk, clock, logger, config, pools, sparePool }),
     locks: control ? threadLocks(control) : machineLocks,
   };
+}
+
+/** Returns how many disk threads {@link accessVolume} starts. */
+export async function diskThreadCount(options: Pick<GuardedDiskOptions, "clock" | "config">): Promise<number> {
+  const areLocal = await localFolders(options);
+  return (areLocal[0] ? 0 : 2) + 2 * areLocal.filter((local) => !local).length;
+}
+
+function localFolders({ clock, config }: Pick<GuardedDiskOptions, "clock" | "config">): Promise<boolean[]> {
+  const isLocal = (folder: string) =>
+    within(clock, STATFS_TIMEOUT_MS, fileSystemOf(folder).then((kind) => kind === "local", () => false), false);
+  return Promise.all(dataFoldersOf(config).map(isLocal));
 }

@@ -190,16 +190,19 @@ class Production {
     const log = this.broker.partitions.get(topic.name, reply.index)?.log();
     if (log instanceof Promise) {
       return log.then((opened) => {
-        if (typeof opened === "number") this.#refuse(write, this.#unlessDeleted(topic, opened));
+        if (typeof opened === "number") return this.#refuse(write, this.#unlessDeleted(topic, opened));
+        return this.#whenRoom(opened, write) ?? undefined;
       });
     }
-    if (typeof log === "object") {
-      // Backpressure: if the volume is slower than the producers, their connections wait.
-      const room = log.whenRoom();
-      return room && this.#waitForRoom(room, write);
-    }
+    if (typeof log === "object") return this.#whenRoom(log, write);
     if (log !== undefined && log !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return null;
     return this.broker.handovers.settled(topic.name, reply.index)?.then(() => this.#whenWritable(write)) ?? null;
+  }
+
+  /** Backpressure: if the volume is slower than the producers, their connections wait. */
+  #whenRoom(log: PartitionLog, write: Write): Promise<void> | null {
+    const room = log.whenRoom();
+    return room && this.#waitForRoom(room, write);
   }
 
   async #waitForRoom(room: Promise<unknown>, write: Write): Promise<void> {

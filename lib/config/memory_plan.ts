@@ -1,0 +1,64 @@
+/** Divides the memory limit of a container among a broker's budgets. Pure. Sizes are bytes. */
+
+import { DEFAULT_BUDGET_BYTES } from "../base/memory_budget.ts";
+import type { BrokerConfig } from "./broker_config.ts";
+
+const MIB = 1 << 20;
+/** The runtime's code, the helper threads that come and go, and the kernel's memory for sockets and files. */
+const PROCESS_BYTES = 80 * MIB;
+/** An idle worker, and a disk thread, with their young generations. */
+const WORKER_BYTES = 80 * MIB;
+const DISK_THREAD_BYTES = 24 * MIB;
+/** With less for its budgets, a worker has no room for a few batches of the default size. */
+const MIN_BUDGETS_BYTES = 96 * MIB;
+/** A worker's caches, buffers, write-ahead log and garbage at their full sizes. */
+const FULL_BUFFER_BYTES = 1536 * MIB;
+const GARBAGE_PART = 1 / 3;
+/** A request may exceed its pool, and is then in memory twice: as a frame, and as records that wait for the volume. */
+const REQUEST_PART = 3 / 8;
+/** `num.workers=auto` starts a worker for each so many bytes at most. */
+export const AUTO_WORKER_BYTES = 1024 * MIB;
+
+/**
+ * Returns the settings with defaults that fit. Settings that were given stay.
+ * @param diskThreads of each worker
+ * @throws {Error} if the limit is too small
+ */
+export function fitToMemory(config: BrokerConfig, limitBytes: number, diskThreads: number): BrokerConfig {
+  const { workers } = config;
+  const fixedBytes = PROCESS_BYTES + workers * (WORKER_BYTES + diskThreads * DISK_THREAD_BYTES);
+  const leastBytes = fixedBytes + workers * MIN_BUDGETS_BYTES;
+  if (limitBytes < leastBytes) {
+    const need = `this broker needs at least ${leastBytes / MIB} MiB${workers > 1 ? ", or fewer workers" : ""}`;
+    throw new Error(`the memory limit is ${Math.floor(limitBytes / MIB)} MiB, and ${need}`);
+  }
+  const budgetsBytes = (limitBytes - fixedBytes) / workers;
+  const scale = budgetsBytes / (DEFAULT_BUDGET_BYTES + FULL_BUFFER_BYTES);
+  const requestBytes = Math.floor(REQUEST_PART * budgetsBytes);
+  const shrinking = [
+    "client.memory.max.bytes",
+    "log.cleaner.dedupe.buffer.size",
+    "max.unauthenticated.connections",
+  ] as const;
+  return config.with({
+    ...scale < 1 && Object.fromEntries(shrinking.map((name) => [name, Math.floor(scale * config.get(name))])),
+    ...requestBytes < config.get("socket.request.max.bytes") && { "socket.request.max.bytes": requestBytes },
+    "buffer.memory.max.bytes": Math.floor(scale * FULL_BUFFER_BYTES),
+    ...config.given(),
+  });
+}
+
+/** Returns the part of its full size that each cache and buffer gets, if there are so many `copies`; 1 at most. */
+export function bufferScale(config: BrokerConfig, copies = 1): number {
+  return Math.min(bufferBytes(config) / copies / FULL_BUFFER_BYTES, 1);
+}
+
+/** Returns by how much a worker's memory may grow between garbage collections; Infinity leaves that to V8. */
+export function maxGarbageBytes(config: BrokerConfig): number {
+  return GARBAGE_PART * bufferBytes(config);
+}
+
+function bufferBytes(config: BrokerConfig): number {
+  const bytes = config.get("buffer.memory.max.bytes");
+  return bytes > 0 ? Math.max(bytes, MIN_BUDGETS_BYTES / 2) : Infinity;
+}
