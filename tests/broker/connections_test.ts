@@ -66,6 +66,7 @@ Deno.test("Frames that nobody can answer close their own connection alone, with 
     ["the front of a TLS handshake", Uint8Array.from([0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3])],
   ];
   assert.ok(!served.has(52) && !served.has(999));
+  const isClosure = (message: string) => message.startsWith("connection closed: ");
   for (const [index, [what, bytes]] of wrong.entries()) {
     const bystander = await wire.connect();
     const victim = await wire.connect();
@@ -73,9 +74,9 @@ Deno.test("Frames that nobody can answer close their own connection alone, with 
     await victim.sendBytes(bytes);
     assert.equal(await victim.receiveFrame(), null, `${what}: no reply`);
     await assertServed(bystander);
-    assert.equal(warnings().length, index + 1, `${what}: ${warnings().at(-1)}`);
+    assert.equal(warnings().filter(isClosure).length, index + 1, `${what}: ${warnings().at(-1)}`);
   }
-  assert.ok(warnings().every((message) => message.startsWith("connection closed: ")));
+  assert.deepEqual(warnings().filter((message) => !isClosure(message)), ["a client has reached a limit"]);
 });
 
 Deno.test("What was asked before a bad frame is answered before the connection closes", async () => {

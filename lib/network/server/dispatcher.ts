@@ -63,7 +63,7 @@ const LARGE_BYTES = 2 << 20;
 const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
-/** A client that holds more than the whole pool gets no response that takes more memory than this. */
+/** A client that holds twice the pool gets no response that takes more memory than this. */
 const SMALL_RESPONSE_BYTES = 64 << 10;
 
 /** An exchange's view of its connection. */
@@ -389,7 +389,7 @@ export class Dispatcher {
    */
   #isExcessive({ client, memory }: Exchange, writer: Writer): boolean {
     const { held, limitBytes } = this.memory.responses;
-    return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > limitBytes;
+    return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > 2 * limitBytes;
   }
 
   #tryWrite(exchange: Exchange, writer: Writer): boolean {

@@ -169,6 +169,7 @@ class FetchOperation {
         signal: this.context.signal,
       });
       if (end === "gone" && this.context.signal.reason !== CONNECTION_CLOSING) return replyOf(ErrorCode.NONE, 0, []);
+      this.#shrinkTo(maxResponseBytes(this.broker, this.context, this.#params.maxBytes));
       fetchResult = await this.read();
       // A topic that was deleted during the wait is reported at once.
       if (end !== "bytes" || fetchResult.unknown > first.unknown) break;
@@ -184,8 +185,12 @@ class FetchOperation {
       return this.#replyWith(fetchResult);
     }
     fetchResult.release();
-    this.#params = { ...this.#params, maxBytes: Math.min(this.#params.maxBytes, fetchResult.bytes) };
+    this.#shrinkTo(fetchResult.bytes);
     return deferReply(this.#replyOnceReserved(memory));
+  }
+
+  #shrinkTo(maxBytes: number): void {
+    if (maxBytes < this.#params.maxBytes) this.#params = { ...this.#params, maxBytes };
   }
 
   async #replyOnceReserved(memory: RecordsMemory): Promise<Reply<FetchResponse>> {

@@ -192,11 +192,14 @@ class ShareFetchOperation {
     const isStrict = shareAcquireMode === AcquireMode.recordLimit;
     const isWanted = () => this.#isWanted();
     // Records are locked as they are read, so the wait for memory comes before their size is known.
-    const batchBytes = open.reduce(
+    const allowedBytes = open.reduce(
       (most, { topicId }) => Math.max(most, broker.topics.getById(topicId)?.settings["max.message.bytes"] ?? 0),
       0,
     );
-    if (batchBytes > broker.memory.responses.roomFor(clientOf(context)) / 2) {
+    const pool = broker.memory.responses;
+    // Topics often allow far larger batches than they have.
+    const batchBytes = Math.min(allowedBytes, Math.floor(pool.limitBytes / 16));
+    if (batchBytes > pool.roomFor(clientOf(context)) / 2) {
       using memory = new RecordsMemory(broker, context, batchBytes);
       if (await memory.wait === false) return;
     }
