@@ -32,7 +32,8 @@ function accepted(request: () => Promise<number>): Promise<void> {
 }
 
 Deno.test("Heavy use", { ignore: !brokersAreOwned }, async (t) => {
-  const [port, saslPort] = [freePort(), freePort()];
+  const port = freePort();
+  const saslPort = freePort();
   const listeners = `PLAINTEXT://127.0.0.1:${port},SASL_PLAINTEXT://127.0.0.1:${saslPort}`;
   const broker = await startBroker({
     port,

@@ -1,6 +1,7 @@
 /** A broker in a memory cgroup. Needs the right to create a cgroup below that of the test. */
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
@@ -34,7 +35,7 @@ function hasCgroups(): boolean {
   return cgroup !== null;
 }
 
-const ignore = !brokersAreOwned || !brokerIsKaas || !hasCgroups();
+const ignore = !brokersAreOwned || !brokerIsKaas || !("constrainedMemory" in process) || !hasCgroups();
 
 Deno.test("A broker refuses a memory limit that is too small", { ignore }, async () => {
   using cgroup = cgroupOf("255M")!;
