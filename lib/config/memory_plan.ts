@@ -8,7 +8,7 @@ const MIB = 1 << 20;
 const PROCESS_BYTES = 80 * MIB;
 /** An idle worker, and a disk thread, with their young generations. */
 const WORKER_BYTES = 80 * MIB;
-const DISK_THREAD_BYTES = 24 * MIB;
+const DISK_THREAD_BYTES = 40 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
 /** A worker's caches, buffers, write-ahead log and garbage at their full sizes. */
@@ -58,7 +58,12 @@ export function maxGarbageBytes(config: BrokerConfig): number {
   return GARBAGE_PART * bufferBytes(config);
 }
 
-function bufferBytes(config: BrokerConfig): number {
+/** Returns how many further disk threads a queue may start while the volume is slow. */
+export function affordableSpareThreads(config: Pick<BrokerConfig, "get">): number {
+  return Math.floor(bufferBytes(config) / 2 / DISK_THREAD_BYTES);
+}
+
+function bufferBytes(config: Pick<BrokerConfig, "get">): number {
   const bytes = config.get("buffer.memory.max.bytes");
   return bytes > 0 ? Math.max(bytes, MIN_BUDGETS_BYTES / 2) : Infinity;
 }

@@ -44,7 +44,7 @@ Deno.test("A broker refuses a memory limit that is too small", { ignore }, async
 });
 
 Deno.test("A broker slows down clients that send more at once than its memory limit", { ignore }, async () => {
-  using cgroup = cgroupOf("352M")!;
+  using cgroup = cgroupOf("416M")!;
   const broker = await startBroker({ wrapper: cgroup.wrapper });
   await using _ = { [Symbol.asyncDispose]: broker.stop };
   using admin = await RawClient.connect(broker.port);

@@ -11,6 +11,7 @@ import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import { affordableSpareThreads } from "../../config/memory_plan.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
@@ -77,6 +78,7 @@ export class GuardedDisk implements Disk {
         threads: pool ? POOL_THREADS : threads,
         clock,
         sparePool,
+        affordablePools: affordableSpareThreads(config),
         isQuiet,
         hungMs,
         onHung: this.#onHung,

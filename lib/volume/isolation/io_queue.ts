@@ -48,6 +48,8 @@ export interface IoQueueOptions {
   readonly isQuiet?: boolean;
   /** Returns the same volume with a new thread pool. */
   readonly sparePool?: () => DiskPool;
+  /** How many spare pools the memory allows. */
+  readonly affordablePools?: number;
   /** Called when an operation has become hung, and when it has returned after all. */
   onHung(operation: Operation<unknown>, isHung: boolean): void;
 }
@@ -103,8 +105,7 @@ export class IoQueue {
   /** Returns whether a scope is hung, or cannot get a thread because all are hung. */
   isHung(scope: string): boolean {
     if (this.#hung === 0) return false;
-    const { threads, sparePool } = this.options;
-    return this.#hung === threads + (sparePool ? MAX_SPARE_POOLS * POOL_THREADS : 0) ||
+    return this.#hung === this.options.threads + this.#maxSparePools * POOL_THREADS ||
       (this.#scopes.get(scope)?.hung ?? 0) > 0;
   }
 
@@ -129,6 +130,11 @@ export class IoQueue {
     this.#ticker = null;
   }
 
+  get #maxSparePools(): number {
+    const { sparePool, affordablePools = Infinity } = this.options;
+    return sparePool ? Math.min(affordablePools, MAX_SPARE_POOLS) : 0;
+  }
+
   #dispatch(): void {
     while (this.#ready.length > 0) {
       const pool = this.#poolFor(this.#ready[0].operation);
@@ -147,7 +153,7 @@ export class IoQueue {
     const usable = pools.filter(({ disk, free }) => free > 0 && !disk.isBlocked);
     if (usable.length > 0) return usable.find(({ disk }) => disk === preferred) ?? usable[0];
     // The last resort is a blocked pool: an operation must be running to be reported as hung.
-    if (sparePool === undefined || pools.length > MAX_SPARE_POOLS) return pools.find(({ free }) => free > 0);
+    if (sparePool === undefined || pools.length > this.#maxSparePools) return pools.find(({ free }) => free > 0);
     pools.push({ disk: sparePool(), free: POOL_THREADS });
     return pools.at(-1);
   }

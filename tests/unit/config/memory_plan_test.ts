@@ -2,13 +2,13 @@
 
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { bufferScale, fitToMemory, maxGarbageBytes } from "../../../lib/config/memory_plan.ts";
+import { affordableSpareThreads, bufferScale, fitToMemory, maxGarbageBytes } from "../../../lib/config/memory_plan.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 
 const MIB = 1 << 20;
 
 Deno.test("A limit that is too small is refused with the least that would do", () => {
-  for (const [workers, diskThreads, least] of [[1, 0, 256], [1, 4, 352], [3, 4, 896]]) {
+  for (const [workers, diskThreads, least] of [[1, 0, 256], [1, 4, 416], [3, 4, 1088]]) {
     const config = BrokerConfig.of({ "num.workers": `${workers}` });
     assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
     assert.equal(fitToMemory(config, least * MIB, diskThreads).get("client.memory.max.bytes"), 48 * MIB);
@@ -22,6 +22,7 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
   assert.equal(small.get("socket.request.max.bytes"), 36 * MIB);
   assert.equal(maxGarbageBytes(small), 16 * MIB);
   assert.equal(new FolderResources({ scale: bufferScale(small) }).at("data/t/0").tails.maxPendingBytes, 8 * MIB);
+  assert.equal(affordableSpareThreads(small), 0);
   const large = fitToMemory(config, 16_384 * MIB, 0);
   for (const name of ["client.memory.max.bytes", "socket.request.max.bytes"] as const) {
     assert.equal(large.get(name), config.get(name));

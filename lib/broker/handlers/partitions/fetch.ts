@@ -6,7 +6,9 @@
  *
  * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
  */
+import { clientOf } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { MemoryReservation } from "../../../base/memory_budget.ts";
 import {
   CONNECTION_CLOSING,
   deferReply,
@@ -114,10 +116,22 @@ class FetchOperation {
 
   #readOnce(): FetchResult | Promise<FetchResult> {
     const { broker, session: { session } } = this;
-    if (session === null) return readPartitions(broker, this.#params, this.#requested);
+    if (session === null) return this.#readCharged(this.#requested);
     const active = session.active(`${this.#conditions} ${this.access.version}`, broker.clock.monotonicMs());
     this.#activations = session.activations;
-    return readPartitions(broker, this.#params, active);
+    return this.#readCharged(active);
+  }
+
+  /** Many fetches can read from the volume at once, so their records are charged as they arrive. */
+  #readCharged(wanted: readonly FetchPartition[]): FetchResult | Promise<FetchResult> {
+    const { broker, context } = this;
+    let memory: MemoryReservation | undefined;
+    const fetchResult = readPartitions(broker, this.#params, wanted, (bytes) => {
+      memory ??= new MemoryReservation(broker.memory.responses);
+      memory.resize(bytes, clientOf(context));
+      return maxResponseBytes(broker, context, this.#params.maxBytes);
+    });
+    return fetchResult instanceof Promise ? fetchResult.finally(() => memory?.release()) : fetchResult;
   }
 
   read(): FetchResult | Promise<FetchResult> {

@@ -80,11 +80,15 @@ export class FetchResult {
   }
 }
 
-/** Reads each partition once, without waiting for new records. */
+/**
+ * Reads each partition once, without waiting for new records.
+ * @param hold is told the bytes so far after each wait for the volume, and returns the new limit of the response
+ */
 export function readPartitions(
   broker: Broker,
   params: FetchParams,
   wanted: readonly FetchPartition[],
+  hold?: (bytes: number) => number,
 ): FetchResult | Promise<FetchResult> {
   const fetchResult = new FetchResult(wanted);
   const rest = wanted[Symbol.iterator]();
@@ -94,6 +98,7 @@ export function readPartitions(
       if (part instanceof Promise) {
         return part.then((settled) => {
           add(fetchResult, settled);
+          if (hold) params = { ...params, maxBytes: hold(fetchResult.bytes) };
           return proceed();
         }, (error) => {
           fetchResult.release();
