@@ -20,8 +20,8 @@ const parts = {
   responses: 8 / 48,
   /** Groups, their offsets, and transactional ids. */
   coordinators: 24 / 48,
-  console: 2 / 48,
-  fetchSessions: 5 / 48,
+  console: 1.75 / 48,
+  fetchSessions: 5.25 / 48,
   /** Batches that wait for the helper thread. Most lie in request frames, so this part is not additional. */
   decompression: 8 / 48,
   /** The growth of read buffers beyond their first size. */

@@ -11,6 +11,8 @@ const WORKER_BYTES = 80 * MIB;
 const DISK_THREAD_BYTES = 40 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
+/** Half of any more, up to this, is left for the freed memory that the C library's allocator keeps. */
+const MAX_SLACK_BYTES = 256 * MIB;
 /** A worker's caches, buffers, write-ahead log and garbage at their full sizes. */
 const FULL_BUFFER_BYTES = 1536 * MIB;
 const GARBAGE_PART = 1 / 3;
@@ -32,7 +34,8 @@ export function fitToMemory(config: BrokerConfig, limitBytes: number, diskThread
     const need = `this broker needs at least ${leastBytes / MIB} MiB${workers > 1 ? ", or fewer workers" : ""}`;
     throw new Error(`the memory limit is ${Math.floor(limitBytes / MIB)} MiB, and ${need}`);
   }
-  const budgetsBytes = (limitBytes - fixedBytes) / workers;
+  const surplusBytes = (limitBytes - leastBytes) / workers;
+  const budgetsBytes = MIN_BUDGETS_BYTES + surplusBytes - Math.min(surplusBytes / 2, MAX_SLACK_BYTES);
   const scale = budgetsBytes / (DEFAULT_BUDGET_BYTES + FULL_BUFFER_BYTES);
   const requestBytes = Math.floor(REQUEST_PART * budgetsBytes);
   const shrinking = [
@@ -60,7 +63,7 @@ export function maxGarbageBytes(config: BrokerConfig): number {
 
 /** Returns how many further disk threads a queue may start while the volume is slow. */
 export function affordableSpareThreads(config: Pick<BrokerConfig, "get">): number {
-  return Math.floor(bufferBytes(config) / 2 / DISK_THREAD_BYTES);
+  return Math.floor(bufferBytes(config) / 4 / DISK_THREAD_BYTES);
 }
 
 function bufferBytes(config: Pick<BrokerConfig, "get">): number {
