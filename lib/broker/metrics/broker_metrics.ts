@@ -33,11 +33,12 @@ import { PartitionMetrics } from "./partition_metrics.ts";
 import { PartitionSizes } from "./partition_sizes.ts";
 import { RequestMetrics } from "./request_metrics.ts";
 import { requestTracer } from "./request_spans.ts";
-import { TopicTraffic } from "./topic_traffic.ts";
+import type { TopicTraffic } from "./topic_traffic.ts";
 
 const RATE_INTERVAL_MS = 2000;
 
 export interface BrokerMetricsOptions {
+  readonly traffic: TopicTraffic;
   readonly config: BrokerConfig;
   readonly guardedDisk: GuardedDisk;
   readonly membership: Membership;
@@ -71,7 +72,6 @@ export interface Measurements {
 
 export interface BrokerMetrics extends Component {
   readonly requests: RequestMetrics;
-  readonly traffic: TopicTraffic;
   readonly telemetry: ClientTelemetry;
   readonly measurements: Measurements;
 }
@@ -86,7 +86,7 @@ export function createBrokerMetrics(
   const { nodeId } = membership;
   const { otlp } = exported;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
-  const traffic = new TopicTraffic();
+  const { traffic } = options;
   const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
@@ -118,7 +118,6 @@ export function createBrokerMetrics(
   return {
     ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),
     requests,
-    traffic,
     telemetry: new ClientTelemetry({ nodeId, clock, random, config, receiver: otlp?.takesMetrics ? otlp : null }),
     measurements: {
       probe,

@@ -79,6 +79,8 @@ class Traffic {
 
 /** The traffic of all topics. */
 export class TopicTraffic {
+  /** Grows with every request that writes or reads a topic. */
+  activity = 0;
   readonly #topics = new Map<string, Traffic>();
   /** The counts of deleted topics, kept so that the totals never decrease. */
   readonly #deleted = new Traffic(new Labels({}));
@@ -89,6 +91,7 @@ export class TopicTraffic {
 
   /** Returns the counters of a topic. It must exist: clients must not be able to add names. */
   of(topic: string): Traffic {
+    this.activity++;
     let traffic = this.#topics.get(topic);
     if (traffic === undefined) this.#topics.set(topic, traffic = new Traffic(new Labels({ topic })));
     return traffic;

@@ -8,6 +8,8 @@
  *   segments is not assigned while some broker may still lead it.
  * - A partition moves only if its broker died or drains, it stalled, the move improves the balance, or another leader
  *   is preferred.
+ * - When balancing by count, the brokers' counts come to differ by one at most: first in each topic, and then in total.
+ *   Manually chosen leaders stay, and so do replica lists while one of their brokers is away.
  * - A partition with a replica list goes to a broker outside it only if none in it can take it.
  * - A partition does not return to a broker on which it has just stalled, unless it has stalled on all others too.
  * - Nothing changes while no broker is alive.
@@ -25,13 +27,15 @@ import type { BalancePolicy } from "../membership/balance_policy.ts";
 import type { BrokerRegistration } from "../membership/broker_record.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
-import { hasReplicaList, type ListedBroker, ReplicaLists } from "./replica_lists.ts";
+import { hasReplicaList, type ListedBroker, ReplicaLists, withFirst } from "./replica_lists.ts";
 import { Vacancies } from "./vacancies.ts";
 
 /** A broker as the planner needs it. */
 export interface PlannedBroker extends ListedBroker {
   readonly alive: boolean;
   readonly draining: boolean;
+  /** Whether the broker is drained because the others cannot reach it. */
+  readonly unreachable?: boolean;
   /**
    * Whether the broker has yet to apply its first assignment. A partition that moved there would wait for the start.
    */
@@ -117,9 +121,10 @@ export function planAssignment(input: PlanInput): Assignment | null {
     assignmentVersion: (previous?.assignmentVersion ?? 0) + 1,
     generatedAt: time,
     controller: controller.name,
-    brokers: brokers.map(({ id, alive, draining, brokerEpoch, changes }) => ({
+    brokers: brokers.map(({ id, alive, draining, unreachable, brokerEpoch, changes }) => ({
       id,
       health: alive ? (draining ? "draining" : "alive") : "dead",
+      ...unreachable && { unreachable },
       lastSeen: time,
       brokerEpoch,
       changes,
@@ -156,12 +161,22 @@ function choiceOf(wanted: readonly string[]): Pick<PartitionAssignment, "preferr
 
 type TopicOrKind = Pick<PlannedTopic, "name" | "partitionCount"> & Partial<PlannedTopic>;
 
+/** The positions of a topic's entries in a plan. */
+interface TopicRange {
+  readonly topic: string;
+  readonly start: number;
+  readonly end: number;
+}
+
 class Plan {
   /** The positions, ascending, of the entries that {@link all} has examined. All others are settled. */
   visited: readonly number[] = [];
   readonly #brokers: ReadonlyMap<string, PlannedBroker>;
   readonly #eligible: readonly string[];
   readonly #load: Map<string, number>;
+  /** By topic and broker: the partitions, for the topics in which this plan has changed that. */
+  readonly #spreads = new Map<string, Map<string, number>>();
+  readonly #ranges: TopicRange[] = [];
   readonly #given = new Map<string, PlannedBroker["given"][number]>();
   /** The partitions in `#given`, for a lookup without building a string key. */
   readonly #released: PartitionMap<TopicPartition>;
@@ -197,7 +212,7 @@ class Plan {
   /** Returns the entries for all partitions of `topics`, in order. */
   all(topics: readonly TopicOrKind[]): PartitionAssignment[] {
     const ids = new Map(this.input.previous?.topics?.map(({ name, topicId }) => [name, topicId]));
-    if (this.#isSteady(topics, ids)) return this.#visitUnsettled();
+    if (this.#isSteady(topics, ids)) return this.#visitUnsettled(topics);
     const entries = this.#visitAll(topics, ids);
     this.visited = entries.map((_, at) => at);
     return entries;
@@ -222,12 +237,16 @@ class Plan {
   }
 
   /** In a steady cluster, gives the result of `#visitAll` without reading the settled entries. */
-  #visitUnsettled(): PartitionAssignment[] {
+  #visitUnsettled(topics: readonly TopicOrKind[]): PartitionAssignment[] {
     const index = indexOf(this.held);
+    for (const { name: topic, partitionCount } of topics) {
+      const start = index.positionOf(topic, 0)!;
+      this.#ranges.push({ topic, start, end: start + partitionCount });
+    }
     for (const id of index.leaders()) this.#load.set(id, index.countOf(id));
     for (const entry of index.moving()) {
-      this.#count(entry.broker, entry, -1);
-      this.#count(entry.moveTo!, entry, 1);
+      this.#addLoad(entry.broker, entry, -1);
+      this.#addLoad(entry.moveTo!, entry, 1);
     }
     const requested = [...this.#given.values(), ...this.input.chosen!];
     const positions = requested.flatMap(({ topic, partition }) => index.positionOf(topic, partition) ?? []);
@@ -239,7 +258,7 @@ class Plan {
 
   /** @param ids the topic ids of the previous assignment, by name */
   #visitAll(topics: readonly TopicOrKind[], ids: ReadonlyMap<string, string>): PartitionAssignment[] {
-    for (const entry of this.held) this.#count(entry.moveTo ?? entry.broker, entry, 1);
+    for (const entry of this.held) this.#addLoad(entry.moveTo ?? entry.broker, entry, 1);
     const before = indexOf(this.held);
     const entries: PartitionAssignment[] = [];
     const added = new Set<PartitionAssignment>();
@@ -249,10 +268,12 @@ class Plan {
       // Added partitions inherit the replication factor of partition 0.
       const model = isAnother ? undefined : before.get(name, 0);
       const factor = model === undefined ? replicationFactor : model.replicas?.length ?? model.factor ?? 1;
+      const start = entries.length;
+      if (isAnother) this.#spreads.set(name, new Map());
       for (let partition = 0; partition < partitionCount; partition++) {
         const entry = before.get(name, partition);
         if (entry !== undefined) found++;
-        if (entry !== undefined && isAnother) this.#count(entry.moveTo ?? entry.broker, entry, -1);
+        if (entry !== undefined && isAnother) this.#addLoad(entry.moveTo ?? entry.broker, entry, -1);
         if (entry !== undefined && !isAnother) entries.push(this.#next(entry));
         else if (this.input.epochOnDisk(name, partition) < 0 || !this.input.mayBeLed()) {
           const first = this.#first(name, partition, factor);
@@ -260,6 +281,7 @@ class Plan {
           added.add(first);
         }
       }
+      this.#ranges.push({ topic: name, start, end: entries.length });
     }
     if (found < this.held.length) this.#uncountDeleted(topics);
     const lists = new ReplicaLists(entries, this.input.brokers, this.#eligible);
@@ -272,7 +294,7 @@ class Plan {
   #uncountDeleted(topics: readonly Pick<PlannedTopic, "name" | "partitionCount">[]): void {
     const counts = new Map(topics.map(({ name, partitionCount }) => [name, partitionCount]));
     for (const entry of this.held) {
-      if (entry.partition >= (counts.get(entry.topic) ?? 0)) this.#count(entry.moveTo ?? entry.broker, entry, -1);
+      if (entry.partition >= (counts.get(entry.topic) ?? 0)) this.#addLoad(entry.moveTo ?? entry.broker, entry, -1);
     }
   }
 
@@ -300,30 +322,90 @@ class Plan {
       next[at] = this.#moved(entry, preferred);
       room--;
     }
-    const loads = () => this.#eligible.map((id) => this.#loadOf(id));
-    const tolerance = this.#tolerance(loads());
-    const isEven = () => Math.max(...loads()) - Math.min(...loads()) <= tolerance;
-    if (isEven()) return room;
-    for (const at of this.#heaviestFirst(next)) {
+    return this.byLoad ? this.#balanceLoads(next, room) : this.#balanceCounts(next, room);
+  }
+
+  #balanceLoads(next: PartitionAssignment[], room: number): number {
+    const loadOf = (id: string) => this.#loadOf(id);
+    const total = this.#eligible.reduce((sum, id) => sum + loadOf(id), 0);
+    const tolerance = TOLERATED_UNEVENNESS * total / this.#eligible.length;
+    if (this.#unevenness(loadOf) <= tolerance) return room;
+    // Moving heavy partitions first takes fewer moves.
+    const costs = next.map((entry) => this.#costOf(entry));
+    for (const at of [...next.keys()].sort((a, b) => costs[b] - costs[a] || a - b)) {
       if (room <= 0) break;
       const entry = next[at];
-      if (entry.moveTo !== undefined || draining.includes(entry.broker) || this.#home(entry) === entry.broker) continue;
-      const target = this.#leastLoaded(this.#candidates(entry));
-      const difference = this.#loadOf(entry.broker) - this.#loadOf(target);
+      if (entry.moveTo !== undefined || this.#home(entry) === entry.broker) continue;
+      const target = this.#leastLoaded(entry.topic, this.#candidates(entry));
+      const difference = loadOf(entry.broker) - loadOf(target);
       // After the move, the target must not have more load than the source.
-      if (difference <= tolerance || difference < 2 * this.#costOf(entry)) continue;
+      if (difference <= tolerance || difference < 2 * costs[at]) continue;
       next[at] = this.#moved(entry, target);
       room--;
-      if (isEven()) break;
+      if (this.#unevenness(loadOf) <= tolerance) break;
     }
     return room;
   }
 
-  /** Returns the indexes of `entries` by descending cost: moving heavy partitions first takes fewer moves. */
-  #heaviestFirst(entries: readonly PartitionAssignment[]): Iterable<number> {
-    if (!this.byLoad) return entries.keys();
-    const costs = entries.map((entry) => this.#costOf(entry));
-    return [...entries.keys()].sort((a, b) => costs[b] - costs[a] || a - b);
+  /**
+   * Evens out each topic, and then the totals. A broker with two partitions more than another has more of some topic,
+   * and moving a partition of that topic keeps the topic even.
+   */
+  #balanceCounts(next: PartitionAssignment[], room: number): number {
+    const listed = indexOf(this.held).replicas();
+    const mayRelist = listed.length > 0 && listed.every((id) => this.#usable(id) && !this.#unfit.has(id));
+    for (const range of this.#ranges) {
+      room = this.#evenOut(next, room, { ...range, mayRelist, countOf: (id) => this.#countIn(range.topic, id) });
+    }
+    const all = { start: 0, end: next.length, countOf: (id: string) => this.#loadOf(id) };
+    room = this.#evenOut(next, room, { ...all, mayRelist: false });
+    return mayRelist ? this.#evenOut(next, room, { ...all, mayRelist }) : room;
+  }
+
+  /**
+   * Moves entries of a range away from the brokers with the highest counts, while that makes the counts more even.
+   * @param goal `mayRelist` says whether a replica list may get another first broker
+   */
+  #evenOut(
+    next: PartitionAssignment[],
+    room: number,
+    goal: Omit<TopicRange, "topic"> & { readonly mayRelist: boolean; countOf(id: string): number },
+  ): number {
+    const { start, end, mayRelist, countOf } = goal;
+    const isDone = () => room <= 0 || this.#unevenness(countOf) <= 1;
+    if (isDone()) return room;
+    const byCount = (a: string, b: string) => countOf(a) - countOf(b) || this.#loadOf(a) - this.#loadOf(b);
+    const targetsOf = (entry: PartitionAssignment) => {
+      const { topic, broker, preferred } = entry;
+      const isAtHome = this.#home(entry) === broker;
+      if (isAtHome && (preferred !== undefined || !mayRelist)) return [];
+      return this.#candidates(isAtHome ? { ...entry, replicas: undefined } : entry).filter((id) =>
+        !this.#unfit.has(id) && countOf(broker) - countOf(id) > 1 &&
+        this.#countIn(topic, id) < this.#countIn(topic, broker)
+      );
+    };
+    // Where the search for a movable entry goes on, for each broker that may have one left.
+    const positions = new Map(this.#eligible.map((id) => [id, start]));
+    while (positions.size > 0 && !isDone()) {
+      const source = [...positions.keys()].sort(byCount).at(-1)!;
+      let at = positions.get(source)!;
+      while (at < end && (next[at].broker !== source || isMoving(next[at]) || targetsOf(next[at]).length === 0)) at++;
+      positions.set(source, at);
+      if (at === end) positions.delete(source);
+      else {
+        const entry = next[at];
+        const [target] = targetsOf(entry).sort(byCount);
+        const list = this.#home(entry) === source && { replicas: withFirst(entry.replicas!, target, this.#brokers) };
+        next[at] = this.#moved({ ...entry, ...list }, target);
+        room--;
+      }
+    }
+    return room;
+  }
+
+  #unevenness(amountOf: (id: string) => number): number {
+    const amounts = this.#eligible.map(amountOf);
+    return Math.max(...amounts) - Math.min(...amounts);
   }
 
   #moved(entry: PartitionAssignment, target: string): PartitionAssignment {
@@ -334,7 +416,7 @@ class Plan {
 
   #first(topic: string, partition: number, factor: number): PartitionAssignment {
     const wanted = this.input.wanted(topic, partition);
-    const broker = wanted?.find((id) => this.#eligible.includes(id)) ?? this.#leastLoaded();
+    const broker = wanted?.find((id) => this.#eligible.includes(id)) ?? this.#leastLoaded(topic);
     this.#count(broker, { topic, partition }, 1);
     const epoch = Math.max(this.input.epochOnDisk(topic, partition) + 1, this.input.firstLeaderEpoch ?? 0);
     return {
@@ -433,7 +515,7 @@ class Plan {
   }
 
   #successor(entry: PartitionAssignment): string {
-    return this.#home(entry) ?? this.#leastLoaded(this.#candidates(entry));
+    return this.#home(entry) ?? this.#leastLoaded(entry.topic, this.#candidates(entry));
   }
 
   /** Returns a broker of the partition's list, if its leader is not in the list and one there can lead. */
@@ -444,15 +526,20 @@ class Plan {
   /** Returns the least loaded candidate other than the leader, or the leader if it is the only one. */
   #other(entry: PartitionAssignment): string {
     const others = this.#candidates(entry).filter((id) => id !== entry.broker);
-    return others.length === 0 ? entry.broker : this.#leastLoaded(others);
+    return others.length === 0 ? entry.broker : this.#leastLoaded(entry.topic, others);
   }
 
-  /** Unfit brokers are chosen last, however low their load is. */
-  #leastLoaded(among: readonly string[] = this.#eligible): string {
+  /** Returns the broker for one more partition of a topic. Unfit brokers are chosen last, however low their load is. */
+  #leastLoaded(topic: string, among: readonly string[] = this.#eligible): string {
     const healthy = this.#unfit.size === 0 ? among : among.filter((id) => !this.#unfit.has(id));
-    return (healthy.length > 0 ? healthy : among).reduce((least, id) =>
-      this.#loadOf(id) < this.#loadOf(least) ? id : least
-    );
+    return (healthy.length > 0 ? healthy : among).reduce((least, id) => {
+      const inTopic = this.byLoad ? 0 : this.#countIn(topic, id) - this.#countIn(topic, least);
+      return (inTopic || this.#loadOf(id) - this.#loadOf(least)) < 0 ? id : least;
+    });
+  }
+
+  #countIn(topic: string, id: string): number {
+    return (this.#spreads.get(topic) ?? indexOf(this.held).spreadOf(topic))?.get(id) ?? 0;
   }
 
   #loadOf(id: string): number {
@@ -460,18 +547,19 @@ class Plan {
   }
 
   #count(id: string, partition: TopicPartition, times: 1 | -1): void {
+    const { topic } = partition;
+    if (!this.#spreads.has(topic)) this.#spreads.set(topic, new Map(indexOf(this.held).spreadOf(topic)));
+    this.#spreads.get(topic)!.set(id, this.#countIn(topic, id) + times);
+    this.#addLoad(id, partition, times);
+  }
+
+  #addLoad(id: string, partition: TopicPartition, times: 1 | -1): void {
     const load = this.#load.get(id);
     if (load !== undefined) this.#load.set(id, load + times * this.#costOf(partition));
   }
 
   #costOf({ topic, partition }: TopicPartition): number {
     return this.byLoad ? this.input.costOf(topic, partition) : 1;
-  }
-
-  /** Returns the load difference between two brokers that must be exceeded for a move. */
-  #tolerance(loads: readonly number[]): number {
-    if (!this.byLoad) return 1;
-    return TOLERATED_UNEVENNESS * loads.reduce((sum, load) => sum + load, 0) / loads.length;
   }
 }
 
@@ -482,7 +570,9 @@ function isSame(a: Assignment, b: Assignment): boolean {
     sameList(
       a.brokers,
       b.brokers,
-      (x, y) => x.id === y.id && x.health === y.health && x.brokerEpoch === y.brokerEpoch && x.changes === y.changes,
+      (x, y) =>
+        x.id === y.id && x.health === y.health && x.unreachable === y.unreachable && x.brokerEpoch === y.brokerEpoch &&
+        x.changes === y.changes,
     ) &&
     sameList(a.partitions, b.partitions, sameEntry) &&
     sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&

@@ -31,6 +31,7 @@ import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.t
 import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
+import { UnreachableBrokers } from "./unreachable_brokers.ts";
 
 /** The topics on the volume. */
 export interface TopicSource {
@@ -79,6 +80,8 @@ export interface ControllerOptions {
   onElected?(epoch: number): void;
   /** Called after an assignment was written. */
   onAssigned?(assignment: Assignment): void;
+  /** Called when a plan has replaced an assignment. */
+  onChanged?(previous: Assignment, next: Assignment): void;
   onProblem(problem: string, error: unknown): void;
 }
 
@@ -118,6 +121,7 @@ export class Controller {
   readonly #epochs = new Map<string, number>();
   #firstLeaderEpoch: number | undefined;
   readonly #inputs: PlanningInputs;
+  readonly #unreachable: UnreachableBrokers;
   readonly #schedule = new PlanSchedule();
   readonly #file: JsonFile<Assignment>;
   readonly #watch: FileWatch;
@@ -126,6 +130,7 @@ export class Controller {
     this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
     this.#watch = new FileWatch(options.disk, options.clock, this.#file.paths);
     this.#inputs = new PlanningInputs(options);
+    this.#unreachable = new UnreachableBrokers(options.clock);
     if (options.heartbeats) options.heartbeats.onRecord = () => this.wake();
   }
 
@@ -230,7 +235,10 @@ export class Controller {
         if (clock.monotonicMs() >= refreshAtMs) this.#refreshWanted = "all";
         if (current === undefined || clock.monotonicMs() - verifiedAtMs >= VERIFY_INTERVAL_MS) {
           const verified = await this.#verified(current, lease);
-          if (verifiedAtMs === -Infinity) this.#inputs.inherit(verified);
+          if (verifiedAtMs === -Infinity) {
+            this.#inputs.inherit(verified);
+            this.#unreachable.inherit(verified);
+          }
           current = verified;
           verifiedAtMs = clock.monotonicMs();
           this.#restoreCounters(current);
@@ -251,9 +259,11 @@ export class Controller {
         // A broker that is missing from the plan would lose its partitions, although it may be alive.
         const next = brokers.isComplete ? await this.#plan(current, lease) : null;
         if (next !== null && lease.isValid()) {
+          const previous = current;
           // If the write fails, either version may be on the volume.
           current = undefined;
           current = await this.#write(next, lease);
+          if (previous !== null) this.options.onChanged?.(previous, next);
         }
         heartbeats?.announceAssignment(current?.assignmentVersion ?? 0);
       } catch (error) {
@@ -322,6 +332,10 @@ export class Controller {
     const retired = retiredWorkers(this.#brokers().map(({ record }) => record));
     // The workers of a broker drain together, so that none passes partitions to another.
     const draining = byBroker(this.#brokers().flatMap(({ record, alive }) => alive && record.draining ? record : []));
+    const isLeaving = ({ nodeId }: BrokerRecord) => draining.has(brokerIdOf(nodeId)) || this.#inputs.isDrained(nodeId);
+    this.#unreachable.observe(
+      this.#brokers().flatMap(({ record, alive }) => alive && !isLeaving(record) ? record : []),
+    );
     const hasReleases = this.#brokers().some(({ record }) => record.given.length > 0);
     const assigned = new Map(hasReleases ? previous?.topics?.map((topic) => [topic.name, topic]) : []);
     const registered = this.#brokers().map(({ record, alive }) => ({
@@ -330,7 +344,8 @@ export class Controller {
       gone: this.#inputs.isGone(record, alive) || (!alive && retired.has(record.nodeId)),
       isStarting: record.assignmentVersion === 0,
       rack: record.rack,
-      draining: draining.has(brokerIdOf(record.nodeId)) || this.#inputs.isDrained(record.nodeId),
+      draining: isLeaving(record) || this.#unreachable.has(record.nodeId),
+      unreachable: this.#unreachable.has(record.nodeId),
       brokerEpoch: record.epoch,
       given: record.given.filter((one) => !isOfOtherTopic(one, assigned.get(one.topic))),
       diedMs: alive ? undefined : record.writtenMs,

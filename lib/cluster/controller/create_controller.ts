@@ -3,7 +3,7 @@
  * `kaas controller` runs one standalone.
  */
 import type { Clock } from "../../base/clock.ts";
-import { errorText } from "../../base/observability/logger.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { JsonFile } from "../../volume/disk/json_file.ts";
@@ -19,6 +19,7 @@ import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/br
 import { readGeneration } from "../membership/generation_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
+import { indexOf, movesOf } from "../membership/partition_index.ts";
 import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
@@ -161,8 +162,24 @@ export function createController(
     shouldYield: () => election?.isHeld === false || options.shouldYield?.() === true,
     onElected: (epoch) => election?.atLeast(epoch),
     onAssigned: options.onAssigned,
+    onChanged: (previous, next) => logChanges(logger, previous, next),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
+}
+
+/** Logs why partitions move, and where they are afterwards. */
+function logChanges(logger: Logger, previous: Assignment, next: Assignment): void {
+  for (const { id, health, unreachable } of next.brokers) {
+    const before = previous.brokers.find((broker) => broker.id === id);
+    const fields = { broker: nodeIdOf(id), partitions: indexOf(previous.partitions).countOf(id) };
+    if (health === "dead") {
+      if (fields.partitions > 0) logger.info("reassigned the partitions of a broker that is down", fields);
+    } else if (unreachable && !before?.unreachable) logger.warn("draining a broker that cannot be reached", fields);
+    else if (health === "alive" && before?.unreachable) logger.info("broker gets partitions again", fields);
+  }
+  if (movesOf(previous).length === 0 || movesOf(next).length > 0) return;
+  const index = indexOf(next.partitions);
+  logger.info("partitions moved", { led: index.leaders().sort().map((id) => `${id}=${index.countOf(id)}`).join() });
 }
 
 /** Returns whether a broker is known to have died: it ran on this machine, and its lock is free. */

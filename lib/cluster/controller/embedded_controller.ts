@@ -70,7 +70,7 @@ export class EmbeddedController implements Component {
       file,
       remembered: () => this.#follower.latest,
       // A dedicated controller takes precedence.
-      shouldYield: () => this.#dedicatedControllers.observations().some(({ alive }) => alive),
+      shouldYield: () => this.#dedicatedControllers.observations().some(({ alive }) => alive) || this.#isCutOff(),
       heartbeats,
       shouldCampaign: () => this.#isWatching,
       onAssigned: (assignment) => this.#follower.accept(assignment),
@@ -104,6 +104,14 @@ export class EmbeddedController implements Component {
 
   stop(): Promise<void> {
     return this.#components.stop();
+  }
+
+  /** Clients send administrative requests to the controller, so a broker that they can reach should have that role. */
+  #isCutOff(): boolean {
+    const { membership, brokers } = this.options;
+    const cutOff = this.#follower.latest?.brokers.filter(({ unreachable }) => unreachable).map(({ id }) => id) ?? [];
+    return cutOff.includes(membership.name) &&
+      brokers.observations().some(({ alive, record }) => alive && !record.draining && !cutOff.includes(record.holder));
   }
 
   #isInformed(): boolean {

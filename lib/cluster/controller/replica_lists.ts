@@ -1,8 +1,9 @@
 /**
  * Builds and repairs replica lists. A partition has one copy, so its list only names the brokers to lead it. Pure.
  *
- * A list keeps its length, and changes here only when one of its brokers is permanently gone, or on
- * `kaas admin rebalance --release`. A partition with replication factor 1 has no list: its replica is its leader.
+ * A list keeps its length, and changes only when one of its brokers is permanently gone, when the balance needs another
+ * first broker, or on `kaas admin rebalance --release`.
+ * A partition with replication factor 1 has no list: its replica is its leader.
  */
 
 import type { PartitionAssignment } from "../membership/assignment.ts";
@@ -20,6 +21,20 @@ export interface ListedBroker {
 /** Returns whether a partition has a list, or is to get one. */
 export function hasReplicaList({ replicas, factor }: PartitionAssignment): boolean {
   return replicas !== undefined || factor !== undefined;
+}
+
+/** Returns a list with another first node. That node replaces the most similar node, so the list stays diverse. */
+export function withFirst(
+  list: readonly string[],
+  first: string,
+  brokers: ReadonlyMap<string, ListedBroker>,
+): string[] {
+  const rackOf = (id: string) => brokers.get(id)?.rack;
+  const replaced = least(
+    list,
+    (id) => [id !== first, brokerIdByName(id) !== brokerIdByName(first), rackOf(id) !== rackOf(first)].map(Number),
+  );
+  return [first, ...list.filter((id) => id !== replaced)];
 }
 
 /** The lists of one assignment. */

@@ -62,6 +62,8 @@ const assignmentSchema = z.looseObject({
   brokers: z.array(z.looseObject({
     id: z.string(),
     health: z.string(),
+    /** Whether the broker is "draining" because the others cannot reach it. */
+    unreachable: z.boolean().optional(),
     lastSeen: z.string(),
     /** Broker epoch: the epoch of the session that the broker leads in. */
     brokerEpoch: z.int().optional(),

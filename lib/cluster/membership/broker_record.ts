@@ -19,6 +19,15 @@ const partitionAt = z.object({
   syncedOffset: z.int().optional(),
 });
 
+const silenceSchema = z.object({
+  /** For how long no majority of the brokers has reached this broker. */
+  brokersMs: z.number(),
+  /** For how long no client has written or read. */
+  clientsMs: z.number(),
+  /** Whether a majority has ever reached this process. Its address may simply be wrong. */
+  wasReached: z.boolean(),
+});
+
 const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
   /** Whether the node id comes from a setting or the host's name, so that the broker needs it again after a crash. */
@@ -49,6 +58,9 @@ const recordSchema = z.looseObject({
   writtenMs: z.number().optional(),
   /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */
   unregistered: z.boolean().optional(),
+  /** Whether this node takes part in `reachability.ts`, and what it has measured. */
+  sendsProbes: z.boolean().optional(),
+  silence: silenceSchema.optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */
@@ -70,6 +82,8 @@ const recordSchema = z.looseObject({
 
 /** A partition at a specific leader epoch. */
 export type PartitionAtEpoch = z.infer<typeof partitionAt>;
+
+export type Silence = z.infer<typeof silenceSchema>;
 
 /** The broker-specific keys of the lease. */
 export type BrokerRegistration = z.infer<typeof recordSchema>;

@@ -58,6 +58,8 @@ export class Heartbeats implements StateChangeNotifier {
   /** Called when the record of a broker has changed. */
   onRecord: () => void = () => {};
   readonly stateListeners = new Set<() => void>();
+  /** When each live node last sent a heartbeat here, in monotonic ms. */
+  readonly heardAtMs = new Map<number, number>();
 
   readonly #peers = new Map<number, Peer>();
   #hearsControllerUntilMs = -Infinity;
@@ -109,6 +111,11 @@ export class Heartbeats implements StateChangeNotifier {
     if (controllerId >= 0 && controllerId !== nodeId) this.#send(controllerId, { hasRecord: true });
   }
 
+  /** Shows a broker that this process reaches it. */
+  probe(nodeId: number): void {
+    this.#send(nodeId, {});
+  }
+
   /** Returns whether all other live brokers are known to have applied an assignment, and asks those that are not. */
   async haveApplied(version: number): Promise<boolean> {
     const behind = () => this.#others().filter(({ assignmentVersion }) => assignmentVersion < version);
@@ -125,6 +132,9 @@ export class Heartbeats implements StateChangeNotifier {
   /** Handles a heartbeat. */
   answer(heartbeat: Heartbeat): InputOf<typeof brokerHeartbeatResponse> {
     const { clock, membership } = this.options;
+    if (this.#others().some(({ nodeId }) => nodeId === heartbeat.brokerId)) {
+      this.heardAtMs.set(heartbeat.brokerId, clock.monotonicMs());
+    }
     if (heartbeat.controllerState === ControllerState.ACTIVE) {
       this.#hearsControllerUntilMs = clock.monotonicMs() + this.#silenceMs;
       this.onAssignment(heartbeat.currentMetadataOffset);

@@ -22,8 +22,10 @@ import {
   type BrokerRegistration,
   type PartitionAtEpoch,
   registrationOf,
+  type Silence,
 } from "./broker_record.ts";
 import type { Session } from "./session.ts";
+import { workerOf } from "./worker_ids.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -42,7 +44,8 @@ export class NodeIdInUseError extends Error {
   constructor(nodeId: number, { holder, process }: LeaseRecord, dataFolder: string) {
     super(
       `${dataFolder} is served by another broker with node id ${nodeId}, ${holder} on ${process.host} ` +
-        `(${process.address}); stop it first, or give this one another --node-id`,
+        `(${process.address}); stop it first, or give this one another --node-id. ` +
+        `If its machine is out of reach, "kaas drain ${nodeId}" takes its partitions away`,
     );
   }
 }
@@ -108,6 +111,8 @@ export class Membership implements Session {
 
   /** Sends the record to the controller. Returns false unless a controller is known to listen. */
   announce: () => boolean = () => false;
+  /** Returns who has not reached this broker lately, for its record. */
+  silence: () => Silence | undefined = () => undefined;
 
   private constructor(
     private readonly options: MembershipOptions,
@@ -348,6 +353,8 @@ export class Membership implements Session {
       keepsDeletedTopics: this.options.keepsDeletedTopics,
       deletesTopics: this.options.deletesTopics,
       writtenMs: this.options.clock.wallMs(),
+      sendsProbes: workerOf(this.nodeId) === 0,
+      silence: this.silence(),
       draining: this.#draining,
       assignmentVersion: this.#assignmentVersion,
       given: this.#released,

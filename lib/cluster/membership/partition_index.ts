@@ -16,6 +16,8 @@ export class PartitionIndex {
   /** By broker: the partitions that it leads, and the replica lists that name it. Neither has zeros. */
   readonly #led: Map<string, number>;
   readonly #listed: Map<string, number>;
+  /** See {@link spreadOf}. Versions share the counts of the topics that have not changed. */
+  readonly #spreads: Map<string, ReadonlyMap<string, number>>;
 
   constructor(readonly entries: Entries, earlier?: PartitionIndex) {
     const replaced = earlier && replacedPositions(earlier.entries, entries);
@@ -24,15 +26,26 @@ export class PartitionIndex {
     this.unsettled = [...candidates].filter((at) => isUnsettled(entries[at])).sort((a, b) => a - b);
     this.#led = new Map(replaced ? earlier.#led : []);
     this.#listed = new Map(replaced ? earlier.#listed : []);
+    this.#spreads = new Map(replaced ? earlier.#spreads : []);
+    const changed = new Map<string, Map<string, number>>();
     for (const at of replaced ?? entries.keys()) {
-      if (replaced) this.#count(earlier.entries[at], -1);
-      this.#count(entries[at], 1);
+      const { topic } = entries[at];
+      if (!changed.has(topic)) changed.set(topic, new Map(this.#spreads.get(topic)));
+      if (replaced) this.#count(earlier.entries[at], changed.get(topic)!, -1);
+      this.#count(entries[at], changed.get(topic)!, 1);
     }
+    for (const [topic, spread] of changed) this.#spreads.set(topic, spread);
   }
 
-  #count({ broker, replicas }: PartitionAssignment, step: 1 | -1): void {
+  #count({ broker, moveTo, replicas }: PartitionAssignment, spread: Map<string, number>, step: 1 | -1): void {
     addTo(this.#led, broker, step);
+    addTo(spread, moveTo ?? broker, step);
     replicas?.forEach((replica) => addTo(this.#listed, replica, step));
+  }
+
+  /** Returns how many partitions of a topic each broker will lead when the moves in progress are done. */
+  spreadOf(topic: string): ReadonlyMap<string, number> | undefined {
+    return this.#spreads.get(topic);
   }
 
   /** Returns how many partitions a broker leads. */

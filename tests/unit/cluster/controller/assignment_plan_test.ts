@@ -412,15 +412,13 @@ Deno.test("Lists span racks", () => {
   assert.equal(lists(settled(null, { topics: listed(4, 2), brokers })), "w:wy x:xz y:yw z:zx");
 });
 
-Deno.test("Lists wait for enough brokers, and take in a new broker only on a release", () => {
+Deno.test("Lists wait for enough brokers, and take in a new broker", () => {
   const topics = listed(3, 2);
   const alone = settled(null, { topics, brokers: brokersOf("x") });
   assert.equal(lists(alone), "x: x: x:");
   const two = settled(alone, { topics, brokers: brokersOf("xy") });
   const three = settled(two, { topics, brokers: brokersOf("xyz") });
-  assert.equal(lists(three), "x:xy y:yx x:xy");
-  const spread = settled(three, { topics, brokers: brokersOf("xyz"), balance: { by: "count", releases: 1 } });
-  assert.equal(lists(spread), "x:xy y:yx z:zx");
+  assert.equal(lists(three), "z:zy y:yx x:xy");
 });
 
 Deno.test("Whatever happens to brokers, lists keep their length, leaders come from them, and moves end", () => {
