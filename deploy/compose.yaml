@@ -17,7 +17,7 @@ x-broker: &broker
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
   healthcheck:
-    test: [CMD, /usr/local/bin/kaas, brokers, --bootstrap, "localhost:19092"]
+    test: [CMD, /usr/local/bin/kaas, brokers]
     interval: 10s
 
 x-settings: &settings

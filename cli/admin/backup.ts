@@ -3,7 +3,7 @@
 import { Command, InvalidArgumentError } from "@commander-js/extra-typings";
 import { storeUrl } from "../../lib/config/backup_settings.ts";
 import type { CommandContext } from "../command_context.ts";
-import { collect, withClusterOptions } from "./cluster_options.ts";
+import { collect, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 const actions = () => import("./actions/backup_actions.ts");
 const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
@@ -51,6 +51,11 @@ export function restoreCommand(context: CommandContext) {
   return withClusterOptions(new Command("restore").description("Bring a cluster, or one topic, back from a backup."))
     .argument("[URL]", `${URL_HELP} (default with --topic: the cluster's own backups)`, url)
     .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
+    .option(
+      "--before-node <ID>",
+      "with --data, before each start of a broker: leave a used folder alone; else node 0 restores, and the others wait",
+      integerFrom(0),
+    )
     .option("--topic <TOPIC>", "restore this topic into a running cluster")
     .option("--as <NAME>", "give the topic another name")
     .option("--allow-incomplete", "read the whole backup, and restore what is left of it")

@@ -12,7 +12,7 @@ import type { CommandContext } from "../command_context.ts";
 import { withProfile } from "../profiles/store.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
-import { addLoginOptions, clientFileOf, loginOf, type LoginOptions } from "./login.ts";
+import { addLoginOptions, clientFileOf, loginOf, type LoginOptions, namesLogin } from "./login.ts";
 
 /** Options of every command that connects to brokers. */
 export interface ConnectedOptions extends KubeSelection, LoginOptions {
@@ -24,6 +24,8 @@ export interface ConnectedOptions extends KubeSelection, LoginOptions {
 }
 
 const DEFAULT_BOOTSTRAP = "localhost:9092";
+/** Where the images and the systemd unit keep their data. */
+const USUAL_DATA_FOLDERS = ["/data", "/var/lib/kaas"];
 const DEFAULT_TIMEOUT_S = 15;
 
 /** Adds `--bootstrap`, the Kubernetes discovery and log-in options, `--timeout` and `--json` to a command. */
@@ -64,8 +66,9 @@ export async function withCluster<T>(
   run: (client: ClusterClient, settings: ClientSettings) => Promise<T>,
 ): Promise<T> {
   const { settings, ...connection } = await connectionOf(context, options);
+  const local = await localConnectionOf(context, options);
   await context.giveUp("env", "write", "sys");
-  const client = new ClusterClient(connection);
+  const client = new ClusterClient({ ...connection, ...local });
   try {
     return await run(client, settings);
   } catch (error) {
@@ -88,6 +91,20 @@ export async function connectionOf(given: CommandContext, options: ConnectedOpti
     connect,
     settings: { ...settings, "bootstrap.servers": bootstrap.map(formatAddress).join() },
   };
+}
+
+/** Returns how to reach the broker on this machine, unless anything names a cluster or a log-in. */
+async function localConnectionOf(context: CommandContext, options: ConnectedOptions) {
+  if (hasClusterFlag(options)) return null;
+  const environment = await withProfile(context.environment, options, false);
+  if (environment.KAAS_BOOTSTRAP || namesLogin(environment, options)) return null;
+  const given = (environment.KAAS_DATA || environment.KAFKA_LOG_DIRS)?.split(",", 1);
+  for (const folder of given ?? USUAL_DATA_FOLDERS) {
+    if (await Deno.stat(`${folder}/__cluster`).catch(() => null) === null) continue;
+    const { localBroker } = await import("../../lib/admin/operations/local_broker.ts");
+    return await localBroker(folder);
+  }
+  return null;
 }
 
 /** Reports whether a flag says which cluster to connect to. */

@@ -38,6 +38,13 @@ export function addLoginOptions(command: { addOption(option: Option): unknown })
   }
 }
 
+/** Returns whether a flag or variable says how to log in. */
+export function namesLogin(environment: CommandContext["environment"], options: LoginOptions): boolean {
+  return Object.entries(loginFlags).some(([name, [, , variable]]) =>
+    options[name as keyof LoginOptions] || environment[`KAAS_CLIENT_${variable}`]
+  );
+}
+
 /** Reads what the options name, and asks for a password that is missing. @throws {UsageError} */
 export async function loginOf(
   context: CommandContext,

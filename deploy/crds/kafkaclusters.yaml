@@ -112,6 +112,12 @@ spec:
                       type: string
                       minLength: 1
                       description: The brokers' service account, if that gives them a role instead of keys.
+                    restore:
+                      type: string
+                      pattern: ^\w[-\w.=:/]*$
+                      description: >-
+                        Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a
+                        repository. A volume that a broker has used is left alone.
                 storage:
                   type: object
                   description: >-

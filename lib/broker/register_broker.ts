@@ -3,6 +3,8 @@
 import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
 import type { BrokerRegistration } from "../cluster/membership/broker_record.ts";
 import { Membership } from "../cluster/membership/membership.ts";
+import { awaitRejoin } from "../cluster/membership/rejoin_delay.ts";
+import { workerOf } from "../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import type { Authorizer } from "../security/authorization/authorizer.ts";
@@ -17,6 +19,8 @@ export interface RegistrationOptions {
   readonly listeners: BrokerRegistration["listeners"];
   readonly authorizer: Authorizer;
   readonly healthUrl?: string | null;
+  /** Returns why no partition can be created, or null. */
+  noRoom(): string | null;
 }
 
 /**
@@ -24,28 +28,37 @@ export interface RegistrationOptions {
  * @throws {NodeIdInUseError} if another broker has the configured node id
  * @throws {DiskError}
  */
-export function registerBroker(
-  { disk, clock, random, logger }: Platform,
-  { config, dataFolder, machine, locks, listeners, authorizer, healthUrl }: RegistrationOptions,
+export async function registerBroker(
+  platform: Platform,
+  { config, dataFolder, machine, locks, listeners, authorizer, healthUrl, noRoom }: RegistrationOptions,
 ): Promise<Membership> {
-  return Membership.join({
+  const { disk, clock, random, logger } = platform;
+  const nodeId = config.get("node.id");
+  const delayMs = config.get("broker.rejoin.delay.ms");
+  const sessionMs = config.get("broker.session.timeout.ms");
+  // The other workers start after the first.
+  if (nodeId !== null && workerOf(nodeId) === 0 && delayMs > 0) {
+    await awaitRejoin(platform, { dataFolder, machine, nodeId, delayMs, sessionMs });
+  }
+  return await Membership.join({
     disk,
     clock,
     logger,
     dataFolder,
     machine,
     locks,
-    nodeId: config.get("node.id"),
+    nodeId,
     preferredNodeId: ordinalOf(machine.host),
     rack: config.get("broker.rack"),
     listeners,
     workers: config.workers,
     health: healthUrl,
+    noRoom,
     security: securityFeatures(config, authorizer),
     healthNeedsLogin: healthNeedsLogin(config),
     keepsDeletedTopics: config.get("delete.topic.retention.ms") > 0,
     deletesTopics: config.get("delete.topic.enable"),
-    durationMs: config.get("broker.session.timeout.ms"),
+    durationMs: sessionMs,
     newIncarnation: () => random.uuid(),
   });
 }

@@ -55,6 +55,7 @@ export const LONGEST = [
   "tests/simulation/storage",
   "tests/simulation/transactions",
   "tests/nfs",
+  "tests/nodes",
   "tests/clients/transactions_test.ts",
   "tests/kubernetes/operator_test.ts",
   "tests/backup",
@@ -121,6 +122,7 @@ function jobsOf(tier: Tier, files: readonly string[]): Job[] {
         KAAS_TEST_FUZZ_SECONDS: "120",
         KAAS_TEST_VERSIONS: "all",
         KAAS_TEST_NFS: "all",
+        KAAS_TEST_NODES: ".",
       };
       return [jobOf(CLUSTER_SWARM, rounds(first + 10, 40)), ...files.map((file) => jobOf(file, longer))];
     }

@@ -17,6 +17,7 @@ import {
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
+import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
 import { omissionLines } from "../../../lib/backup/restore_source.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
@@ -112,11 +113,11 @@ export async function verify(context: CommandContext, from: string | undefined, 
 export async function restore(
   context: CommandContext,
   url: string | undefined,
-  options: Options & { readonly config?: string[]; readonly allowIncomplete?: true },
+  options: Options & { readonly config?: string[]; readonly allowIncomplete?: true; readonly beforeNode?: number },
 ): Promise<void> {
   const { data, topic, backup: id, allowIncomplete: allowsIncomplete = false } = options;
   const configs = configsOf(options);
-  let report: RestoreReport;
+  let report: RestoreReport | null;
   if (topic !== undefined && data === undefined) {
     const params = {
       url: url ?? null,
@@ -133,10 +134,15 @@ export async function restore(
     report = await withStores(
       context,
       options,
-      (stores, progress) =>
-        restoreCluster({ ...machine, stores, url, id, dataFolder, configs, allowsIncomplete, progress }),
+      (stores, progress) => {
+        const order = { ...machine, stores, url, id, dataFolder, configs, allowsIncomplete, progress };
+        return options.beforeNode === undefined
+          ? restoreCluster(order)
+          : keepAlive(restoreAtStart(order, options.beforeNode));
+      },
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
+  if (report === null) return printResult(context, options, null, () => `${data} holds a cluster.\n`);
   const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
   printResult(context, options, report, ({ topics, id, takenMs, url, lacks, pinProblem, generationProblem }) =>
     [

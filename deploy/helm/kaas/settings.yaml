@@ -72,6 +72,10 @@ broker.id:
   least: -1
 broker.rack:
   type: "string"
+broker.rejoin.delay.ms:
+  type: "int"
+  wanted: "at least 0"
+  least: 0
 broker.session.timeout.ms:
   type: "int"
   wanted: "at least 100"

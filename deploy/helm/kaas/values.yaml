@@ -127,6 +127,8 @@ backup:
   secretName: ""
   # A service account of your own for the brokers, if that gives them a role instead of keys.
   serviceAccountName: ""
+  # Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a repository. Never overwrites data.
+  restore: ""
 
 networkPolicy:
   enabled: true

@@ -17,10 +17,6 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
-  # Passwords and certificates of users and brokers. Let nothing else that is secret live in this namespace.
-  - apiGroups: [""]
-    resources: [secrets]
-    verbs: [get, create, update, delete]
   # Users: only their status is written.
   - apiGroups: [kaas.dev]
     resources: [kafkausers]

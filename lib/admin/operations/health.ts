@@ -124,7 +124,7 @@ export async function clusterHealth(client: ClusterClient) {
     return { nodeId, state: stateOfBroker(row), version, uptimeMs, partitions, connections, addresses };
   });
   for (const { nodeId, state } of brokers) {
-    if (state !== "up" && state !== "down") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
+    if (state === "draining" || state === "drained") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
   }
   reasons.sort((a, b) => verdicts.indexOf(b.verdict) - verdicts.indexOf(a.verdict));
   const warnings = told.flatMap(({ nodeId, warnings }) =>

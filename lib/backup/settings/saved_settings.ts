@@ -29,6 +29,7 @@ const LOCAL: ReadonlySet<string> = new Set([
   "advertised.listeners",
   "broker.id",
   "broker.rack",
+  "broker.rejoin.delay.ms",
   "cluster.id",
   "controller.quorum.bootstrap.servers",
   "controller.quorum.voters",

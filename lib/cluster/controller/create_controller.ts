@@ -92,7 +92,9 @@ export function watchBrokers(view: VolumeView): LeaseWatch<BrokerRecord> {
 }
 
 /** Creates a watch on the standalone controllers of a volume. */
-export function watchControllers({ disk, clock, dataFolder, durationMs }: VolumeView): LeaseWatch<LeaseRecord> {
+export function watchControllers(
+  { disk, clock, dataFolder, durationMs }: Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">,
+): LeaseWatch<LeaseRecord> {
   return new LeaseWatch({ disk, clock, folder: controllersFolder(dataFolder), durationMs, parse: parseLease });
 }
 

@@ -108,6 +108,7 @@ export async function startController(
     ...platform,
     config,
     store,
+    noRoom: () => brokers.observations().find(({ alive, record }) => alive && record.noRoom)?.record.noRoom ?? null,
     closedEverywhere: (topic) => controllerTopics.closedEverywhere(topic),
   });
 

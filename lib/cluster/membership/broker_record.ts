@@ -54,6 +54,8 @@ const recordSchema = z.looseObject({
   deletesTopics: z.boolean().optional(),
   /** Whether the broker's `delete.topic.retention.ms` was positive at its start; true if absent. */
   keepsDeletedTopics: z.boolean().optional(),
+  /** Set while all data folders are full: why. Dedicated controllers then create no partitions either. */
+  noRoom: z.string().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
   /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */

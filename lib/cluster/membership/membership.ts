@@ -70,6 +70,7 @@ export interface MembershipOptions {
   readonly health?: string | null;
   readonly security?: BrokerRegistration["security"];
   readonly durationMs: number;
+  noRoom?(): string | null;
   newIncarnation(): string;
 }
 
@@ -352,6 +353,7 @@ export class Membership implements Session {
       healthNeedsLogin: this.options.healthNeedsLogin,
       keepsDeletedTopics: this.options.keepsDeletedTopics,
       deletesTopics: this.options.deletesTopics,
+      noRoom: this.options.noRoom?.() ?? undefined,
       writtenMs: this.options.clock.wallMs(),
       sendsProbes: workerOf(this.nodeId) === 0,
       silence: this.silence(),

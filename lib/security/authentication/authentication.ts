@@ -85,6 +85,8 @@ export class Authentication {
     const { clock, logger, config, secret, tls } = this.options;
     await Promise.all([this.users.reload(), this.tokens?.file.load()]);
     if (this.#securities.some(({ hasSasl }) => hasSasl)) this.accounts.saltKey = await secret.derive("salts");
+    // Commands on this machine log in with the secret, and cannot create it.
+    if (this.isSecured || config.get("authorizer.class.name")) await secret.derive("brokers");
     for (const [option, password] of jaasOptions(config.get("sasl.users") ?? "")) {
       if (option.startsWith("user_") && password !== "") {
         await this.accounts.configure(option.slice("user_".length), password);
@@ -231,7 +233,9 @@ export class Authentication {
     if (name === null) throw new Error(`ssl.principal.mapping.rules give no name for ${subject}`);
     const userOf = () => this.users.userOfCommonName(commonName ?? "") ?? name;
     const principal = userPrincipal(userOf());
-    return { principal, isValid: () => isValid() && userOf() === principal.name };
+    const isRevoked = () => this.users.isRevoked(subject);
+    if (isRevoked()) throw new Error(`the KafkaUser of ${subject} has been deleted`);
+    return { principal, isValid: () => isValid() && !isRevoked() && userOf() === principal.name };
   }
 
   async *#exchange(

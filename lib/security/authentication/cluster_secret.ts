@@ -83,8 +83,7 @@ export class ClusterSecret {
 
   /** Logs in at another broker; see {@link authenticate}. @throws {Error} */
   async logIn(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number> {
-    const key = await this.brokerKey(serverCertificate);
-    return await authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: "broker", key });
+    return await logInAsBroker(exchange, await this.brokerKey(serverCertificate));
   }
 
   async #readOrCreate(): Promise<void> {
@@ -95,8 +94,22 @@ export class ClusterSecret {
 
 /** Returns the Authorization header that opens health listeners, and nothing else; null if the secret cannot be read. */
 export async function healthHeader(disk: Disk, dataFolder: string): Promise<string | null> {
-  const file = await new JsonFile(disk, `${dataFolder}/__cluster/secret.json`, fileSchema.parse).readOrThrow().catch(
-    () => null,
-  );
-  return file && `Kaas ${hmac(BROKER_SCRAM, file.secret, "health").toString("hex")}`;
+  const key = await storedKey(disk, dataFolder, "health");
+  return key && `Kaas ${key.toString("hex")}`;
+}
+
+/** Returns {@link ClusterSecret.logIn} for a command that only reads the volume; null if the secret cannot be read. */
+export async function storedBrokerLogin(disk: Disk, dataFolder: string): Promise<ClusterSecret["logIn"] | null> {
+  const key = await storedKey(disk, dataFolder, "brokers");
+  return key && ((exchange, serverCertificate) => logInAsBroker(exchange, connectionKey(key, serverCertificate)));
+}
+
+async function storedKey(disk: Disk, dataFolder: string, purpose: string) {
+  const file = new JsonFile(disk, `${dataFolder}/__cluster/secret.json`, fileSchema.parse);
+  const stored = await file.readOrThrow().catch(() => null);
+  return stored && hmac(BROKER_SCRAM, stored.secret, purpose);
+}
+
+function logInAsBroker(exchange: SendRequest, key: SaltedPassword): Promise<number> {
+  return authenticate(exchange, { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: "broker", key });
 }

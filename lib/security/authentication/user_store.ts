@@ -23,7 +23,11 @@ const userSchema = z.looseObject({
   /** The last credential was deleted. Without this mark, a password in the settings would count again. */
   isDeleted: z.boolean().optional(),
 });
-const fileSchema = z.looseObject({ users: z.array(userSchema).nullable() });
+const fileSchema = z.looseObject({
+  users: z.array(userSchema).nullable(),
+  /** The subjects whose certificates are refused, because their KafkaUsers were deleted. */
+  revokedSubjects: z.array(z.string()).optional(),
+});
 
 type StoredUser = z.infer<typeof userSchema>;
 
@@ -47,6 +51,7 @@ export class UserStore {
   readonly #file: StateFile<z.infer<typeof fileSchema>>;
   #users = new Map<string, StoredUser>();
   #byCommonName = new Map<string, string>();
+  #revokedSubjects = new Set<string>();
 
   /** The store is empty until {@link reload} or {@link alter} is called. */
   constructor(options: StateOptions) {
@@ -56,7 +61,8 @@ export class UserStore {
       initial: NO_USERS,
       fallback: NO_USERS,
       parse: (json) => fileSchema.parse(json),
-      apply: ({ users }) => {
+      apply: ({ users, revokedSubjects }) => {
+        this.#revokedSubjects = new Set(revokedSubjects);
         this.#users = new Map(users?.map((user) => [user.username, user]));
         this.#byCommonName = new Map(users?.flatMap(({ tlsCN, username }) => tlsCN ? [[tlsCN, username]] : []));
       },
@@ -118,6 +124,18 @@ export class UserStore {
         users.set(name, { ...user, isDeleted: hasCredential(user) ? undefined : true });
       }
       return { ...stored, users: [...users.values()] };
+    });
+  }
+
+  isRevoked(subject: string): boolean {
+    return this.#revokedSubjects.has(subject);
+  }
+
+  /** Refuses the certificates of a subject, or accepts them again. Resolves like {@link alter}. */
+  setRevoked(subject: string, isRevoked: boolean): Promise<Refusal | null> {
+    return this.#file.alter((stored) => {
+      const others = stored.revokedSubjects?.filter((other) => other !== subject) ?? [];
+      return { ...stored, revokedSubjects: isRevoked ? [...others, subject] : others };
     });
   }
 

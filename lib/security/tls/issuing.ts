@@ -17,6 +17,8 @@ export interface CertificateRequest {
   readonly hosts?: readonly string[];
   /** Null to create a certificate authority. */
   readonly issuer: KeyPair | null;
+  /** The key of a certificate that is being renewed, in PEM. By default, a key is created. */
+  readonly key?: string;
   readonly nowMs: number;
   readonly days: number;
 }
@@ -26,10 +28,10 @@ const BACKDATED_MS = 3_600_000;
 
 /** Creates a key and its certificate. @throws {Error} if the issuer's key is not RSA */
 export async function issueCertificate(
-  { commonName, hosts = [], issuer, nowMs, days }: CertificateRequest,
+  { commonName, hosts = [], issuer, key: keptKey, nowMs, days }: CertificateRequest,
 ): Promise<KeyPair> {
   const { pki, md, asn1 } = forge;
-  const key = await newKey();
+  const key = keptKey ?? await newKey();
   const { n, e } = pki.privateKeyFromPem(key);
   const cert = pki.createCertificate();
   const signer = issuer === null ? cert : pki.certificateFromPem(issuer.cert);

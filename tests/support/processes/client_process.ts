@@ -214,10 +214,10 @@ export class ClientProcess {
   readonly #errors: string[] = [];
   #nextId = 1;
 
-  /** Null where the client is not installed. */
-  static start(part: Part, bootstrap: string): ClientProcess | null {
+  /** Null where the client is not installed. `wrapper` is a command that runs the client elsewhere. */
+  static start(part: Part, bootstrap: string, wrapper: readonly string[] = []): ClientProcess | null {
     const command = clientCommand(part);
-    return command === null ? null : new ClientProcess(part, [...command, bootstrap]);
+    return command === null ? null : new ClientProcess(part, [...wrapper, ...command, bootstrap]);
   }
 
   private constructor(part: Part, [program, ...args]: string[]) {

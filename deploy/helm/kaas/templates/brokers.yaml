@@ -45,8 +45,56 @@ spec:
       topologySpreadConstraints:
         {{- include "kaas.spread" (list . "broker") | nindent 8 }}
       {{- include "kaas.placement" (list . "broker") | nindent 6 }}
-      {{- if .Values.broker.checkVolume }}
+      {{- if or .Values.broker.checkVolume $backup.restore }}
       initContainers:
+      {{- end }}
+      {{- if $backup.restore }}
+        - name: restore
+          image: {{ include "kaas.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - admin
+            - restore
+            {{- if contains "://" $backup.restore }}
+            - {{ quote $backup.restore }}
+            {{- else }}
+            - {{ default "file:///backup" $backup.url }}
+            {{- if ne $backup.restore "latest" }}
+            - --backup={{ $backup.restore }}
+            {{- end }}
+            {{- end }}
+            - --data=/data
+            - --before-node=$(POD_INDEX)
+          {{- with $backup.secretName }}
+          envFrom:
+            - secretRef:
+                name: {{ quote . }}
+          {{- end }}
+          env:
+            - name: POD_INDEX
+              valueFrom:
+                fieldRef:
+                  apiVersion: v1
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            {{- with .Values.broker.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          resources:
+            {{- toYaml .Values.broker.resources | nindent 12 }}
+          securityContext:
+            {{- include "kaas.containerSecurity" . | nindent 12 }}
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            {{- if $backup.claimName }}
+            - name: kaas-backup
+              mountPath: /backup
+            {{- end }}
+            {{- with .Values.broker.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+      {{- end }}
+      {{- if .Values.broker.checkVolume }}
         - name: check-volume
           image: {{ include "kaas.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}

@@ -5,12 +5,13 @@
 {{- $ofUsers := default list .Values.userSecrets }}
 {{- range (include "kaas.access" . | fromYaml).listeners }}
   {{- if .tls }}
-    {{- $updated = list (printf "%s-broker-certificates" $cluster) }}
-    {{- $read = concat $read (list (printf "%s-cluster-ca" $cluster) (printf "%s-cluster-ca-cert" $cluster) (dig "configuration" "brokerCertChainAndKey" "secretName" "" .)) }}
+    {{- $updated = concat $updated (list (printf "%s-broker-certificates" $cluster) (printf "%s-cluster-ca-cert" $cluster)) }}
+    {{- $read = concat $read (list (printf "%s-cluster-ca" $cluster) (dig "configuration" "brokerCertChainAndKey" "secretName" "" .)) }}
   {{- end }}
   {{- $login := dig "authentication" "type" "" . }}
   {{- if eq $login "tls" }}
-    {{- $read = concat $read (list (printf "%s-clients-ca" $cluster) (printf "%s-clients-ca-cert" $cluster)) }}
+    {{- $read = append $read (printf "%s-clients-ca" $cluster) }}
+    {{- $updated = append $updated (printf "%s-clients-ca-cert" $cluster) }}
   {{- end }}
   {{- if and $.Values.listeners (kindIs "invalid" $.Values.userSecrets) (not (has $login (list "" "oauth"))) }}
     {{- $ofUsers = list "*" }}
@@ -130,6 +131,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
+  # The addresses of the brokers' nodes, for the certificate of a nodeport listener.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
   # Where storage.size says how large the volume shall be.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

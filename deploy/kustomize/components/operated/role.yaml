@@ -23,6 +23,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
+  # The addresses of the brokers' nodes, for the certificate of a nodeport listener.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list, watch]
   # Where storage.size says how large the volume shall be.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

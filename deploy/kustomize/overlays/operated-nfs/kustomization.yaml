@@ -6,6 +6,8 @@ resources:
   - ../../base
 components:
   - ../../components/operated
+  # A controller that creates pods can have any Secret mounted anyway.
+  - ../../components/secrets
   - ../../components/volume-nfs
 configurations:
   - images.yaml

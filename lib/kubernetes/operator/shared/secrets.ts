@@ -3,10 +3,11 @@
  *
  * A cluster has two certificate authorities: `cluster` signs the brokers' certificate, and `clients` those of users.
  * Their Secrets have no owner, so they outlive the cluster like its volume. Existing Secrets are used as they are.
+ * An authority that the operator has created is renewed with the same key, so clients may trust either certificate.
  */
 
 import { Buffer } from "node:buffer";
-import { createHash } from "node:crypto";
+import { createHash, X509Certificate } from "node:crypto";
 import { errorText } from "../../../base/observability/logger.ts";
 import { type CertificateRequest, issueCertificate, type KeyPair } from "../../../security/tls/issuing.ts";
 import { identityIn } from "../../../security/tls/key_stores.ts";
@@ -15,6 +16,8 @@ import { CLUSTER_LABEL, secrets } from "./kinds.ts";
 import type { OperatorContext } from "./operator_context.ts";
 
 const AUTHORITY_DAYS = 3650;
+/** Clients have this long to get the renewed certificate of an authority. */
+const AUTHORITY_RENEWAL_MS = 2 * 365 * 86_400_000;
 const CERTIFICATE_DAYS = 365;
 const RENEWAL_MS = 30 * 86_400_000;
 /** A hash of the issuer and names of a Secret's certificate. */
@@ -93,8 +96,8 @@ export class Secrets {
   async authorityCertificate(role: "cluster" | "clients"): Promise<string> {
     const { clock, cluster } = this.context;
     const name = `${cluster}-${role}-ca`;
-    const published = secretText(await this.get(`${name}-cert`), "ca.crt");
-    if (published !== "") return published;
+    const published = await this.get(`${name}-cert`);
+    if (secretText(published, "ca.crt") !== "") return await this.#renewedIfDue(name, published!);
     if (await this.get(name) === null) {
       const request = { commonName: name, issuer: null, nowMs: clock.wallMs(), days: AUTHORITY_DAYS };
       const { cert, key } = await issueCertificate(request);
@@ -132,10 +135,31 @@ export class Secrets {
     return { ...issued, ...fields };
   }
 
+  async #renewedIfDue(name: string, published: KubeObject): Promise<string> {
+    const { api, clock, cluster } = this.context;
+    const present = secretText(published, "ca.crt");
+    const nowMs = clock.wallMs();
+    if (published.metadata.labels?.[CLUSTER_LABEL] !== cluster || !isDueAuthority(present, name, nowMs)) return present;
+    const key = await this.require(name, "ca.key");
+    const { cert } = await issueCertificate({ commonName: name, issuer: null, key, nowMs, days: AUTHORITY_DAYS });
+    await api.replace(secrets, { ...published, data: { ...dataOf(published), ...secretData({ "ca.crt": cert }) } });
+    return cert;
+  }
+
   async #createUnowned(name: string, values: Texts): Promise<void> {
     const { api, cluster } = this.context;
     const metadata = { name, labels: { [CLUSTER_LABEL]: cluster } };
     await api.create(secrets, { apiVersion: "v1", kind: secrets.kind, metadata, data: secretData(values) });
+  }
+}
+
+/** Returns whether a certificate ends soon, and is that of the operator's own authority of this name. */
+function isDueAuthority(cert: string, name: string, nowMs: number): boolean {
+  try {
+    const { issuer, subject, validTo } = new X509Certificate(cert);
+    return subject === `CN=${name}` && issuer === subject && Date.parse(validTo) - nowMs < AUTHORITY_RENEWAL_MS;
+  } catch {
+    return false;
   }
 }
 

@@ -45,7 +45,7 @@ export interface DesiredUser {
   readonly acls?: readonly Acl[];
   readonly quotas?: QuotaValues;
   /** A password that cannot be read is null, which keeps the stored credential. */
-  readonly login?: { readonly mechanism: ScramMechanism; readonly password: string | null };
+  readonly login?: { readonly mechanism: ScramMechanism; readonly password: string | null } | "certificate";
 }
 
 /** Changes are durable when they resolve. Methods throw `DiskError`, or `KafkaError` if a store refuses. */
@@ -173,6 +173,11 @@ function quotaChange(store: QuotaStore, { username: user, quotas = new Map() }: 
 }
 
 async function loginChange(store: UserStore, { username: name, login }: DesiredUser): Promise<Change> {
+  // Only the name of a user with a certificate has this form.
+  if (login === "certificate" || name.startsWith("CN=")) {
+    const isRevoked = login === undefined;
+    return store.isRevoked(name) === isRevoked ? null : () => store.setRevoked(name, isRevoked);
+  }
   if (login?.password === null) return null;
   const changes: CredentialChange[] = [];
   for (const mechanism of scramMechanismNames) {

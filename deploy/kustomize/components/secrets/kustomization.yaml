@@ -1,0 +1,11 @@
+# For TLS listeners, and KafkaUsers with a password or certificate. Let nothing else that is secret live in the namespace.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+  - target:
+      kind: Role
+      name: kaas-controller
+    patch: |-
+      - op: add
+        path: /rules/3
+        value: { apiGroups: [""], resources: [secrets], verbs: [get, create, update, delete] }

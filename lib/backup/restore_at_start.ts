@@ -1,0 +1,78 @@
+/**
+ * A restore in front of the brokers' start, as in an init container. Every pod runs it at every start, so it acts only
+ * on a data folder that no broker has used. Dedicated controllers may be running there already: they leave when they
+ * see the restore's marker, and are restarted.
+ */
+
+import { sleep, until } from "../base/clock.ts";
+import { CommandFailure } from "../base/command_errors.ts";
+import { watchControllers } from "../cluster/controller/create_controller.ts";
+import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
+import { brokersFolder } from "../cluster/membership/membership.ts";
+import { ignoreDiskError } from "../volume/disk/disk.ts";
+import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
+import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { DELETED_FOLDER } from "../volume/state/change_lock.ts";
+import { findBackups } from "./catalog.ts";
+import { restoreCluster, type RestoreOptions, type RestoreReport } from "./restore.ts";
+
+type DataFolder = Pick<RestoreOptions, "disk" | "clock" | "dataFolder">;
+
+const POLL = { intervalMs: 500 };
+/** A controller that had just looked for the marker shows itself within this time. */
+const CONTROLLER_START_MS = 2000;
+/** Assumed for a controller whose lease cannot be read. */
+const SESSION_MS = 10_000;
+
+/**
+ * Node 0 restores, and the other nodes wait for that. Resolves to null if this call has restored nothing.
+ * @throws the errors of {@link restoreCluster}
+ */
+export async function restoreAtStart(options: RestoreOptions, nodeId: number): Promise<RestoreReport | null> {
+  const { disk, clock, stores, url, id, dataFolder } = options;
+  if (nodeId !== 0) await until(clock, async () => await stateOf(options) === "used", POLL);
+  if (await stateOf(options) === "used") return null;
+  // A wrong URL must not drive the controllers away.
+  await findBackups(stores, url, id);
+  await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
+  await sleep(clock, CONTROLLER_START_MS);
+  const controllers = watchControllers({ disk, clock, dataFolder, durationMs: SESSION_MS });
+  await until(
+    clock,
+    () => controllers.observe().then(() => controllers.observations().every(({ alive }) => !alive)),
+    POLL,
+  );
+  if (await hasBrokers(options)) {
+    await disk.remove(`${dataFolder}/${UNFINISHED_RESTORE}`);
+    throw new CommandFailure(`a broker has started on ${dataFolder}`);
+  }
+  if ((await disk.list(dataFolder)).some(({ name }) => name === "__cluster")) {
+    await disk.remove(`${dataFolder}/__cluster`, { recursive: true });
+  }
+  return await restoreCluster(options);
+}
+
+/** For a dedicated controller: resolves to true when a restore begins, and to false once none can. */
+export async function restoreBegins(folder: DataFolder): Promise<boolean> {
+  for (;;) {
+    const state = await stateOf(folder).catch(ignoreDiskError);
+    if (state === "restoring" || state === "used") return state === "restoring";
+    await sleep(folder.clock, POLL.intervalMs);
+  }
+}
+
+async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "used"> {
+  const { disk, dataFolder } = folder;
+  const namesIn = async (path: string) => (await listIfExists(disk, path)).map(({ name }) => name);
+  const wasRestored = (await namesIn(`${dataFolder}/__cluster`)).includes("generation.json");
+  const names = await namesIn(dataFolder);
+  if (await hasBrokers(folder)) return "used";
+  if (names.includes(UNFINISHED_RESTORE)) return "restoring";
+  const hasData = names.some((name) => name !== "__cluster" && name !== DELETED_FOLDER) ||
+    (await namesIn(`${dataFolder}/${DELETED_FOLDER}`)).length > 0;
+  return hasData || wasRestored ? "used" : "unused";
+}
+
+async function hasBrokers({ disk, dataFolder }: DataFolder): Promise<boolean> {
+  return (await listIfExists(disk, brokersFolder(dataFolder))).length > 0;
+}
