@@ -171,6 +171,7 @@ Deno.test("An empty folder is a partition without segments", () => {
     orphans: [],
     cutAside: [],
     temporaries: [],
+    walPointers: [],
     foreign: [],
   });
 });

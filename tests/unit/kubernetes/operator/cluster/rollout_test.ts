@@ -80,7 +80,7 @@ Deno.test("A rollout in which a pod does not become ready is blocked, and says w
   const moved = [broker(0), broker(1)];
   assert.equal(look(rollout, { nowMs: 183_000, set, brokers: moved }).RolloutBlocked, "False NotBlocked");
   const missing = setOf({ readyReplicas: 1 });
-  for (const nowMs of [200_000, 900_000]) {
-    assert.equal(look(rollout, { nowMs, set: missing, brokers }).RolloutBlocked, "False NotBlocked", "no rollout");
-  }
+  const withoutNewRevision = (nowMs: number) => look(rollout, { nowMs, set: missing, brokers }).RolloutBlocked;
+  assert.equal(withoutNewRevision(200_000), "False NotBlocked");
+  assert.equal(withoutNewRevision(900_000), "True BrokerNotReady");
 });
