@@ -34,6 +34,8 @@ export async function restoreAtStart(options: RestoreOptions, nodeId: number): P
   if (await stateOf(options) === "used") return null;
   // A wrong URL must not drive the controllers away.
   await findBackups(stores, url, id);
+  // Asking the store has taken a while, and the marker allows the removal of everything beside it.
+  if (await stateOf(options) === "used") return null;
   await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
   await sleep(clock, CONTROLLER_START_MS);
   const controllers = watchControllers({ disk, clock, dataFolder, durationMs: SESSION_MS });
