@@ -12,6 +12,8 @@ export const CONTENDED_TIMEOUT_MS = 10_000;
 export const UNREAD_TIMEOUT_MS = 30_000;
 /** A trickle of fewer bytes is no progress. */
 export const PROGRESS_BYTES = 32 * 1024;
+/** Nor is less than this part of a request's memory, which a declared length could otherwise hold for hours. */
+const PROGRESS_PART = 1 / 8;
 /** Smaller responses go straight into the socket's buffer, and are not worth counting. */
 const UNCOUNTED_BYTES = 4096;
 
@@ -27,7 +29,8 @@ class Progress {
   #sinceMs = 0;
   #bytes = 0;
 
-  constructor(private readonly clock: Clock) {}
+  /** @param stepBytes returns how many bytes count as progress */
+  constructor(private readonly clock: Clock, private readonly stepBytes: () => number) {}
 
   get stalledMs(): number {
     return this.clock.monotonicMs() - this.#sinceMs;
@@ -40,7 +43,7 @@ class Progress {
 
   add(bytes: number): void {
     this.#bytes += bytes;
-    if (this.#bytes >= PROGRESS_BYTES) this.restart();
+    if (this.#bytes >= this.stepBytes()) this.restart();
   }
 }
 
@@ -52,8 +55,8 @@ export class ConnectionMemory implements FrameAdmission {
   readonly sent: Progress;
 
   constructor(private readonly budget: MemoryBudget, clock: Clock, private readonly owner: Owner) {
-    this.received = new Progress(clock);
-    this.sent = new Progress(clock);
+    this.received = new Progress(clock, () => Math.max(PROGRESS_BYTES, PROGRESS_PART * this.#frame.bytes));
+    this.sent = new Progress(clock, () => PROGRESS_BYTES);
     this.#buffer = new MemoryReservation(budget.connections);
     this.#frame = new MemoryReservation(budget.requests);
     this.#unwritten = new MemoryReservation(budget.responses);

@@ -62,12 +62,25 @@ Deno.test("A connection that makes progress keeps contended memory, unlike one t
     const budget = memoryBudget();
     const memory = new ConnectionMemory(budget, clock, { client: () => "a", admits: () => true, granted() {} });
     if (direction === "sent") memory.setUnwritten(MIB);
-    else memory.reserve(MIB);
+    else memory.reserve(MIB / 8);
     budget[pool].whenRoom("a", MIB, () => {});
     for (const bytes of [PROGRESS_BYTES, PROGRESS_BYTES, PROGRESS_BYTES - 1]) {
       clock.advance(FRAME_TIMEOUT_MS);
       memory[direction].add(bytes);
       assert.equal(memory.overdue(true) === null, bytes === PROGRESS_BYTES);
     }
+  }
+});
+
+Deno.test("The progress that keeps a request's memory grows with that memory", () => {
+  const clock = new SimulatedClock();
+  const budget = memoryBudget();
+  const memory = new ConnectionMemory(budget, clock, { client: () => "a", admits: () => true, granted() {} });
+  memory.reserve(80 * MIB);
+  budget.requests.whenRoom("b", MIB, () => {});
+  for (const bytes of [10 * MIB, 10 * MIB - 1]) {
+    clock.advance(CONTENDED_TIMEOUT_MS);
+    memory.received.add(bytes);
+    assert.equal(memory.overdue(true) === null, bytes === 10 * MIB);
   }
 });
