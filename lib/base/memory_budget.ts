@@ -33,6 +33,8 @@ const SHARE = 7 / 8;
 const LARGEST_MARGIN = 1 / 32;
 /** A wait for more than this part of a pool ends when this much is available. The wait would otherwise never end. */
 const LARGEST_WAIT = 0.4;
+/** A client that holds up to this part of a pool never loses idle state to others. */
+const MODEST = 1 / 4;
 
 export type MemoryBudget = Readonly<Record<keyof typeof parts, MemoryPool>>;
 
@@ -84,8 +86,10 @@ export class MemoryPool {
   /** Idle state is taken from the largest client, so that a greedy client cannot displace that of a modest client. */
   #reclaim(client: string): boolean {
     if (this.reclaimers.size === 0) return false;
-    const [largest] = this.#held.entries().reduce((a, b) => b[1] > a[1] ? b : a, [client, 0]);
-    return [largest, client].some((payer) => [...this.reclaimers].filter((reclaim) => reclaim(payer)).length > 0);
+    const [largest] = this.#held.entries().reduce((a, b) => b[1] > a[1] ? b : a, [client, MODEST * this.limitBytes]);
+    const payer = [largest, client].find((one) => [...this.reclaimers].filter((reclaim) => reclaim(one)).length > 0);
+    if (payer && payer !== client) this.onShortage?.(payer);
+    return payer !== undefined;
   }
 
   /** Like {@link admits}, for memory that is soon released: one item may be larger than the limit. */

@@ -50,7 +50,9 @@ export class UnreachableBrokers {
   /** @param live the records of the live brokers that are not being drained for another reason */
   observe(live: readonly BrokerRecord[]): void {
     const nowMs = this.clock.monotonicMs();
-    const judged = live.filter(({ silence }) => silence !== undefined);
+    const judged = live.filter(({ sendsProbes, silence }) => sendsProbes && silence).map((one) =>
+      withWorkers(one, live)
+    );
     const witnesses = judged.map((record) => this.#atWorst(record, nowMs));
     for (const [at, { nodeId, durationMs, silence }] of judged.entries()) {
       if (witnesses.toSpliced(at, 1).some((other) => isBetterOff(other, silence!, durationMs))) {
@@ -76,6 +78,13 @@ export class UnreachableBrokers {
     const ageMs = nowMs - this.#renewals.get(nodeId)!.atMs;
     return { ...silence!, brokersMs: silence!.brokersMs + ageMs, clientsMs: silence!.clientsMs + ageMs };
   }
+}
+
+/** Returns the record of a first worker, in which the clients of all its broker's workers count. */
+function withWorkers(first: BrokerRecord, live: readonly BrokerRecord[]): BrokerRecord {
+  const workers = live.filter(({ nodeId }) => brokerIdOf(nodeId) === first.nodeId);
+  const clientsMs = Math.min(...workers.map(({ silence }) => silence?.clientsMs ?? Infinity));
+  return { ...first, silence: { ...first.silence!, clientsMs } };
 }
 
 function isBetterOff(other: Silence, own: Silence, sessionMs: number): boolean {

@@ -11,6 +11,7 @@ import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { BrokerRecord, Silence } from "./broker_record.ts";
 import type { Heartbeats } from "./heartbeats.ts";
 import type { Membership } from "./membership.ts";
+import { workerOf } from "./worker_ids.ts";
 
 const PROBES_PER_SESSION = 8;
 
@@ -24,7 +25,7 @@ export interface ReachabilityOptions {
   clientActivity(): number;
 }
 
-/** Runs in a broker's first worker. */
+/** A broker's first worker probes for all. The other workers measure only their clients. */
 export class Reachability implements Component {
   /** In monotonic ms. */
   #reachedAtMs = 0;
@@ -52,6 +53,7 @@ export class Reachability implements Component {
   /** Returns the other live brokers, except those of 0.1.0, which send no probes. */
   #peers(): number[] {
     const { brokers, membership } = this.options;
+    if (workerOf(membership.nodeId) > 0) return [];
     const live = brokers.observations().filter(({ alive, record }) => alive && record.sendsProbes);
     return live.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== membership.nodeId);
   }

@@ -401,7 +401,10 @@ export class Dispatcher {
         writeResponseHeader(writer, exchange.correlationId, responseHeaderVersion(response, responseVersion));
         encode(response, responseVersion, exchange.response, writer);
       }
-      if (this.#isExcessive(exchange, writer)) throw new CloseConnection("the client has too many unread responses");
+      if (this.#isExcessive(exchange, writer)) {
+        this.reportLimit("client.memory.max.bytes", exchange.client);
+        throw new CloseConnection("the client has too many unread responses");
+      }
       writer.endFrame();
       return true;
     } catch (error) {

@@ -227,15 +227,15 @@ export class Authentication {
   }
 
   #certify(security: ListenerSecurity, chain: readonly Uint8Array[]): LoginProof {
-    const { name, certificate: { subject, commonName }, isValid } = this.tlsOf(security.name)!.verify(chain);
+    const { name, certificate: { subject, commonName }, isValid: isTrusted } = this.tlsOf(security.name)!.verify(chain);
+    if (this.users.isRevoked(subject)) throw new Error(`the KafkaUser of ${subject} has been deleted`);
+    const isValid = () => isTrusted() && !this.users.isRevoked(subject);
     // With SASL, the certificate does not name the user.
     if (security.hasSasl) return { principal: ANONYMOUS_PRINCIPAL, isValid };
     if (name === null) throw new Error(`ssl.principal.mapping.rules give no name for ${subject}`);
     const userOf = () => this.users.userOfCommonName(commonName ?? "") ?? name;
     const principal = userPrincipal(userOf());
-    const isRevoked = () => this.users.isRevoked(subject);
-    if (isRevoked()) throw new Error(`the KafkaUser of ${subject} has been deleted`);
-    return { principal, isValid: () => isValid() && !isRevoked() && userOf() === principal.name };
+    return { principal, isValid: () => isValid() && userOf() === principal.name };
   }
 
   async *#exchange(

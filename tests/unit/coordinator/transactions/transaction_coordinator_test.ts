@@ -414,6 +414,19 @@ Deno.test("A coordinator that loses its session while it loads sends no marker",
   assert.equal(world.markers.length, 1);
 });
 
+Deno.test("A crowd of smaller clients cannot expire the ids of a modest client", async () => {
+  const world = await World.start();
+  world.memory = new MemoryPool(100_000);
+  world.settings = { ...world.settings, idExpirationMs: 1e9, timeoutIntervalMs: 1e9 };
+  await world.crash();
+  const init = async (client: string, id: string) =>
+    (await runAsClient(client, () => world.coordinator.init(id, { expected: null, timeoutMs: 1000 }))).errorCode;
+  for (const id of ["first", "second"]) await init("modest", id);
+  world.clock.advance(3_600_000);
+  for (let at = 0; await init(`address-${at}`, `${at}`) === ErrorCode.NONE;) at++;
+  assert.notEqual(world.coordinator.describe("first"), undefined);
+});
+
 Deno.test("When memory is short, the oldest ids of the largest client expire after an hour", async () => {
   const world = await World.start();
   world.memory = new MemoryPool(100_000);
