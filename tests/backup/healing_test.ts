@@ -115,10 +115,10 @@ backupTest("A write finds the active segment removed, and no offset is skipped",
 
 for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]]) {
   backupTest(`A ${what} finds its segment removed, and keeps the records of the WAL`, {}, async ({ wire }) => {
-    await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
     using cleanup = new DisposableStack();
     cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
     WAL_LIMITS.fewLogs = 0;
+    await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
     const removedMs = steadyClock.monotonicMs();
     Deno.removeSync(segmentsOf(wire)[0]);
     for (const value of "de") await wire.append("t", { records: [{ value }] });
