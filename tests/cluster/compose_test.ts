@@ -137,7 +137,7 @@ Deno.test(
             ),
         );
         await project.start({ ...environment, KAAS_DATA: project.folder });
-        assert.equal((await run(healthcheck.test.slice(2))).code, 0);
+        assert.equal((await run(healthcheck.test.slice(2), { environment: { KAAS_DATA: project.folder } })).code, 0);
         return outer;
       }),
     );

@@ -227,7 +227,7 @@ securityTest("Workers serve kcat over TLS and SASL, and share their limits", asy
     const sockets = ports.map(({ port }) => connect({ host: "127.0.0.1", port, localAddress: "127.0.0.2" }).resume());
     const closed = Promise.allSettled(sockets.map((socket) => once(socket, "close")));
     try {
-      await broker.logged(/connections are refused.*127\.0\.0\.2/);
+      await broker.logged(/reached a limit.*max\.connections\.per\.ip.*127\.0\.0\.2/);
     } finally {
       for (const socket of sockets) socket.destroy();
       await closed;
