@@ -43,8 +43,8 @@ export const keyed: Measure = async ({ tools, brokers, isSmall }) => {
     await transactions(4);
     const { txns_s } = await transactions(12);
     rows.add(column, { name: "Transactions of 4 producers", unit: "/s", partitions: 100 }, txns_s);
-    // Last, so that the other loads do not pay for these partitions.
-    if (!isSmall) await latencyAt(10_000);
+    // Last, so that the other loads do not pay for these partitions. Kafka refuses to create so many at once.
+    if (!isSmall && column === KAAS) await latencyAt(10_000);
   });
   const note = `One broker at a time. Eight producers with \`linger.ms=5\` spread 10,000 records/s of 1,000 bytes ` +
     `evenly over the partitions, for ${RUN_SECONDS} s. Each transaction writes to all its 100 partitions.`;

@@ -185,12 +185,12 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await tab.act("Cancel drain of broker 2");
   await card(/up.*20 partitions/);
   await pinOrders(first, 2);
-  await card(/24 partitions/);
+  await card(/36 partitions/);
   await tab.button("Rebalance").click();
   await tab.fill({ "Also move partitions whose leader was chosen by hand": true });
-  await tab.sees(/Dry run: [1-9]\d* moves.*Broker 224 → 20/);
+  await tab.sees(/Dry run: [1-9]\d* moves.*Broker 236 → 20/);
   await tab.inspect("rebalance");
-  await card(/24 partitions/);
+  await card(/36 partitions/);
   await tab.confirm();
   await card(/20 partitions/);
   await last.terminate();

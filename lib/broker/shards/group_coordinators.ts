@@ -86,8 +86,15 @@ async function dropMissedDeletions(
   }
   for (const [topicId, name] of names) {
     const wasDeleted = await options.topics.wasDeleted({ name, topicId }).catch(ignoreDiskError);
+    if (!wasDeleted) continue;
+    try {
+      await options.deleted?.salvage();
+    } catch {
+      // Without their topic's folder the offsets cannot be saved, so they stay for the next coordinator.
+      return;
+    }
     if (coordinator.journal === null) return;
-    if (wasDeleted) await dropOffsets(options, shard, coordinator, { name, topicId });
+    await dropOffsets(options, shard, coordinator, { name, topicId });
   }
 }
 

@@ -90,9 +90,14 @@ export class DeletedTopics {
     await disk.remove(this.#recordIn(folder).path).then(() => disk.syncFolder(folder)).catch(ignoreGone);
   }
 
+  /** Moves the folders of deletions that a crash has cut short to their place. The caller must not hold the lock. */
+  salvage(): Promise<void> {
+    return this.options.lock.salvage();
+  }
+
   /** Returns the topics that have a record, oldest first. Their time may be up. */
   async list(): Promise<DeletedTopic[]> {
-    await this.options.lock.salvage().catch(ignoreDiskError);
+    await this.salvage().catch(ignoreDiskError);
     const folder = `${this.options.dataFolder}/${DELETED_FOLDER}`;
     const entries = (await listIfExists(this.options.disk, folder)).filter(({ isFolder }) => isFolder);
     const read = (name: string) => this.#recordIn(`${folder}/${name}`).read().catch(ignoreGone);
