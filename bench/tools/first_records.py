@@ -4,7 +4,7 @@ import sys
 from confluent_kafka import Producer
 
 bootstrap, topics, partitions = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
-producer = Producer({"bootstrap.servers": bootstrap, "enable.idempotence": True})
+producer = Producer({"log_level": 3, "bootstrap.servers": bootstrap, "enable.idempotence": True})
 errors = []
 for topic in range(topics):
     for partition in range(partitions):
