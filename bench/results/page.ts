@@ -167,7 +167,8 @@ function plot(points: readonly Figure[], left: number, width: number): string[] 
     ...points.map((point) => text(xOf(point), bottom + 16, short(point.partitions!), "middle", 11)),
     text(left + width / 2, bottom + 34, "partitions", "middle", 11),
     ...Object.entries(LINE_COLOURS).map(([column, colour]) => {
-      const corners = points.map((point) => [xOf(point), yOf(median(point.rounds[column]))]);
+      const measured = points.filter(({ rounds }) => column in rounds);
+      const corners = measured.map((point) => [xOf(point), yOf(median(point.rounds[column]))]);
       const line = `<polyline points="${corners.join(" ")}" fill="none" stroke="${colour}" stroke-width="2"/>`;
       return line + corners.map(([x, y]) => box(x - 3, y - 3, 6, 6, colour)).join("");
     }),
