@@ -43,7 +43,7 @@ import { gapText } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary, type FoundBackup, summarySchema } from "./repository/repository.ts";
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
-import { isListed, type Snapshot, type SnapshotStore } from "./snapshots/snapshot_store.ts";
+import { isListed, type Snapshot, SNAPSHOTS_FOLDER, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
 import { emptyPlan, findingsFile } from "./sweep.ts";
 
@@ -140,7 +140,7 @@ export class BackupKeeper {
         await this.#backUpOnce(held, url, { acceptsLosses }, progress);
       }
       const needsOthers = neededRepositories(held.state, url).length > 0;
-      if (needsOthers) await stores.moveStubs(url, await this.#unservedFolders(), progress);
+      if (needsOthers) await this.#moveStubs(url, progress);
       // The next sweep reports a failure of these two.
       if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held).catch(ignoreDiskError);
       await this.#expire(held, url).catch(ignoreDiskError);
@@ -153,11 +153,18 @@ export class BackupKeeper {
    * the unreadable stubs.
    */
   async verifyStubs(newTopics: readonly TopicIdentity[]): Promise<string[]> {
-    const { stores, dataFolders } = this.options;
+    const { stores, dataFolders, snapshots: { store } } = this.options;
     const topicFolders = newTopics.flatMap((
       { name, topicId },
     ) => [`${dataFolders[0]}/${name}`, ...this.#otherFoldersOf(topicId)]);
-    const readPaths = [...await this.#unservedFolders(), ...topicFolders, ...this.state?.stubs.unreadable ?? []];
+    const snapshots = (await store.list()).filter(isListed);
+    const snapshotFolders = snapshots.flatMap(({ id }) => dataFolders.map((folder) => store.folderOf(id, folder)));
+    const readPaths = [
+      ...snapshotFolders,
+      ...await this.#deletedFolders(),
+      ...topicFolders,
+      ...this.state?.stubs.unreadable ?? [],
+    ];
     const { urls, unreadable } = await this.#withAllFolders(() => stores.auditStubs({ dataFolders, readPaths }));
     await this.update(() => ({ stubs: { urls, unreadable } }));
     return unreadable;
@@ -360,17 +367,17 @@ export class BackupKeeper {
     return missing;
   }
 
-  /** Returns where the files of snapshots and deleted topics may be. */
-  async #unservedFolders(): Promise<string[]> {
-    const { topicStore: { deleted }, snapshots: { store }, dataFolders } = this.options;
-    const snapshots = (await store.list()).filter(isListed);
-    return [
-      ...snapshots.flatMap(({ id }) => dataFolders.map((folder) => store.folderOf(id, folder))),
-      ...(await deleted.list()).flatMap((topic) => [
-        deleted.folderOf(topic),
-        ...this.#otherFoldersOf(topic.topicId),
-      ]),
-    ];
+  /** Moves the stubs that no leader serves. An audit also counts those of the snapshots that a crash has left unfinished. */
+  async #moveStubs(url: string, progress: SharedProgress): Promise<void> {
+    const { stores, dataFolders } = this.options;
+    const snapshotFolders = dataFolders.map((folder) => `${folder}/${SNAPSHOTS_FOLDER}`);
+    await stores.moveStubs(url, [...snapshotFolders, ...await this.#deletedFolders()], progress);
+  }
+
+  /** Returns where the files of deleted topics may be. */
+  async #deletedFolders(): Promise<string[]> {
+    const { deleted } = this.options.topicStore;
+    return (await deleted.list()).flatMap((topic) => [deleted.folderOf(topic), ...this.#otherFoldersOf(topic.topicId)]);
   }
 
   #otherFoldersOf(topicId: string): string[] {

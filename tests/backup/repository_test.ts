@@ -219,15 +219,31 @@ backupTest(
   },
 );
 
+/** Starts a broker on the data folder in `root`, with a new store there. */
+function startWithStore(root: { path: string; url: string }, name: string): Promise<WireBroker> {
+  Deno.mkdirSync(`${root.path}/${name}`);
+  return WireBroker.start({ ...onRequest, "backup.url": `${root.url}/${name}`, "log.dir": `${root.path}/data` });
+}
+
+Deno.test("A snapshot that a crash has left unfinished does not keep a former store in use", async () => {
+  using root = temporaryFolder();
+  {
+    await using first = await startWithStore(root, "old");
+    await tieredTopic(first);
+    await admin("snapshots create", first);
+    await admin("topics delete t --purge --yes", first);
+  }
+  for (const path of pathsIn(`${root.path}/data`, /snapshot\.json/)) Deno.removeSync(path);
+  await using wire = await startWithStore(root, "new");
+  await admin("backup run", wire);
+  assert.deepEqual((await admin("backup status", wire)).neededUrls, []);
+});
+
 Deno.test("A former store that is gone stops no backup, and is named", async () => {
   using root = temporaryFolder();
-  const startAt = (name: string) => {
-    Deno.mkdirSync(`${root.path}/${name}`);
-    return WireBroker.start({ ...onRequest, "backup.url": `${root.url}/${name}`, "log.dir": `${root.path}/data` });
-  };
-  await startAt("old").then((first) => tieredTopic(first).finally(() => first.stop()));
+  await startWithStore(root, "old").then((first) => tieredTopic(first).finally(() => first.stop()));
   Deno.renameSync(`${root.path}/old`, `${root.path}/away`);
-  await using wire = await startAt("new");
+  await using wire = await startWithStore(root, "new");
   await wire.createTopic("u");
   await write(wire, "u", "xy");
   await incompleteBackup(wire);
