@@ -95,8 +95,25 @@ export interface PartitionsBackup {
   readonly suspects: Set<Partition>;
 }
 
+/** What the partitions of a broker share. */
+interface SharedOptions extends PartitionsOptions {
+  /** When each open in progress began, in monotonic ms; oldest first. */
+  readonly openings: Map<Partition, number>;
+  readonly checkpoints: DeferredCheckpoints;
+  /** Called when a request has started to open a log. */
+  onFirstUse(partition: Partition): void;
+}
+
 /** One partition, led by this broker from `leaderEpoch` on. */
 export class Partition implements ReadablePartition {
+  readonly topic: string;
+  /** Distinguishes topics of the same name; null skips that check. */
+  readonly topicId: string | null;
+  readonly index: number;
+  /** The partition's path in the home folder; see {@link located}. */
+  readonly folder: string;
+  /** The epoch under which this broker leads the partition. */
+  readonly leaderEpoch: number;
   /** Bytes appended through this object, readable or not yet. */
   appendedBytes = 0;
   /** Bytes handed to consumers through this object. */
@@ -132,24 +149,20 @@ export class Partition implements ReadablePartition {
   #retryAtMs = -Infinity;
   readonly #watchers = new Set<PartitionWatcher>();
 
+  /** @param isFree resolves when this process has closed its previous instance of the partition */
   constructor(
-    readonly topic: string,
-    readonly index: number,
-    /** The partition's path in the home folder; see {@link located}. */
-    readonly folder: string,
-    /** The epoch under which this broker leads the partition. */
-    readonly leaderEpoch: number,
-    private readonly options: PartitionsOptions,
-    /** Distinguishes topics of the same name; null skips that check. */
-    readonly topicId: string | null,
-    /** Resolves when this process has closed its previous instance of the partition. */
+    private readonly options: SharedOptions,
+    { topic, topicId, index, folder, leaderEpoch }: Pick<
+      Partition,
+      "topic" | "topicId" | "index" | "folder" | "leaderEpoch"
+    >,
     private readonly isFree: Promise<void>,
-    /** When each open in progress on this broker began, in monotonic ms; oldest first. */
-    private readonly openings: Map<Partition, number>,
-    /** Called when a request has started to open the log. */
-    private readonly onFirstUse: (partition: Partition) => void,
-    private readonly checkpoints: DeferredCheckpoints,
   ) {
+    this.topic = topic;
+    this.topicId = topicId;
+    this.index = index;
+    this.folder = folder;
+    this.leaderEpoch = leaderEpoch;
     this.#recordUnlessStalled("leading", `assigned to this broker under epoch ${leaderEpoch}; opens on first use`);
   }
 
@@ -240,12 +253,12 @@ export class Partition implements ReadablePartition {
     }
     if (this.#opening === null) {
       if (this.isReleased || this.options.clock.monotonicMs() < this.#retryAtMs) return ErrorCode.KAFKA_STORAGE_ERROR;
-      this.openings.set(this, this.options.clock.monotonicMs());
+      this.options.openings.set(this, this.options.clock.monotonicMs());
       this.#opening = this.#open().finally(() => {
         this.#opening = null;
-        this.openings.delete(this);
+        this.options.openings.delete(this);
       });
-      if (user === "request") this.onFirstUse(this);
+      if (user === "request") this.options.onFirstUse(this);
     }
     const timeoutMs = this.#openTimeoutMs();
     return timeoutMs > 0 ? this.#openedWithin(this.#opening, timeoutMs) : ErrorCode.NOT_LEADER_OR_FOLLOWER;
@@ -253,7 +266,7 @@ export class Partition implements ReadablePartition {
 
   #openTimeoutMs(): number {
     const nowMs = this.options.clock.monotonicMs();
-    const [oldestMs] = this.openings.values();
+    const [oldestMs] = this.options.openings.values();
     // Wait only early in an open, or a request that names many slow partitions would wait for each in turn.
     const timeoutMs = nowMs < this.#retryAtMs ? OPEN_TIMEOUT_MS : 0;
     const isNew = this.leaderEpoch === (this.options.firstLeaderEpoch ?? 0);
@@ -395,7 +408,7 @@ export class Partition implements ReadablePartition {
       const fence = await this.#acquire();
       if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const directory = this.#directory = fence.folder;
-      const defersCheckpoint = this.openings.size > FEW_OPENINGS;
+      const defersCheckpoint = this.options.openings.size > FEW_OPENINGS;
       const log = await PartitionLog.open(fence, {
         leaderEpoch: this.leaderEpoch,
         config: this.options.logConfigOf(this.topic),
@@ -424,7 +437,7 @@ export class Partition implements ReadablePartition {
         this.#wake();
       });
       this.#log = log;
-      if (defersCheckpoint) this.checkpoints.add(() => this.unlessHung(log.checkpoint()));
+      if (defersCheckpoint) this.options.checkpoints.add(() => this.unlessHung(log.checkpoint()));
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guardedDisk?.spaceAt(directory) ?? null;
@@ -487,12 +500,12 @@ export class Partitions {
   readonly #topics = new Map<string, Map<number, Partition>>();
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();
-  readonly #openings = new Map<Partition, number>();
   #burst = { opens: 0, lastMs: -Infinity };
-  readonly #checkpoints: DeferredCheckpoints;
+  readonly #shared: SharedOptions;
 
   constructor(private readonly options: PartitionsOptions) {
-    this.#checkpoints = new DeferredCheckpoints(options.clock);
+    const checkpoints = new DeferredCheckpoints(options.clock);
+    this.#shared = { ...options, openings: new Map(), checkpoints, onFirstUse: this.#openAhead };
   }
 
   get(topic: string, index: number): Partition | undefined {
@@ -527,18 +540,7 @@ export class Partitions {
     const isFree = this.drop(topic, index);
     let partitions = this.#topics.get(topic);
     if (partitions === undefined) this.#topics.set(topic, partitions = new Map());
-    const partition = new Partition(
-      topic,
-      index,
-      folder,
-      leaderEpoch,
-      this.options,
-      topicId,
-      isFree,
-      this.#openings,
-      this.#openAhead,
-      this.#checkpoints,
-    );
+    const partition = new Partition(this.#shared, { topic, topicId, index, folder, leaderEpoch }, isFree);
     partitions.set(index, partition);
     return partition;
   }
@@ -552,7 +554,7 @@ export class Partitions {
     const opens = nowMs - this.#burst.lastMs > BURST_GAP_MS ? 1 : this.#burst.opens + 1;
     this.#burst = { opens, lastMs: nowMs };
     if (opens < BURST_OPENS) return;
-    for (let ahead = 1; ahead <= OPENED_AHEAD && this.#openings.size < OPENED_AHEAD; ahead++) {
+    for (let ahead = 1; ahead <= OPENED_AHEAD && this.#shared.openings.size < OPENED_AHEAD; ahead++) {
       const next = this.get(topic, index + ahead);
       if (next?.state === "unopened" && !next.failedToOpen) void next.log("background");
     }
