@@ -78,7 +78,6 @@ function underLoad(topic: string): Measurement {
   };
 }
 
-/** Every move rewrites the whole assignment. */
 async function amongMany(members: readonly ClusterMember[], _: Tools, moves: number): Promise<string> {
   for (let at = 0; at < 100; at++) await createTopic(members[0], `other-${at}`, 100);
   return await movePartition(members, moves);

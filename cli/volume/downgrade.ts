@@ -3,9 +3,11 @@
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { AssignmentFile } from "../../lib/cluster/membership/assignment_file.ts";
 import { setFormat } from "../../lib/cluster/membership/format_upgrade.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
 import { hasWalFiles, WAL_FOLDER } from "../../lib/storage/wal/wal_folder.ts";
+import { unfenced } from "../../lib/volume/disk/json_file.ts";
 import { listIfExists } from "../../lib/volume/disk/list_if_exists.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { FORMAT_VERSION } from "../../lib/volume/state/format_version.ts";
@@ -19,13 +21,18 @@ export function downgradeCommand(context: CommandContext) {
     .action(async (options) => {
       const data = await usedDataFolderOf(context, options);
       const { readVolume } = await import("../../lib/admin/operations/volume.ts");
-      if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "up")) {
+      const { brokers, assignment } = await readVolume(data, { watch: true });
+      if (brokers.some(({ state }) => state === "up")) {
         throw new CommandFailure("a broker is running: stop all brokers first");
       }
       const folders = await DataFolders.known(realDisk, data, silentLogger);
       for (const path of folders.paths) {
         if (!await folders.isUsable(path)) throw new CommandFailure(`the data folder ${path} is not available`);
         await refuseWalFiles(path);
+      }
+      // Version 0.1.0 reads no delta.
+      if (assignment !== null) {
+        await new AssignmentFile(realDisk, `${data}/__cluster`).write(unfenced(realDisk), assignment);
       }
       if (!await setFormat(realDisk, data, FORMAT_VERSION)) throw new CommandFailure(`${data} has no cluster.json`);
       context.terminal.out(`${data} has format ${FORMAT_VERSION} now.\n`);

@@ -1,9 +1,14 @@
-/** Where the write-ahead log meets the other features, with real processes and SIGKILL. */
+/** Where the write-ahead log and the rest of format 2 meet the other features, with real processes and SIGKILL. */
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
+import { readAssignment } from "../../lib/admin/operations/volume.ts";
 import { brokerName } from "../../lib/cluster/membership/broker_record.ts";
 import { workerId } from "../../lib/cluster/membership/worker_ids.ts";
+import {
+  alterPartitionReassignmentsRequest,
+  alterPartitionReassignmentsResponse,
+} from "../../lib/protocol/messages/alter_partition_reassignments.ts";
 import { clusterTest, withCluster } from "../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../support/brokers/keyed_load.ts";
@@ -121,6 +126,39 @@ clusterTest("No WAL exists while a broker of 0.1.0 could lead", { brokerCount: 2
   assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
   await broker.restart();
   await load.verify();
+});
+
+clusterTest("Moves in a large cluster outlast its controller, and a downgrade", { brokerCount: 2 }, async (cluster) => {
+  const { dataFolder, brokers } = cluster;
+  const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
+  await cluster.createTopic("quiet", 2048);
+  await cluster.createTopic("moved", 1, {}, 0);
+  const load = new KeyedLoad(cluster, "moved", 1);
+  const moveByDelta = () =>
+    until(async () => {
+      const leader = await cluster.leaderOf("moved", 0);
+      const target = brokers.find((one) => one !== leader)!;
+      await onWire(leader, ({ client }) =>
+        client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
+          timeoutMs: 5000,
+          topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [target.nodeId] }] }],
+        }));
+      await cluster.spread("moved", [target]);
+      await load.progress();
+      return (await readAssignment(dataFolder))!.assignmentVersion > read("assignment.json").assignmentVersion;
+    }, "a move that leaves the base alone");
+  await moveByDelta();
+  assert.equal(read("cluster.json").formatVersion, 2);
+  const controller = brokers.find(({ nodeId }) => brokerName(nodeId) === read("assignment.json").controller)!;
+  await controller.kill();
+  await controller.restart();
+  await moveByDelta();
+  await load.verify();
+
+  await Promise.all(brokers.map((broker) => broker.kill()));
+  const { partitions } = (await readAssignment(dataFolder))!;
+  await admin("downgrade", "--data", dataFolder);
+  assert.deepEqual(read("assignment.json").partitions, partitions);
 });
 
 clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }, async (cluster) => {

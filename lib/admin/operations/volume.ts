@@ -5,7 +5,8 @@ import { CommandFailure } from "../../base/command_errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { StoredPlacement } from "../../cluster/controller/placement.ts";
 import { type LeaseRecord, parseLease } from "../../cluster/lease/lease.ts";
-import { type Assignment, parseAssignment } from "../../cluster/membership/assignment.ts";
+import type { Assignment } from "../../cluster/membership/assignment.ts";
+import { AssignmentFile } from "../../cluster/membership/assignment_file.ts";
 import { brokerName, type BrokerRecord, parseBrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { ReportedBroker } from "../../cluster/membership/cluster_report.ts";
 import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
@@ -63,7 +64,7 @@ export async function withStoredPlacement<T>(
 
 /** Reads only the assignment. @throws {DiskError} */
 export function readAssignment(dataFolder: string): Promise<Assignment | null> {
-  return new JsonFile(realDisk, `${dataFolder}/__cluster/assignment.json`, parseAssignment).readOrThrow();
+  return new AssignmentFile(realDisk, `${dataFolder}/__cluster`).readOrThrow();
 }
 
 async function brokerRecords(dataFolder: string): Promise<BrokerRecord[]> {

@@ -20,6 +20,7 @@ import {
   type Assignment,
   avoidsBroker,
   hasManualReplicas,
+  haveSameTopics,
   leadershipKey,
   type PartitionAssignment,
 } from "../membership/assignment.ts";
@@ -576,11 +577,7 @@ function isSame(a: Assignment, b: Assignment): boolean {
     ) &&
     sameList(a.partitions, b.partitions, sameEntry) &&
     sameList(a.coordinators ?? [], b.coordinators ?? [], sameEntry) &&
-    sameList(
-      a.topics ?? [],
-      b.topics ?? [],
-      (x, y) => x.name === y.name && x.topicId === y.topicId && x.revision === y.revision && x.digest === y.digest,
-    );
+    haveSameTopics(a, b);
 }
 
 function sameEntry(a: PartitionAssignment, b: PartitionAssignment): boolean {

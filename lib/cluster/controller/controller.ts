@@ -15,7 +15,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { atNextTick, type Clock, sleep } from "../../base/clock.ts";
 import { partitionKey } from "../../base/topic_partition.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { DamagedFileError, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
+import { DamagedFileError, type FileReplacer } from "../../volume/disk/json_file.ts";
 import { FencedError } from "../../volume/fence.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
 import { HeldLease, LeaseHeldError, type LeaseOptions, type ObservedLease, observeLease } from "../lease/lease.ts";
@@ -53,7 +53,9 @@ export interface ControllerOptions {
   /** `DATA/__cluster`. */
   readonly folder: string;
   /** The assignment file, if this process shares it. */
-  readonly file?: JsonFile<Assignment> | undefined;
+  readonly file?: AssignmentFile | undefined;
+  /** See {@link AssignmentFile.write}. Default: never. */
+  allowsDelta?(): Promise<boolean>;
   readonly lease: Omit<LeaseOptions, "disk" | "clock" | "path" | "onLost" | "incarnation">;
   /** Returns a unique id for each session. */
   newIncarnation(): string;
@@ -123,7 +125,7 @@ export class Controller {
   readonly #inputs: PlanningInputs;
   readonly #unreachable: UnreachableBrokers;
   readonly #schedule = new PlanSchedule();
-  readonly #file: JsonFile<Assignment>;
+  readonly #file: AssignmentFile;
   readonly #watch: FileWatch;
 
   constructor(private readonly options: ControllerOptions) {
@@ -308,7 +310,7 @@ export class Controller {
 
   /** Replaces the assignment durably, and returns it. @throws {DiskError} */
   async #write(assignment: Assignment, lease: HeldLease): Promise<Assignment> {
-    await this.#file.write(lease.fence, assignment);
+    await this.#file.write(lease.fence, assignment, this.options.allowsDelta);
     this.options.onAssigned?.(assignment);
     return assignment;
   }

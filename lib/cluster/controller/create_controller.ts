@@ -3,19 +3,19 @@
  * `kaas controller` runs one standalone.
  */
 import type { Clock } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { errorText, type Logger, silentLogger } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import type { JsonFile } from "../../volume/disk/json_file.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
-import { lastAssignment } from "../membership/assignment_file.ts";
+import { type AssignmentFile, lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
 import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
+import { FormatUpgrade } from "../membership/format_upgrade.ts";
 import { readGeneration } from "../membership/generation_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
@@ -66,7 +66,7 @@ export interface CreateControllerOptions {
   readonly folders?: DataFolders | undefined;
   readonly election?: Election | undefined;
   /** The assignment file, if this process shares it. */
-  readonly file?: JsonFile<Assignment> | undefined;
+  readonly file?: AssignmentFile | undefined;
   remembered?(): Assignment | null;
   shouldYield?(): boolean;
   shouldCampaign?(): boolean;
@@ -110,6 +110,10 @@ export function createController(
     clock,
     folder: `${dataFolder}/__cluster`,
     file: options.file,
+    async allowsDelta() {
+      const format = new FormatUpgrade({ disk, clock, logger: silentLogger, dataFolder, brokers: options.brokers });
+      return await areControllersCurrent(volume) && await format.upgrade();
+    },
     lease: {
       holder: options.holder,
       process: { ...machine, address: options.address },
@@ -167,6 +171,14 @@ export function createController(
     onChanged: (previous, next) => logChanges(logger, previous, next),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
+}
+
+/** Returns false if a standby of format 1 may take over, and would plan without the latest moves. */
+async function areControllersCurrent(volume: VolumeView): Promise<boolean> {
+  const controllers = watchControllers(volume);
+  await controllers.observe();
+  return controllers.isComplete &&
+    controllers.observations().every(({ record }) => record.released || record.formatVersion !== undefined);
 }
 
 /** Logs why partitions move, and where they are afterwards. */

@@ -3,11 +3,11 @@
 import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { JsonFile } from "../../volume/disk/json_file.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { LeaseRecord } from "../lease/lease.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
+import type { AssignmentFile } from "../membership/assignment_file.ts";
 import { AssignmentFollower } from "../membership/assignment_follower.ts";
 import type { BrokerRecord, BrokerRegistration } from "../membership/broker_record.ts";
 import type { Heartbeats } from "../membership/heartbeats.ts";
@@ -26,7 +26,7 @@ export interface EmbeddedControllerOptions {
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly heartbeats: Heartbeats;
   readonly topics: Topics;
-  readonly assignmentFile: JsonFile<Assignment>;
+  readonly assignmentFile: AssignmentFile;
   /** Returns the node id of the active controller; -1 unless it is a broker. */
   controllerId(): number;
   /** Called with each new assignment. */

@@ -5,6 +5,7 @@ import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence } from "../../volume/fence.ts";
+import { WAL_FORMAT } from "../../volume/state/format_version.ts";
 import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
@@ -43,6 +44,7 @@ export async function acquirePresence(
       incarnation: random.uuid(),
       process: { ...machine, address: "" },
       durationMs,
+      extraFields: () => ({ formatVersion: WAL_FORMAT }),
       holderIsGone: () => true,
     });
   let lease = await acquire();

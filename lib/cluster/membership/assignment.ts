@@ -1,5 +1,5 @@
 /**
- * The assignment of partitions to leaders, in `DATA/__cluster/assignment.json`. Only the controller writes it. A file
+ * The assignment of partitions to leaders; see `assignment_file.ts`. Only the controller writes it. A file
  * whose controller epoch differs from that of the controller lease is from a deposed controller and is ignored.
  */
 
@@ -54,7 +54,7 @@ const vacancySchema = z.looseObject({
   syncedOffsets: z.record(z.string(), z.int()).optional(),
 });
 
-const assignmentSchema = z.looseObject({
+export const assignmentSchema = z.looseObject({
   controllerEpoch: z.int().nonnegative(),
   assignmentVersion: z.int().nonnegative(),
   generatedAt: z.string(),
@@ -121,6 +121,13 @@ export function leadershipKey(entry: Pick<PartitionAssignment, "topic" | "partit
 export function isNewerAssignment(a: Assignment, b: Assignment): boolean {
   return a.controllerEpoch > b.controllerEpoch ||
     (a.controllerEpoch === b.controllerEpoch && a.assignmentVersion > b.assignmentVersion);
+}
+
+/** Returns whether two assignments list the same topics in the same state. */
+export function haveSameTopics({ topics: a = [] }: Assignment, { topics: b = [] }: Assignment): boolean {
+  const isSame = (x: AssignedTopic, y: AssignedTopic) =>
+    x.name === y.name && x.topicId === y.topicId && x.revision === y.revision && x.digest === y.digest;
+  return a.length === b.length && a.every((topic, at) => isSame(topic, b[at]));
 }
 
 /** Whether an assignment lists a topic with this name and id. */

@@ -1,102 +1,90 @@
 /**
- * Reads and writes `assignment.json`. Every move rewrites it twice and changes one of perhaps 100,000 partitions. So the
- * partitions are written in lines, and only the lines that have changed are encoded and parsed:
+ * The assignment on the volume. Each move makes two versions, whose cost must not follow the size of the cluster. So a
+ * large cluster keeps its latest moves in a second file:
  *
- *     {"partitions":[
- *     {"topic":"a","partition":0,…},{"topic":"a","partition":1,…},
- *     {"topic":"b","partition":0,…}
- *     ],"controllerEpoch":1,…}
+ *     assignment.json         a whole version, the *base*
+ *     assignment-delta.json   a later version, with only the partitions that differ from the base
  *
- * That is plain JSON. A file with any other layout is parsed as a whole.
+ * Invariants:
+ * - A version is one atomic replacement. A delta names its base, so a new base makes the delta obsolete.
+ * - Only a base changes the controller epoch, the brokers' sessions, the topics, or the set of partitions.
  */
 
-import { Buffer } from "node:buffer";
+import * as z from "zod";
 import type { Disk } from "../../volume/disk/disk.ts";
-import { withChecksum, withoutChecksum } from "../../volume/disk/json_checksum.ts";
-import { type Content, JsonFile } from "../../volume/disk/json_file.ts";
-import { type Assignment, parseAssignment, parsePartitions, type PartitionAssignment } from "./assignment.ts";
-import { indexOf, type PartitionIndex } from "./partition_index.ts";
+import { type Content, DamagedFileError, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
+import { type Assignment, assignmentSchema, haveSameTopics } from "./assignment.ts";
+import { indexOf } from "./partition_index.ts";
+import { WholeAssignmentFile } from "./whole_assignment.ts";
 
-const encoder = new TextEncoder();
-const decoder = new TextDecoder("utf-8", { fatal: true });
+/** A smaller assignment is written whole in about the time of a delta. */
+const MIN_BASE_PARTITIONS = 2048;
+const MAX_DELTA_PARTITIONS = 1024;
 
-const HEAD = encoder.encode('{"partitions":[\n');
-const SEPARATOR = encoder.encode(",\n");
-const [COMMA, NEWLINE] = SEPARATOR;
-/** A line starts with each topic, and after this many of its partitions. A new topic then changes no other line. */
-const PARTITIONS_PER_LINE = 64;
+/** `base` is from {@link identityOf}. `next` lacks the topics. */
+const deltaSchema = z.object({ base: z.string(), next: assignmentSchema }).or(z.object({ base: z.null() }));
+type Delta = z.infer<typeof deltaSchema>;
 
-interface Line {
-  /** Without the separator. */
-  readonly bytes: Uint8Array;
-  readonly entries: readonly PartitionAssignment[];
-}
+/** The parts of a process share this. Versions share entries, so none may be modified. Methods throw `DiskError`. */
+export class AssignmentFile {
+  /** The path of the base. */
+  readonly path: string;
+  readonly paths: readonly string[];
+  readonly #baseFile: WholeAssignmentFile;
+  readonly #deltaFile: JsonFile<Delta>;
+  #readBase: Assignment | undefined;
+  /** The base that this process has made durable, until a read finds anything else. */
+  #written: { readonly base: Assignment; allowsDelta?: boolean } | null = null;
+  #isDeltaDamaged = false;
 
-/** The file in `DATA/__cluster`. The parts of a process share it. Versions share entries, so none may be modified. */
-export class AssignmentFile extends JsonFile<Assignment> {
-  /** The lines that were last read or written. */
-  #lines: readonly Line[] = [];
-  /** The index of `#lines`. Every version passes through this class, which derives each index from the last. */
-  #index: PartitionIndex | undefined;
-
+  /** @param folder `DATA/__cluster` */
   constructor(disk: Disk, folder: string) {
-    super(disk, `${folder}/assignment.json`, parseAssignment, { isCompact: true });
+    this.#baseFile = new WholeAssignmentFile(disk, folder);
+    this.#deltaFile = new JsonFile(disk, `${folder}/assignment-delta.json`, deltaSchema.parse, { isCompact: true });
+    this.path = this.#baseFile.path;
+    this.paths = [this.path, this.#deltaFile.path];
   }
 
-  protected override decode(bytes: Uint8Array): Content<Assignment> {
-    const checked = hasAt(bytes, 0, HEAD) ? withoutChecksum(bytes) : null;
-    try {
-      if (checked !== null) return { kind: "present", value: this.#fromLines(checked) };
-    } catch {
-      // The full parse tells what is wrong.
+  async read(): Promise<Content<Assignment>> {
+    const base = await this.#baseFile.read();
+    this.#readBase = base.value;
+    if (base.value !== this.#written?.base) this.#written = null;
+    if (base.kind !== "present" || base.value.partitions.length < MIN_BASE_PARTITIONS) return base;
+    const delta = await this.#deltaFile.read();
+    this.#isDeltaDamaged = delta.kind === "damaged";
+    if (delta.kind === "damaged") return { kind: "damaged", why: `${this.#deltaFile.path}: ${delta.why}` };
+    return { kind: "present", value: withDelta(base.value, delta.value) };
+  }
+
+  /**
+   * Resolves to null if the assignment is missing.
+   * @param sufficientVersion the base is not read again if the delta has at least this version
+   * @throws {DamagedFileError}
+   */
+  async readOrThrow(sufficientVersion = Infinity): Promise<Assignment | null> {
+    const base = this.#readBase;
+    if (sufficientVersion < Infinity && base !== undefined && base.partitions.length >= MIN_BASE_PARTITIONS) {
+      const assignment = withDelta(base, (await this.#deltaFile.read()).value);
+      if (assignment.assignmentVersion >= sufficientVersion) return assignment;
     }
-    return super.decode(bytes);
+    const content = await this.read();
+    if (content.kind === "damaged") throw new DamagedFileError(this.path, content.why);
+    return content.value ?? null;
   }
 
-  protected override encode({ partitions, ...rest }: Assignment): Uint8Array {
-    if (partitions.length === 0) return super.encode({ partitions, ...rest });
-    const known = new Map(this.#lines.map((line) => [line.entries[0], line]));
-    const lines: Line[] = [];
-    for (let at = 0; at < partitions.length; at += lines[lines.length - 1].entries.length) {
-      const line = known.get(partitions[at]);
-      const isSame = line?.entries.every((entry, offset) => entry === partitions[at + offset]) &&
-        startsLine(partitions[at + line.entries.length]);
-      lines.push(isSame ? line! : encodeLine(partitions, at));
-    }
-    this.#remember(lines, partitions);
-    const body = lines.flatMap(({ bytes }) => [SEPARATOR, bytes]).slice(1);
-    return withChecksum([HEAD, ...body, encoder.encode(`\n],${JSON.stringify(rest).slice(1, -1)}`)]);
-  }
-
-  #fromLines(content: Uint8Array): Assignment {
-    const numbers = new Map(this.#lines.map(({ entries }, number) => [entries[0], number]));
-    const lines: Line[] = [];
-    let end = HEAD.length - SEPARATOR.length;
-    // Comparing with the line that is likely to come next is much faster than searching for the end of the line.
-    let expected = 0;
-    do {
-      const start = end + SEPARATOR.length;
-      let line = knownLine(content, start, this.#lines[expected]);
-      if (line !== null) expected++;
-      else {
-        line = decodeLine(content, start);
-        const { topic, partition } = line.entries[0];
-        const replaced = this.#index?.get(topic, partition);
-        if (replaced && numbers.has(replaced)) expected = numbers.get(replaced)! + 1;
-      }
-      lines.push(line);
-      end = start + line.bytes.length;
-    } while (content[end] === COMMA);
-    const assignment = parseAssignment(JSON.parse(decoder.decode(HEAD) + decoder.decode(content.subarray(end)) + "}"));
-    if (assignment.partitions.length > 0) throw new Error("partitions follow the last line");
-    const partitions = entriesOf(lines);
-    this.#remember(lines, partitions);
-    return { ...assignment, partitions };
-  }
-
-  #remember(lines: readonly Line[], partitions: readonly PartitionAssignment[]): void {
-    this.#lines = lines;
-    this.#index = indexOf(partitions, this.#index);
+  /**
+   * Replaces the assignment; durable when it resolves.
+   * @param allowsDelta resolves to whether all processes on the volume can read a delta. Asked once for each base.
+   */
+  async write(fence: FileReplacer, assignment: Assignment, allowsDelta?: () => Promise<boolean>): Promise<void> {
+    const written = this.#written;
+    const delta = written && deltaOf(written.base, assignment);
+    if (delta && (written.allowsDelta ??= await allowsDelta?.())) return await this.#deltaFile.write(fence, delta);
+    // After a failed write, either base may be on the volume.
+    this.#written = null;
+    await this.#baseFile.write(fence, assignment);
+    if (this.#isDeltaDamaged) await this.#deltaFile.write(fence, { base: null });
+    this.#written = { base: assignment };
   }
 }
 
@@ -105,40 +93,31 @@ export async function lastAssignment(disk: Disk, dataFolder: string): Promise<As
   return (await new AssignmentFile(disk, `${dataFolder}/__cluster`).read()).value ?? null;
 }
 
-/** Returns whether a line ends before `entry`, which is undefined after the last. */
-function startsLine(entry: PartitionAssignment | undefined): boolean {
-  return entry === undefined || entry.partition % PARTITIONS_PER_LINE === 0;
+/** Includes the time, because epoch and version begin again when their files are lost. */
+function identityOf({ controllerEpoch, assignmentVersion, generatedAt }: Assignment): string {
+  return `${controllerEpoch} ${assignmentVersion} ${generatedAt}`;
 }
 
-/** Like `flatMap`, which takes ten times as long. */
-function entriesOf(lines: readonly Line[]): PartitionAssignment[] {
-  const all = new Array<PartitionAssignment>(lines.reduce((count, { entries }) => count + entries.length, 0));
-  let at = 0;
-  for (const { entries } of lines) for (const entry of entries) all[at++] = entry;
-  return all;
+/** Returns null if `next` has to be written whole. */
+function deltaOf(base: Assignment, next: Assignment): Delta | null {
+  if (base.partitions.length < MIN_BASE_PARTITIONS) return null;
+  if (sessionsOf(base) !== sessionsOf(next) || !haveSameTopics(base, next)) return null;
+  const baseIndex = indexOf(base.partitions);
+  const partitions = indexOf(next.partitions, baseIndex).changesSince(baseIndex);
+  if (partitions === null || partitions.length > MAX_DELTA_PARTITIONS) return null;
+  return { base: identityOf(base), next: { ...next, partitions, topics: undefined } };
 }
 
-function encodeLine(partitions: readonly PartitionAssignment[], start: number): Line {
-  let end = start + 1;
-  while (!startsLine(partitions[end])) end++;
-  const entries = partitions.slice(start, end);
-  return { bytes: encoder.encode(JSON.stringify(entries).slice(1, -1)), entries };
+function sessionsOf({ controllerEpoch, brokers }: Assignment): string {
+  return `${controllerEpoch} ${brokers.map(({ id, brokerEpoch }) => `${id}@${brokerEpoch}`)}`;
 }
 
-function decodeLine(content: Uint8Array, start: number): Line {
-  const end = content.indexOf(NEWLINE, start);
-  const bytes = content.subarray(start, content[end - 1] === COMMA ? end - 1 : end);
-  return { bytes, entries: parsePartitions(JSON.parse(`[${decoder.decode(bytes)}]`)) };
-}
-
-/** Returns the line at `start` if it equals `line`. The result does not keep the earlier file in memory. */
-function knownLine(content: Uint8Array, start: number, line: Line | undefined): Line | null {
-  if (line === undefined || !hasAt(content, start, line.bytes)) return null;
-  const end = start + line.bytes.length;
-  const endsThere = content[content[end] === COMMA ? end + 1 : end] === NEWLINE;
-  return endsThere ? { bytes: content.subarray(start, end), entries: line.entries } : null;
-}
-
-function hasAt(content: Uint8Array, start: number, wanted: Uint8Array): boolean {
-  return Buffer.compare(content.subarray(start, start + wanted.length), wanted) === 0;
+function withDelta(base: Assignment, delta: Delta | undefined): Assignment {
+  if (delta?.base !== identityOf(base)) return base;
+  const baseIndex = indexOf(base.partitions);
+  const partitions = base.partitions.slice();
+  for (const entry of delta.next.partitions) partitions[baseIndex.positionOf(entry.topic, entry.partition)!] = entry;
+  // Without the base, the first user of the index would build it from all entries.
+  indexOf(partitions, baseIndex);
+  return { ...base, ...delta.next, topics: base.topics, partitions };
 }

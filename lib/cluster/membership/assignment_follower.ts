@@ -19,7 +19,7 @@ export interface FollowerOptions {
   /** `DATA/__cluster`. */
   readonly folder: string;
   /** The assignment file, if this process shares it. */
-  readonly file?: JsonFile<Assignment> | undefined;
+  readonly file?: AssignmentFile | undefined;
   /** Returns whether a controller announces its assignments to this process. */
   isInformed?(): boolean;
   onAssignment(assignment: Assignment): void;
@@ -48,7 +48,7 @@ export class AssignmentFollower {
   #stopped = false;
   #isMoving = false;
 
-  readonly #file: JsonFile<Assignment>;
+  readonly #file: AssignmentFile;
 
   constructor(private readonly options: FollowerOptions) {
     this.#file = options.file ?? new AssignmentFile(options.disk, options.folder);
@@ -86,8 +86,8 @@ export class AssignmentFollower {
   }
 
   /** Checks the file now. Resolves when any new assignment has been delivered. */
-  poll(): Promise<void> {
-    this.#polling ??= this.#poll().finally(() => this.#polling = null);
+  poll(announcedVersion = Infinity): Promise<void> {
+    this.#polling ??= this.#poll(announcedVersion).finally(() => this.#polling = null);
     return this.#polling;
   }
 
@@ -96,13 +96,13 @@ export class AssignmentFollower {
     await this.#polling;
     if (version <= (this.#latest?.assignmentVersion ?? 0)) return;
     this.#isOutdated = true;
-    await this.poll();
+    await this.poll(version);
   }
 
-  async #read(): Promise<void> {
+  async #read(announcedVersion = Infinity): Promise<void> {
     const { disk, folder, isInformed } = this.options;
     this.#isOutdated = true;
-    const assignment = await this.#file.readOrThrow();
+    const assignment = await this.#file.readOrThrow(announcedVersion);
     if (assignment === null) return;
     if (!isInformed?.() || assignment.controllerEpoch !== this.#latest?.controllerEpoch) {
       const lease = await new JsonFile(disk, `${folder}/controller.lease`, parseLease).readOrThrow();
@@ -112,11 +112,11 @@ export class AssignmentFollower {
     this.accept(assignment);
   }
 
-  async #poll(): Promise<void> {
+  async #poll(announcedVersion: number): Promise<void> {
     const { disk, clock, folder } = this.options;
     this.#polledAtMs = clock.monotonicMs();
     try {
-      if (this.#isOutdated) await disk.list(folder).then(() => this.#read());
+      if (this.#isOutdated) await disk.list(folder).then(() => this.#read(announcedVersion));
       else await this.#watch.ifChanged(() => this.#read());
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return;

@@ -2,7 +2,7 @@
  * Keeps write-ahead logs away from brokers of format 1, which would take a partition over without its newest records.
  *
  * No WAL file is begun while such a broker may be running, and the volume's format is raised before the first, so that no
- * such broker starts again.
+ * such broker starts again. The same holds for the delta of an assignment.
  */
 
 import type { Disk } from "../../volume/disk/disk.ts";
@@ -16,7 +16,7 @@ import { retiredWorkers } from "./worker_ids.ts";
 /** A broker that has stopped cleanly may come back with the same version within this time. */
 const RESTART_MS = 10 * 60_000;
 
-export interface FormatUpgradeOptions extends Platform {
+export interface FormatUpgradeOptions extends Omit<Platform, "random"> {
   readonly dataFolder: string;
   readonly brokers: LeaseWatch<BrokerRecord>;
 }
@@ -27,7 +27,7 @@ export class FormatUpgrade {
 
   constructor(private readonly options: FormatUpgradeOptions) {}
 
-  /** Resolves to whether a WAL file may be begun. The format is durable then. @throws {DiskError} */
+  /** Resolves to whether a file of format 2 may be begun. The format is durable then. @throws {DiskError} */
   async upgrade(): Promise<boolean> {
     const { disk, dataFolder } = this.options;
     if (!this.#isRaised && await this.#areAllCurrent()) this.#isRaised = await setFormat(disk, dataFolder, WAL_FORMAT);

@@ -9,7 +9,7 @@ import { JsonFile } from "../disk/json_file.ts";
 
 /** The format of new volumes, and of backups. */
 export const FORMAT_VERSION = 1;
-/** The same, but a partition's newest records may be in a write-ahead log. */
+/** The same, but a partition's newest records may be in a write-ahead log, and the latest moves in a delta. */
 export const WAL_FORMAT = 2;
 
 /** Another format may change everything else in the file. */

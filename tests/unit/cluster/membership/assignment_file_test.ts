@@ -99,3 +99,72 @@ storageTest("A file in another layout is read, and a damaged line is noticed", a
   const damages = [text.slice(0, 100), text.replace('"epoch":0', '"epoch":-1'), text.replace("},\n", "},\n,\n")];
   for (const damaged of damages) await assert.rejects(read(damaged), DamagedFileError);
 });
+
+const DELTA_NAME = "assignment-delta.json";
+const LARGE: Assignment = { ...assignmentOf(topic("a", 3000)), topics: [{ name: "a", topicId: "id", revision: 0 }] };
+const allowed = () => Promise.resolve(true);
+
+function withMoves(before: Assignment, start: number, end = start + 1): Assignment {
+  const partitions = before.partitions.map((one, at) =>
+    at >= start && at < end ? { ...one, epoch: one.epoch + 1 } : one
+  );
+  return { ...before, assignmentVersion: before.assignmentVersion + 1, partitions };
+}
+
+storageTest("A move in a large cluster neither writes nor reads the other partitions", async (bench) => {
+  const [writer, follower] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+  await writer.write(unfenced(bench.disk), LARGE, allowed);
+  await follower.read();
+  Deno.renameSync(bench.path(NAME), bench.path("away"));
+  let latest = LARGE;
+  for (const partition of [7, 2999, 7]) {
+    latest = withMoves(latest, partition);
+    await writer.write(unfenced(bench.disk), latest, allowed);
+    assert.deepEqual(await follower.readOrThrow(latest.assignmentVersion), latest);
+  }
+  assert.ok(Deno.statSync(bench.path(DELTA_NAME)).size < 1000);
+  Deno.linkSync(bench.path("away"), bench.path(NAME));
+  assert.deepEqual(await new AssignmentFile(bench.disk, bench.folder).readOrThrow(), latest);
+});
+
+storageTest("Other changes than a few moves make a new base, which outdates the delta", async (bench) => {
+  const moved = withMoves(LARGE, 0);
+  const changes: Partial<Assignment>[] = [
+    withMoves(moved, 0, 2000),
+    { controllerEpoch: 2 },
+    { brokers: [{ id: "kaas-0", health: "alive", lastSeen: "", brokerEpoch: 1 }] },
+    { topics: [{ name: "a", topicId: "id", revision: 1 }] },
+    { partitions: topic("a", 3001) },
+  ];
+  for (const change of changes) {
+    const [writer, follower] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
+    const changed = { ...withMoves(moved, 0), ...change };
+    for (const version of [LARGE, moved, changed]) {
+      await follower.read();
+      await writer.write(unfenced(bench.disk), version, allowed);
+    }
+    assert.deepEqual([bench.json(NAME), await follower.readOrThrow(3)], [changed, changed]);
+  }
+});
+
+storageTest("No delta is written while an older version may run", async (bench) => {
+  const file = new AssignmentFile(bench.disk, bench.folder);
+  const moved = withMoves(LARGE, 0);
+  for (const version of [LARGE, moved]) await file.write(unfenced(bench.disk), version, () => Promise.resolve(false));
+  assert.deepEqual(bench.json(NAME), moved);
+});
+
+storageTest("Damage to the base or the delta is noticed, and the next write mends it", async (bench) => {
+  const open = () => new AssignmentFile(bench.disk, bench.folder);
+  for (const name of [NAME, DELTA_NAME]) {
+    for (const hasSuccessor of [false, true]) {
+      const writer = open();
+      for (const version of [LARGE, withMoves(LARGE, 0)]) await writer.write(unfenced(bench.disk), version, allowed);
+      Deno.writeTextFileSync(bench.path(name), "{}");
+      const mender = hasSuccessor ? open() : writer;
+      await assert.rejects(mender.readOrThrow(), DamagedFileError);
+      await mender.write(unfenced(bench.disk), withMoves(LARGE, 1), allowed);
+      assert.deepEqual(await open().readOrThrow(), withMoves(LARGE, 1));
+    }
+  }
+});
