@@ -141,7 +141,7 @@ clusterTest("Moves in a large cluster outlast its controller, and a downgrade", 
       await onWire(leader, ({ client }) =>
         client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
           timeoutMs: 5000,
-          topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [target.nodeId] }] }],
+          topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [brokers.indexOf(target)] }] }],
         }));
       await cluster.spread("moved", [target]);
       await load.progress();
@@ -149,7 +149,7 @@ clusterTest("Moves in a large cluster outlast its controller, and a downgrade", 
     }, "a move that leaves the base alone");
   await moveByDelta();
   assert.equal(read("cluster.json").formatVersion, 2);
-  const controller = brokers.find(({ nodeId }) => brokerName(nodeId) === read("assignment.json").controller)!;
+  const controller = brokers.find((_, nodeId) => brokerName(nodeId) === read("assignment.json").controller)!;
   await controller.kill();
   await controller.restart();
   await moveByDelta();
