@@ -30,6 +30,8 @@ export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
 /** An empty file that tells a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
+/** The folder of the write-ahead logs, beside the topics. No topic name contains the @. */
+export const WAL_FOLDER = ".wal@kaas";
 
 /** Begins the names of the journal that holds the state of the partition's share groups. */
 export const SHARE_PREFIX = "share-";

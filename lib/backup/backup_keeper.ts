@@ -120,7 +120,7 @@ export class BackupKeeper {
    * has changed, that is the latest backup.
    */
   backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupParams = {}): Promise<BackupSummary> {
-    const { stores, config, snapshots } = this.options;
+    const { config, snapshots } = this.options;
     return this.#fenced(async (held) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
       await this.#requireMounted(held.state);

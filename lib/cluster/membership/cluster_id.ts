@@ -7,7 +7,7 @@ import * as z from "zod";
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { WAL_FOLDER } from "../../storage/wal/wal_folder.ts";
+import { WAL_FOLDER } from "../../partition_state.ts";
 import { folderOf, temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";

@@ -17,7 +17,7 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Random } from "../../base/clock.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
-import type { WalPointer } from "../../partition_state.ts";
+import { WAL_FOLDER, type WalPointer } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
@@ -26,8 +26,6 @@ import { Fence } from "../../volume/fence.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { scanEntries, type WalEntry, type WalLabel, type WalScan } from "./wal_entry.ts";
 
-/** No topic name contains the @. */
-export const WAL_FOLDER = ".wal@kaas";
 /** How long a damaged file is kept as evidence for takeovers, and how long entries wait for a lost topic. */
 export const DOUBT_KEPT_MS = 7 * 24 * 3_600_000;
 

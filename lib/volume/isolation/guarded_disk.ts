@@ -12,6 +12,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { affordableSpareThreads } from "../../config/memory_plan.ts";
+import { WAL_FOLDER } from "../../partition_state.ts";
 import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
@@ -81,6 +82,8 @@ export class GuardedDisk implements Disk {
         affordablePools: affordableSpareThreads(config),
         isQuiet,
         hungMs,
+        // All busy partitions wait for a write-ahead log, also while a thousand others are opened or closed.
+        isUrgent: (scope) => scope.startsWith(WAL_FOLDER),
         onHung: this.#onHung,
       });
     this.writerId = disk.writerId;

@@ -50,6 +50,8 @@ export interface IoQueueOptions {
   readonly sparePool?: () => DiskPool;
   /** How many spare pools the memory allows. */
   readonly affordablePools?: number;
+  /** Returns whether the operations of a scope go before those that wait for a thread. */
+  isUrgent?(scope: string): boolean;
   /** Called when an operation has become hung, and when it has returned after all. */
   onHung(operation: Operation<unknown>, isHung: boolean): void;
 }
@@ -119,7 +121,8 @@ export class IoQueue {
       const task: Task = { operation, scope, resolve, reject, queuedMs, ticks: 0, isRefused: false };
       if (scope.admitted === PER_SCOPE) return void scope.waiting.push(task);
       scope.admitted++;
-      this.#ready.push(task);
+      if (this.options.isUrgent?.(operation.scope)) this.#ready.unshift(task);
+      else this.#ready.push(task);
       this.#dispatch();
     });
   }

@@ -64,6 +64,15 @@ Deno.test("Leases do not queue behind partitions or the other control files", as
   for (const file of ["brokers/0.json", "controller.lease"]) await replaceJson(disk, `/data/__cluster/${file}`, {});
 });
 
+Deno.test("A write-ahead log gets the next free thread", async () => {
+  const state = await world();
+  const started: string[] = [];
+  state.hook = (_, path) => void started.push(path);
+  const walPath = "/data/.wal@kaas/0/file";
+  await Promise.all([state.hang(100, (index) => `/data/busy/${index}`), state.hang(1, () => walPath)]);
+  assert.equal(started.indexOf(walPath), 24);
+});
+
 Deno.test("A file moves to a spare pool, and keeps its first descriptor until its writes are synced", async () => {
   const { disk, volume, pools, pass, hang } = await world();
   const file = await disk.open("/data/t/0/a.log", "create");
