@@ -4,12 +4,13 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import type { ReportLimit } from "./observability/limit_hits.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "./principal.ts";
 
 /** Stands for the process's own work, and for state that was loaded from the volume. */
 export const NO_CLIENT = "";
 
-const acting = new AsyncLocalStorage<string>();
+const acting = new AsyncLocalStorage<{ readonly client: string; readonly reportLimit?: ReportLimit }>();
 
 /** Returns the name of a client: `User:NAME`, or an address. */
 export function clientOf(
@@ -19,13 +20,21 @@ export function clientOf(
 }
 
 /** Runs `work` for a client. All that `work` starts, also asynchronously, has this {@link currentClient}. */
-export function runAsClient<T>(client: string, work: () => T): T {
-  return acting.run(client, work);
+export function runAsClient<T>(client: string, work: () => T, reportLimit?: ReportLimit): T {
+  return acting.run({ client, reportLimit }, work);
 }
 
 /** Returns the client to charge for the present work. Not for access control: shared work keeps its first client. */
 export function currentClient(): string {
-  return acting.getStore() ?? NO_CLIENT;
+  return acting.getStore()?.client ?? NO_CLIENT;
+}
+
+/**
+ * Reports to the broker of the present request that a limit has acted. Does nothing outside a request.
+ * @param setting or, for a fixed bound, "the bound on …"
+ */
+export function limitReached(setting: string, client = currentClient()): void {
+  acting.getStore()?.reportLimit?.(setting, client);
 }
 
 /** A map of bounded size. When the map is full, the client with the most entries loses its oldest. */
@@ -33,7 +42,8 @@ export class FairCache<Value> {
   readonly #entries = new Map<string, { readonly value: Value; readonly client: string }>();
   readonly #keysByClient = new Map<string, Set<string>>();
 
-  constructor(private readonly maxSize: number) {}
+  /** @param bound the name under which evictions are reported, if they matter to clients */
+  constructor(private readonly maxSize: number, private readonly bound?: string) {}
 
   get size(): number {
     return this.#entries.size;
@@ -51,6 +61,7 @@ export class FairCache<Value> {
     this.#keysByClient.set(client, (this.#keysByClient.get(client) ?? new Set<string>()).add(key));
     if (this.size <= this.maxSize) return;
     const [oldest] = this.#keysByClient.values().reduce((most, own) => own.size > most.size ? own : most);
+    if (this.bound) limitReached(this.bound, this.#entries.get(oldest)!.client);
     this.delete(oldest);
   }
 

@@ -150,7 +150,7 @@ export class MemoryPool {
 export class MemoryReservation {
   #bytes = 0;
   /** The clients that are charged, in order of their first growth. */
-  readonly #payers: { readonly client: string; bytes: number }[] = [];
+  #payers: { readonly client: string; bytes: number }[] = [];
   #wait: { cancel(): void } | null = null;
 
   constructor(private readonly pool: MemoryPool) {}
@@ -168,7 +168,9 @@ export class MemoryReservation {
     while (bytes !== this.#bytes) {
       const isGrowth = bytes > this.#bytes;
       let at = this.#payers.findIndex((payer) => payer.client === client);
-      if (at < 0) at = (isGrowth ? this.#payers.push({ client, bytes: 0 }) : this.#payers.length) - 1;
+      // Unlike `push`, `concat` allocates no spare slots, which every idle group would keep.
+      if (at < 0 && isGrowth) this.#payers = this.#payers.concat({ client, bytes: 0 });
+      if (at < 0) at = this.#payers.length - 1;
       const payer = this.#payers[at];
       const change = Math.max(bytes - this.#bytes, -payer.bytes);
       this.#bytes += change;

@@ -8,7 +8,7 @@ const HEADROOM = 1 / 32;
 
 /** The memory of one shard. */
 export class StateMemory {
-  readonly #reservations = new Map<object, MemoryReservation>();
+  readonly #reservations = new Map<object | string, MemoryReservation>();
   #isClosed = false;
 
   constructor(readonly pool: MemoryPool = memoryBudget().coordinators) {}
@@ -20,8 +20,13 @@ export class StateMemory {
     return this.pool.admits(client, bytes + headroomBytes);
   }
 
+  /** Returns whether the current client may create an entry that is idle at once. That leaves room for live entries. */
+  admitsIdle(bytes: number): boolean {
+    return this.admits(undefined, bytes + HEADROOM * (this.pool.held.get(currentClient()) ?? 0));
+  }
+
   /** Records the size of an entry; 0 when it is removed. */
-  set(entry: object, bytes: number): void {
+  set(entry: object | string, bytes: number): void {
     if (this.#isClosed) return;
     const reservation = this.#reservations.get(entry) ?? new MemoryReservation(this.pool);
     reservation.resize(bytes);

@@ -1,6 +1,7 @@
 /** What the runtime's TLS can do. Loaded only if TLS is used. */
 
 import { TLSSocket } from "node:tls";
+import { limitReached } from "../base/client.ts";
 
 /** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
@@ -23,6 +24,9 @@ export function peerChain(socket: TLSSocket, maxBytes = MAX_CHAIN_BYTES): Uint8A
   const all: Uint8Array[] = Reflect.get(socket, "_handle").getPeerCertificateChain()?.certificates ?? [];
   const chain = all.slice(0, MAX_CHAIN_LENGTH);
   const bytes = chain.reduce((sum, { length }) => sum + length, 0);
-  if (bytes > maxBytes) throw new Error(`the certificates take ${bytes} bytes, and ${maxBytes} are allowed`);
+  if (bytes > maxBytes) {
+    limitReached("the bound on certificate chains");
+    throw new Error(`the certificates take ${bytes} bytes, and ${maxBytes} are allowed`);
+  }
   return chain;
 }

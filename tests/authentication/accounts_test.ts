@@ -134,3 +134,29 @@ Deno.test("Hundreds of clients may send a large token at once, but few a huge to
     assert.ok(pending.admitsFrame(clients[299], bytes));
   }
 });
+
+Deno.test("A log-in's time runs only while the broker waits for the client", async () => {
+  const clock = new SimulatedClock();
+  const pending = { add() {}, delete() {}, turn: () => yieldToEventLoop().then(() => clock.advance(60_000)) };
+  const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };
+  let isClosed = false;
+  const connection = { close: () => isClosed = true } as unknown as Connection;
+  await new ConnectionLogin(connection, shared as unknown as ListenerLogins).secure(async (turn) => {
+    clock.advance(29_000);
+    await turn();
+    return { clientChain: [], serverCertificate: new Uint8Array(), serverName: null };
+  });
+  assert.ok(!isClosed);
+  clock.advance(1000);
+  assert.ok(isClosed);
+});
+
+Deno.test("A large token that finds no memory waits, and that is reported", () => {
+  const events: string[] = [];
+  const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10, (setting) => events.push(setting));
+  const clients = Array.from({ length: 65 }, () => ({ clientHost: "a", close() {} }));
+  for (const one of clients) pending.admitsFrame(one, 500_000, () => events.push("granted"));
+  assert.deepEqual(events.splice(0), ["the bound on large log-in messages"]);
+  pending.delete(clients[0]);
+  assert.deepEqual(events, ["granted"]);
+});

@@ -137,3 +137,44 @@ Deno.test("Retries of outdated passwords delay no other claim of their address, 
   }
   assert.ok(verdicts >= 60 && verdicts <= 70, `${verdicts}`);
 });
+
+const neighbors = {
+  "Guesses at one user delay no new user": {
+    wrong: () => ({ user: "root", claim: crypto.randomUUID() }),
+    right: (second: number) => ({ user: `user${second}`, claim: `${second}` }),
+  },
+  "Guesses at many users delay no user that has logged in before": {
+    wrong: () => ({ claim: crypto.randomUUID() }),
+    right: () => ({ claim: "known" }),
+  },
+  "An outdated SCRAM password delays no other application of its user": {
+    wrong: () => ({ claim: "app", hidesPassword: true, clientId: "outdated" }),
+    right: (second: number) => ({ claim: "app", hidesPassword: true, clientId: `new${second}` }),
+  },
+  "A guesser gains nothing by imitating applications that log in": {
+    wrong: (at: number) => ({ user: "app", claim: crypto.randomUUID(), clientId: `${at}` }),
+    right: (second: number) => ({ user: "app", claim: "right", clientId: `${second % 20}` }),
+  },
+};
+for (const [title, { wrong, right }] of Object.entries(neighbors)) {
+  Deno.test(`${title}, and the address gets one verdict a second`, async () => {
+    const clock = new SimulatedClock();
+    const failures = new FailedLogins(clock, 1);
+    const logIn = (second: number) => failures.attempt({ clientHost: "a", ...right(second) }, () => Promise.resolve());
+    const isImitated = title.includes("imitating");
+    for (let at = 0; at < (isImitated ? 20 : 1); at++) await logIn(at);
+    let verdicts = 0;
+    let logins = 0;
+    for (let second = 1; second <= 60; second++) {
+      for (let at = 0; at < 20; at++) {
+        failures.attempt({ clientHost: "a", ...wrong(at) }, () => Promise.reject(new LoginFailure("wrong")))
+          .catch(({ message }) => verdicts += Number(message === "wrong"));
+      }
+      logIn(second).then(() => logins++, () => {});
+      await yieldToEventLoop();
+      if (!isImitated) assert.equal(logins, second);
+      clock.advance(1000);
+    }
+    assert.ok(verdicts >= 60 && verdicts <= 70, `${verdicts}`);
+  });
+}

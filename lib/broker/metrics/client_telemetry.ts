@@ -43,7 +43,7 @@ export interface ClientTelemetryOptions {
 
 /** The clients that push metrics to this broker. */
 export class ClientTelemetry {
-  readonly #instances = new FairCache<Instance>(MAX_INSTANCES);
+  readonly #instances = new FairCache<Instance>(MAX_INSTANCES, "the bound on clients that push metrics");
 
   constructor(private readonly options: ClientTelemetryOptions) {}
 

@@ -44,7 +44,7 @@ export function originOf(bytes: Uint8Array | null): BatchOrigin | null {
 /** The rejected batches that must be retried before their successors are accepted. */
 export class AwaitedRetries {
   /** By partition and producer. */
-  readonly #refused = new FairCache<RefusedBatch>(KEPT);
+  readonly #refused = new FairCache<RefusedBatch>(KEPT, "the bound on refused first batches");
 
   constructor(private readonly clock: Pick<Clock, "monotonicMs">) {}
 

@@ -1,8 +1,8 @@
 /**
  * Work on the records inside batches: validation, recompression, conversion for old clients, search by time. A 100 KiB
  * batch may decompress to 128 MiB, which takes seconds. So anything larger than a usual batch runs on a helper thread,
- * one batch at a time, and clients take turns. A client whose queued batches exceed its memory limit is
- * disconnected and has to retry.
+ * one batch at a time, and clients take turns. A client whose queued batches exceed its memory limit
+ * has to retry the further batches.
  *
  * Invariant: the result is the same on either thread.
  */
@@ -11,6 +11,7 @@ import { FairMutex } from "../../base/async/mutex.ts";
 import { Thread } from "../../base/async/thread.ts";
 import { currentClient } from "../../base/client.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { memoryBudget, MemoryPool } from "../../base/memory_budget.ts";
 import { CloseConnection } from "../../network/server/handler.ts";
 import { MAX_UNPACKED_BYTES } from "../../protocol/records/compression.ts";
@@ -60,6 +61,18 @@ export interface BatchThreadOptions {
   readonly memory?: MemoryPool;
 }
 
+/** The client has no room for another waiting batch. */
+class BatchQueueFull extends KafkaError {
+  constructor() {
+    super(ErrorCode.REQUEST_TIMED_OUT, "too many large batches queued for decompression");
+  }
+}
+
+/** Resolves like `work`, or to the result of `refuse` if the queue is full. */
+export function unlessQueueFull<T, R>(work: Promise<T>, refuse: (error: KafkaError) => R): Promise<T | R> {
+  return work.catch((error) => error instanceof BatchQueueFull ? refuse(error) : Promise.reject(error));
+}
+
 /** Runs batch operations inline, or on the helper thread for large batches. */
 export class BatchThread {
   readonly #thread: Thread<BatchCall, string> | null;
@@ -81,7 +94,8 @@ export class BatchThread {
   /**
    * Runs the operation synchronously for a batch of usual size. Otherwise queues it and returns a promise; `isWanted`
    * is checked when it reaches the front of the queue.
-   * @throws {CloseConnection} (as a rejection) if the queue is full or the result is no longer wanted
+   * @throws {BatchQueueFull} (as a rejection)
+   * @throws {CloseConnection} (as a rejection) if the result is no longer wanted
    */
   run<K extends Kind>(
     kind: K,
@@ -110,7 +124,7 @@ export class BatchThread {
     const bytes = parameters.reduce((sum: number, one) => sum + (one instanceof Uint8Array ? one.length : 0), 0);
     const client = currentClient();
     if (this.#calls.isBusy(client) && !this.#memory.admits(client, bytes)) {
-      throw new CloseConnection("too many large batches queued for decompression");
+      throw new BatchQueueFull();
     }
     this.#memory.charge(client, bytes);
     this.#waiting++;

@@ -10,7 +10,7 @@
  *   recently used session is evicted if it has been idle for {@link EVICTION_MS}. Otherwise the client with the most
  *   sessions gives one up, or a larger session replaces the least recently used one of its own client.
  */
-import { currentClient } from "../../base/client.ts";
+import { currentClient, limitReached } from "../../base/client.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { memoryBudget } from "../../base/memory_budget.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
@@ -157,6 +157,7 @@ export class FetchSessionCache {
     const payer = most > (this.#countByClient.get(client) ?? 0) + 1 ? greediest : client;
     const isIdle = ({ lastUsedMs }: FetchSession) => nowMs - lastUsedMs >= EVICTION_MS;
     const oldest = this.#sessions.values().find((one) => isIdle(one) || one.client === payer);
+    if (oldest === undefined || !isIdle(oldest)) limitReached("max.incremental.fetch.session.cache.slots", payer);
     if (oldest === undefined) return false;
     if (!isIdle(oldest) && payer === client && oldest.partitions.size >= newcomerPartitions) return false;
     this.#close(oldest.id);

@@ -3,6 +3,7 @@
  * time. A move of a partition that this broker does not lead stays queued until it does.
  */
 import { unlessHung } from "../../base/async/unless_hung.ts";
+import { limitReached } from "../../base/client.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -71,7 +72,10 @@ export class FolderMoves {
       return ErrorCode.NONE;
     }
     if (isCordoned(config, path)) return ErrorCode.INVALID_REPLICA_ASSIGNMENT;
-    if (this.#queue.size >= MAX_QUEUED_MOVES) return ErrorCode.POLICY_VIOLATION;
+    if (this.#queue.size >= MAX_QUEUED_MOVES) {
+      limitReached("the bound on queued folder moves");
+      return ErrorCode.POLICY_VIOLATION;
+    }
     this.#queue.set(key, { topic, index, target: path });
     this.#running ??= this.#run().finally(() => this.#running = null);
     return ErrorCode.NONE;

@@ -3,7 +3,7 @@
  * its end releases the member's locks.
  */
 
-import { currentClient } from "../../base/client.ts";
+import { currentClient, limitReached } from "../../base/client.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { MemoryPool, MemoryReservation } from "../../base/memory_budget.ts";
 import { ShareSessionEpoch } from "../../protocol/messages/share_fetch.ts";
@@ -126,8 +126,10 @@ export class ShareSessions {
     const byClient = Map.groupBy(this.#sessions.values(), (session) => session.client);
     const most = byClient.values().reduce((a, b) => b.length > a.length ? b : a);
     if (most.length <= (byClient.get(client)?.length ?? 0) + 1) {
+      limitReached("group.share.max.share.sessions");
       throw new KafkaError(ErrorCode.SHARE_SESSION_LIMIT_REACHED);
     }
+    limitReached("group.share.max.share.sessions", most[0].client);
     this.#remove(most.at(-1)!);
   }
 }

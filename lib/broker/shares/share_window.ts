@@ -9,6 +9,7 @@
  * never moves back.
  */
 
+import { limitReached } from "../../base/client.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import { AcknowledgeType } from "../../protocol/messages/share_fetch.ts";
 import type { StoredShare } from "../../storage/log/share_store.ts";
@@ -262,6 +263,7 @@ export class ShareWindow {
       if (count >= wanted) break;
       if (batch.first > end || (!isStrict && end - first >= batchSize)) closeRun(batch.first);
       const taken = Math.min(batch.end - end, MAX_ACQUIRED - count);
+      if (taken < batch.end - end) limitReached("the bound on records in a ShareFetch");
       end += taken;
       count += taken;
     }

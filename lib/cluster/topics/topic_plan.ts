@@ -6,6 +6,7 @@
  * in Kafka, and gives the length of its list of possible leaders.
  */
 
+import { limitReached } from "../../base/client.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
@@ -213,6 +214,7 @@ function noFolder({ config }: PlanContext): Refusal | null {
 }
 
 function tooMany(count: number): Refusal {
+  limitReached("the bound on new partitions in a request");
   const problem = `${count} partitions in one request are more than the ${MAX_PARTITIONS_PER_REQUEST} allowed`;
   return refuse(ErrorCode.POLICY_VIOLATION, problem);
 }

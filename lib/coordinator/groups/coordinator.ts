@@ -15,7 +15,7 @@ import type { ProducerStatus, SentMarker } from "../../protocol/records/control.
 import type { Journal, JournalOptions } from "../../storage/journal/journal.ts";
 import { assignmentBytes, type ClassicGroup } from "./classic/classic_group.ts";
 import { memoryOfClassic } from "./classic/classic_members.ts";
-import type { GroupState, JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
+import type { JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
 import {
@@ -26,10 +26,10 @@ import {
 } from "./group_descriptions.ts";
 import { downgradeGroup, mayDowngrade, mayUpgrade, type MigrationPolicy, upgradeGroup } from "./group_migration.ts";
 import { GroupOffsets, type OffsetCommit, type OffsetSettings } from "./group_offsets.ts";
-import { type GroupEntry, GroupRegistry } from "./group_registry.ts";
+import { type GroupEntry, type GroupListing, GroupRegistry } from "./group_registry.ts";
 import { groupRemoval } from "./group_store.ts";
 import { type AnyGroup, type GroupOfType, hasType, type ManagedType, newGroup } from "./group_types.ts";
-import type { GroupPhase, MembershipSettings } from "./membership/group_membership.ts";
+import type { MembershipSettings } from "./membership/group_membership.ts";
 import { emptinessProblem, type HeartbeatContext, type MemberHeartbeat } from "./membership/heartbeat.ts";
 import { JOINING_EPOCH } from "./membership/member.ts";
 import {
@@ -58,6 +58,7 @@ import {
 import { type StreamsHeartbeat, streamsHeartbeatProblem } from "./streams/streams_heartbeat.ts";
 
 export type { OffsetCommit, OffsetToCommit } from "./group_offsets.ts";
+export type { GroupListing } from "./group_registry.ts";
 export type { GroupDescription } from "./group_descriptions.ts";
 
 /** Group settings, read on every use. */
@@ -91,13 +92,6 @@ export interface CoordinatorOptions {
   settings(groupId?: string): GroupSettings;
   /** Called when the state cannot be loaded or has an invalid entry. */
   onProblem(problem: string, error: unknown): void;
-}
-
-export interface GroupListing {
-  readonly groupId: string;
-  readonly protocolType: string;
-  readonly type: AnyGroup["type"];
-  readonly state: GroupState | GroupPhase;
 }
 
 /** What differs between the heartbeats of the types of groups. */
@@ -355,17 +349,17 @@ export class GroupCoordinator {
 
   /** Whether an open transaction has a pending offset for this partition. */
   isUnstable(groupId: string, topic: string, partition: number): boolean {
-    return this.#registry.get(groupId)?.offsets.isUnstable(topic, partition) === true;
+    return this.#registry.active(groupId)?.offsets.isUnstable(topic, partition) === true;
   }
 
   /** Resolves when the group's commits in flight are visible or have failed. Null if there are none. */
   commitsOf(groupId: string): Promise<unknown> | null {
-    return this.#registry.get(groupId)?.offsets.isWriting ? this.#registry.append(combineChanges([])) : null;
+    return this.#registry.active(groupId)?.offsets.isWriting ? this.#registry.append(combineChanges([])) : null;
   }
 
   /** Returns the group's offsets, or undefined for an unknown group. Call only while {@link availability} is NONE. */
   offsetsOf(groupId: string): CommittedOffsets | undefined {
-    return this.#registry.get(groupId)?.offsets.visible;
+    return this.#registry.offsetsOf(groupId);
   }
 
   /**
@@ -373,9 +367,10 @@ export class GroupCoordinator {
    * groups and unknown groups. Call only while {@link availability} is NONE.
    */
   fetchProblem(groupId: string, memberId: string | null, memberEpoch: number): ErrorCode {
+    if (memberId === null && memberEpoch < 0) return ErrorCode.NONE;
     const group = this.#registry.get(groupId)?.group;
     const hasEpochs = group?.type === "consumer" || group?.type === "streams";
-    if (!hasEpochs || (memberId === null && memberEpoch < 0)) return ErrorCode.NONE;
+    if (!hasEpochs) return ErrorCode.NONE;
     return group.offsetsProblem(memberId ?? "", memberEpoch, true);
   }
 
@@ -410,17 +405,12 @@ export class GroupCoordinator {
 
   /** Lists all groups. Call only while {@link availability} is NONE. */
   list(): GroupListing[] {
-    return Array.from(this.#registry.all(), ({ groupId, group }) => ({
-      groupId,
-      protocolType: group.type === "classic" ? group.protocolType ?? "" : group.type,
-      type: group.type,
-      state: group.type === "classic" ? group.state : group.phase,
-    }));
+    return this.#registry.list();
   }
 
   /** Returns the number of members; 0 for an unknown group. */
   memberCount(groupId: string): number {
-    return this.#registry.get(groupId)?.group.members.size ?? 0;
+    return this.#registry.active(groupId)?.group.members.size ?? 0;
   }
 
   /** Describes a classic group; undefined if there is none. Call only while {@link availability} is NONE. */
@@ -495,7 +485,7 @@ export class GroupCoordinator {
     if (!mayUpgrade(migrationPolicy)) return wrongGroupType(groupId, "consumer");
     const rejoins = instanceId !== null &&
       [...classic.members.values()].some(({ metadata }) => metadata.instanceId === instanceId);
-    if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull(maxSize);
+    if (classic.members.size + (rejoins ? 0 : 1) > maxSize) return groupIsFull("consumer", maxSize);
     const group = upgradeGroup(classic, fresh, nowMs);
     if (group === null) return wrongGroupType(groupId, "consumer");
     entry.group = group;

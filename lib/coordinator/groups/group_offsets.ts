@@ -3,13 +3,14 @@
  * `offset_ledger.ts` orders the changes, and `offset_retention.ts` has the rules of expiry.
  */
 
+import { limitReached } from "../../base/client.ts";
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
-import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
+import { type GroupEntry, type GroupRegistry, type IdleGroup, MAX_WAITING_BYTES } from "./group_registry.ts";
 import { combineChanges, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
@@ -78,7 +79,10 @@ export class GroupOffsets {
     let bytes = 0;
     const codes = commit.offsets.map(({ topic, topicId, partition, offset, leaderEpoch, metadata }) => {
       // Despite the setting's name, Kafka counts characters.
-      if (metadata.length > maxLength) return ErrorCode.OFFSET_METADATA_TOO_LARGE;
+      if (metadata.length > maxLength) {
+        limitReached("offset.metadata.max.bytes");
+        return ErrorCode.OFFSET_METADATA_TOO_LARGE;
+      }
       taken.push({
         topic,
         topicId,
@@ -96,10 +100,16 @@ export class GroupOffsets {
     });
     const problem = commit.isRestored ? ErrorCode.NONE : this.#commitProblem(commit, taken);
     if (problem !== ErrorCode.NONE) return problem;
-    if (bytes > MAX_WAITING_BYTES) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    if (bytes > MAX_WAITING_BYTES) {
+      limitReached("the bound on offset commits");
+      return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    }
     const present = this.#registry.get(groupId);
     const growth = (present?.offsets ?? new OffsetLedger(groupId)).growthBy(taken, producerId);
-    if (!this.#registry.memory.admits(present, growth)) return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    const { memory } = this.#registry;
+    if (!(present ? memory.admits(present, growth) : memory.admitsIdle(growth))) {
+      return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
+    }
     const entry = this.#registry.getOrCreate(groupId);
     if (producerId !== undefined) {
       void this.#save(this.#registry.producers.record(producerId, commit.producerEpoch ?? 0));
@@ -202,7 +212,7 @@ export class GroupOffsets {
     const select: OffsetSelector = (offsets) =>
       offsets.ofTopic(topic).filter((one) => (one.topicId ?? topicId) === topicId);
     const removals: Promise<ErrorCode>[] = [];
-    for (const entry of this.#registry.all()) {
+    for (const entry of this.#registry.all(({ visible }) => visible.hasTopic(topic))) {
       if (entry.offsets.hasTopic(topic)) removals.push(this.#delete(entry, select));
     }
     await Promise.all(removals);
@@ -224,7 +234,9 @@ export class GroupOffsets {
     const nowMs = this.#clock.monotonicMs();
     const retentionMs = this.#settings().offsetRetentionMs;
     const removals = [this.#save(this.#registry.producers.expire())];
-    for (const entry of this.#registry.all()) {
+    const isDue = ({ visible, departures }: IdleGroup) =>
+      visible.isEmpty || visible.all().some((one) => departures.expiryOf(one, retentionMs, false) <= nowMs);
+    for (const entry of this.#registry.all(isDue)) {
       const { group, offsets, departures } = entry;
       // A share group has its progress at the partitions, and lasts until it is deleted.
       if (group.type === "share") continue;

@@ -7,12 +7,13 @@
  * - requests fail with COORDINATOR_LOAD_IN_PROGRESS during loading, and with COORDINATOR_NOT_AVAILABLE once the journal
  *   has failed;
  * - a group without members and offsets lasts until it is deleted, or until the next expiry check;
+ * - of an idle group, only an {@link IdleGroup} is kept. Using the group restores the rest from the journal;
  * - the changes that wait for the journal take bounded memory;
  * - a group is stored under one protocol. If a crash leaves both, the classic entry wins and the others are removed: an
  *   upgrade removes the classic entry last, and a downgrade writes it first.
  */
 
-import { NO_CLIENT, runAsClient } from "../../base/client.ts";
+import { limitReached, NO_CLIENT, runAsClient } from "../../base/client.ts";
 import type { Clock, Random, Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
@@ -20,7 +21,7 @@ import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { Journal, type JournalEntry, type JournalOptions } from "../../storage/journal/journal.ts";
 import { StateMemory } from "../state_memory.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
-import type { GroupEffects } from "./classic/classic_requests.ts";
+import type { GroupEffects, GroupState } from "./classic/classic_requests.ts";
 import {
   departuresEntry,
   departuresRemoval,
@@ -31,12 +32,12 @@ import {
   type StoredGroup,
 } from "./group_store.ts";
 import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
-import { GroupMembership } from "./membership/group_membership.ts";
+import { GroupMembership, type GroupPhase } from "./membership/group_membership.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
-import type { PartitionOffset } from "./offsets.ts";
+import type { CommittedOffsets, PartitionOffset } from "./offsets.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
 
@@ -65,6 +66,19 @@ export interface GroupEntry {
   timerDueMs: number;
 }
 
+export interface GroupListing {
+  readonly groupId: string;
+  readonly protocolType: string;
+  readonly type: AnyGroup["type"];
+  readonly state: GroupState | GroupPhase;
+}
+
+/** What remains in memory of a group without members or changes in flight. */
+export interface IdleGroup extends GroupListing {
+  readonly visible: CommittedOffsets;
+  readonly departures: Departures;
+}
+
 /** A member id starts with the client's own id, and must fit into a string of the protocol. */
 const MAX_PREFIX_LENGTH = 10_000;
 /** Requests for changes are refused while those that wait for the journal take more memory than this. */
@@ -73,11 +87,19 @@ export const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const CHANGE_BYTES = 2048;
 /** Approximate memory of an empty group. */
 const GROUP_BYTES = 4096;
+/** The same for an {@link IdleGroup}. */
+const IDLE_GROUP_BYTES = 1024;
+/** So many idle groups of a shard stay whole, those that were used last. */
+const WHOLE_IDLE_GROUPS = 32;
+/** A larger group, such as one with a large topology, would take long to restore. */
+const MAX_RESTORED_BYTES = 16 * 1024;
 
 /** The in-memory groups of one shard, backed by its journal. */
 export class GroupRegistry {
   readonly #options: GroupRegistryOptions;
-  readonly #groups = new Map<string, GroupEntry>();
+  readonly #groups = new Map<string, GroupEntry | IdleGroup>();
+  /** The entries that may shrink next, oldest first. */
+  readonly #shrinkable = new Set<GroupEntry>();
   /** By producer id: the groups in which its transaction has pending offsets. */
   readonly pendingIn = new Map<number, Set<string>>();
   readonly producers: ProducerEpochs;
@@ -107,6 +129,7 @@ export class GroupRegistry {
   /** NONE when requests that change something are served. */
   get writability(): ErrorCode {
     const isBehind = this.#waitingBytes > MAX_WAITING_BYTES;
+    if (isBehind) limitReached("the bound on waiting commits");
     return this.availability || (isBehind ? ErrorCode.COORDINATOR_NOT_AVAILABLE : ErrorCode.NONE);
   }
 
@@ -115,12 +138,34 @@ export class GroupRegistry {
     return this.availability === ErrorCode.NONE ? this.#journal : null;
   }
 
+  /** Returns a group. The entry of an idle group is valid only until other groups are used. */
   get(groupId: string): GroupEntry | undefined {
-    return this.#groups.get(groupId);
+    const kept = this.#groups.get(groupId);
+    return kept === undefined || "group" in kept ? kept : this.#restoreIdle(kept);
   }
 
-  all(): Iterable<GroupEntry> {
-    return this.#groups.values();
+  /** Like {@link get}, but restores no idle group. */
+  active(groupId: string): GroupEntry | undefined {
+    const kept = this.#groups.get(groupId);
+    return kept && "group" in kept ? kept : undefined;
+  }
+
+  /** Returns a group's durable offsets. */
+  offsetsOf(groupId: string): CommittedOffsets | undefined {
+    const kept = this.#groups.get(groupId);
+    return kept && "group" in kept ? kept.offsets.visible : kept?.visible;
+  }
+
+  list(): GroupListing[] {
+    return Array.from(this.#groups.values(), listingOf);
+  }
+
+  /** Returns all groups, except the idle groups that are not wanted. */
+  *all(isWanted?: (idle: IdleGroup) => boolean): Iterable<GroupEntry> {
+    for (const kept of this.#groups.values()) {
+      if ("group" in kept) yield kept;
+      else if (isWanted?.(kept)) yield this.#restoreIdle(kept);
+    }
   }
 
   /** Loads the state once `ready` resolves. Resolves when loading has finished or failed. */
@@ -145,7 +190,7 @@ export class GroupRegistry {
       }
       for (const stored of memberships.values()) this.#restoreMembership(stored, nowMs);
       this.#refusal = ErrorCode.NONE;
-      for (const entry of this.#groups.values()) {
+      for (const entry of this.all()) {
         runAsClient(NO_CLIENT, () => this.#measure(entry));
         this.#arm(entry);
       }
@@ -160,7 +205,7 @@ export class GroupRegistry {
   async stop(): Promise<void> {
     this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.memory.close();
-    for (const { group, timer } of this.#groups.values()) {
+    for (const { group, timer } of this.all()) {
       timer?.cancel();
       if (group.type === "classic") group.dissolve(ErrorCode.NOT_COORDINATOR);
     }
@@ -169,8 +214,10 @@ export class GroupRegistry {
 
   /** Returns the group, creating an empty classic group if none exists. */
   getOrCreate(groupId: string): GroupEntry {
-    const present = this.#groups.get(groupId);
-    if (present !== undefined) return present;
+    return this.get(groupId) ?? this.#create(groupId);
+  }
+
+  #create(groupId: string, idle?: IdleGroup): GroupEntry {
     const effects: GroupEffects = {
       save: () => {
         if (entry.group.type === "classic") this.save(entry, [groupEntry(entry.group)]);
@@ -193,8 +240,8 @@ export class GroupRegistry {
       groupId,
       group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
       effects,
-      offsets: new OffsetLedger(groupId, () => this.#refusal === ErrorCode.NONE && this.#measure(entry)),
-      departures: new Departures(this.#options.clock),
+      offsets: new OffsetLedger(groupId, () => this.#resized(groupId), idle?.visible),
+      departures: idle?.departures ?? new Departures(this.#options.clock),
       saving: null,
       isSaved: false,
       timer: null,
@@ -229,7 +276,9 @@ export class GroupRegistry {
     entry.saving = saving;
     const done = () => {
       this.#waitingBytes -= bytes;
-      if (entry.saving === saving) entry.saving = null;
+      if (entry.saving !== saving) return;
+      entry.saving = null;
+      this.#resized(entry.groupId);
     };
     saving.then(done, done);
   }
@@ -279,13 +328,13 @@ export class GroupRegistry {
 
   /** Removes an empty group from the journal before it is replaced. Its offsets are kept. */
   removeFromJournal(entry: GroupEntry): void {
-    if (entry.isSaved) this.save(entry, removalOf(entry));
+    if (entry.isSaved) this.save(entry, removalOf(entry.group));
     entry.isSaved = false;
   }
 
   /** Deletes a group without members, with its offsets and reserved member ids. Resolves once durable. */
   delete(entry: GroupEntry): Promise<ErrorCode> {
-    const entries = [...(entry.isSaved ? removalOf(entry) : []), departuresRemoval(entry.groupId)];
+    const entries = [...(entry.isSaved ? removalOf(entry.group) : []), departuresRemoval(entry.groupId)];
     // A concurrent join or commit starts a new group, which is saved after the tombstones.
     const fresh = entry.group = this.newClassicGroup(entry);
     entry.isSaved = false;
@@ -295,7 +344,7 @@ export class GroupRegistry {
       if (entry.group !== fresh || entry.isSaved || !isBlank(entry)) return;
       entry.timer?.cancel();
       this.#groups.delete(entry.groupId);
-      this.memory.set(entry, 0);
+      this.memory.set(entry.groupId, 0);
     };
     return this.append(combineChanges([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
   }
@@ -311,7 +360,53 @@ export class GroupRegistry {
   #measure(entry: GroupEntry): void {
     const { groupId, group, offsets } = entry;
     if (this.#groups.get(groupId) !== entry) return;
-    this.memory.set(entry, GROUP_BYTES + 3 * groupId.length + group.bytes + offsets.bytes);
+    const isIdle = this.#canShrink(entry);
+    this.memory.set(
+      groupId,
+      (isIdle ? IDLE_GROUP_BYTES : GROUP_BYTES) + 3 * groupId.length + group.bytes + offsets.bytes,
+    );
+    this.#shrinkable.delete(entry);
+    if (isIdle) this.#shrinkLater(entry);
+  }
+
+  #resized(groupId: string): void {
+    const entry = this.#refusal === ErrorCode.NONE && this.get(groupId);
+    if (entry) this.#measure(entry);
+  }
+
+  /** Whether the journal and an {@link IdleGroup} together have all of the entry. */
+  #canShrink({ group, offsets, saving, isSaved }: GroupEntry): boolean {
+    if (!group.isIdle || !offsets.isSettled || saving !== null || this.#deleting.has(group)) return false;
+    if (group.type === "share" && group.isResetting) return false;
+    return (isSaved || !hadMembers(group)) && group.bytes <= MAX_RESTORED_BYTES;
+  }
+
+  #shrinkLater(entry: GroupEntry): void {
+    if (this.#shrinkable.add(entry).size <= WHOLE_IDLE_GROUPS) return;
+    const [oldest] = this.#shrinkable;
+    this.#shrinkable.delete(oldest);
+    if (this.active(oldest.groupId) !== oldest || !this.#canShrink(oldest)) return;
+    oldest.timer?.cancel();
+    const { groupId, protocolType, type, state } = listingOf(oldest);
+    const { offsets: { visible }, departures } = oldest;
+    this.#groups.set(groupId, { groupId, protocolType, type, state, visible, departures });
+  }
+
+  #restoreIdle(idle: IdleGroup): GroupEntry {
+    const { groupId, type } = idle;
+    const entry = this.#create(groupId, idle);
+    const nowMs = this.#options.clock.monotonicMs();
+    if (type !== "classic") entry.group = newGroup(type, groupId, this.#options);
+    for (const { key } of removalOf(idle)) {
+      const found = this.#journal!.get(key);
+      const stored = found && this.#read(found);
+      if (!stored || !("group" in stored)) continue;
+      if (stored.kind === "group") this.#restoreClassic(groupId, stored.group, nowMs);
+      else Object.assign(entry.group, stored.group);
+      entry.isSaved = true;
+    }
+    this.#shrinkLater(entry);
+    return entry;
   }
 
   #read(entry: JournalEntry): StoredEntry | null {
@@ -392,6 +487,15 @@ export class GroupRegistry {
   }
 }
 
+function listingOf(kept: GroupEntry | IdleGroup): GroupListing {
+  const { groupId } = kept;
+  if (!("group" in kept)) return { groupId, protocolType: kept.protocolType, type: kept.type, state: kept.state };
+  const { group } = kept;
+  return group.type === "classic"
+    ? { groupId, protocolType: group.protocolType ?? "", type: group.type, state: group.state }
+    : { groupId, protocolType: group.type, type: group.type, state: group.phase };
+}
+
 function hadMembers(group: AnyGroup): boolean {
   return group.type !== "classic" || group.protocolType !== null;
 }
@@ -402,6 +506,6 @@ function isBlank({ group, offsets }: GroupEntry): boolean {
 }
 
 /** Returns the tombstones for a group without members. */
-function removalOf({ group, groupId }: GroupEntry): JournalEntry[] {
-  return group.type === "classic" ? [groupRemoval(groupId)] : membershipRemovals(group, []);
+function removalOf({ type, groupId }: AnyGroup | IdleGroup): JournalEntry[] {
+  return type === "classic" ? [groupRemoval(groupId)] : membershipRemovals({ type, groupId }, []);
 }

@@ -95,7 +95,10 @@ export function changeEntries(group: ManagedGroup, changes: GroupChanges): Journ
 }
 
 /** Returns the tombstones for a group and these members. */
-export function membershipRemovals({ type, groupId }: ManagedGroup, memberIds: Iterable<string>): JournalEntry[] {
+export function membershipRemovals(
+  { type, groupId }: Pick<ManagedGroup, "type" | "groupId">,
+  memberIds: Iterable<string>,
+): JournalEntry[] {
   return [
     ...memberRemovals(formats[type], groupId, memberIds),
     ...ofGroup(formats[type]).map((one) => one.encode({ groupId }, null)),

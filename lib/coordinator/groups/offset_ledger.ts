@@ -23,16 +23,21 @@ export type OffsetSelector = (offsets: CommittedOffsets) => PartitionOffset[];
 
 /** The offsets of one group. */
 export class OffsetLedger {
-  /** The durable offsets that clients see. */
-  readonly visible = new CommittedOffsets();
   readonly #writing = new CommittedOffsets();
   /** The offsets of open transactions, by producer id. */
   readonly #pending = new Map<number, CommittedOffsets>();
   /** Pending offsets whose tombstones are being written. */
   readonly #closing = new Set<PartitionOffset>();
 
-  /** @param resized called when {@link bytes} may have changed */
-  constructor(readonly groupId: string, private readonly resized: () => void = () => {}) {}
+  /**
+   * @param resized called when {@link bytes} may have changed
+   * @param visible the durable offsets that clients see
+   */
+  constructor(
+    readonly groupId: string,
+    private readonly resized: () => void = () => {},
+    readonly visible = new CommittedOffsets(),
+  ) {}
 
   get isEmpty(): boolean {
     return this.visible.isEmpty && this.isSettled;

@@ -26,7 +26,7 @@ export function toMonotonic(clock: Clock, wallMs: number): number {
 /** When a subscriber last left each topic for which one group has offsets. */
 export class Departures {
   /** In monotonic ms. */
-  readonly #leftAtMs = new Map<string, number>();
+  #leftAtMs: Map<string, number> | null = null;
   /** The topics that were left since the last {@link settle}; null if there is nothing to save. */
   #recent: Set<string> | "all" | null = null;
 
@@ -51,7 +51,7 @@ export class Departures {
     const nowMs = this.clock.monotonicMs();
     const wallMs = this.clock.wallMs();
     const before = new Map(this.#leftAtMs);
-    this.#leftAtMs.clear();
+    this.#leftAtMs = new Map();
     for (const topic of topics.size === 0 ? [] : [WHOLE_GROUP, ...topics]) {
       const leftAtMs = this.#recent === "all" || this.#recent?.has(topic) ? nowMs : before.get(topic);
       if (leftAtMs !== undefined) this.#leftAtMs.set(topic, leftAtMs);
@@ -62,13 +62,14 @@ export class Departures {
 
   /** Restores the result of {@link settle}. */
   restore(stored: Iterable<[topic: string, wallMs: number]>): void {
+    this.#leftAtMs ??= new Map();
     for (const [topic, wallMs] of stored) this.#leftAtMs.set(topic, toMonotonic(this.clock, wallMs));
   }
 
   /** Returns when an offset of a topic without subscribers expires, in monotonic ms. */
   expiryOf(offset: PartitionOffset, retentionMs: number, hasMembers: boolean): number {
     const isCustom = offset.expiresAtMs >= 0;
-    const leftAtMs = this.#leftAtMs.get(hasMembers || isCustom ? offset.topic : WHOLE_GROUP) ?? -Infinity;
+    const leftAtMs = this.#leftAtMs?.get(hasMembers || isCustom ? offset.topic : WHOLE_GROUP) ?? -Infinity;
     return Math.max(offset.sinceMs, leftAtMs) + (isCustom ? offset.expiresAtMs - offset.committedAtMs : retentionMs);
   }
 }

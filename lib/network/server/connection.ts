@@ -20,7 +20,7 @@
  * - One write is in flight at a time. Responses that become ready meanwhile are batched into the next.
  */
 
-import { clientOf } from "../../base/client.ts";
+import { clientOf, runAsClient } from "../../base/client.ts";
 import { type Clock, nextTurn, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
@@ -154,6 +154,7 @@ export class Connection implements ExchangeOwner {
     this.#memory = new ConnectionMemory(services.dispatcher.memory, services.clock, {
       client: () => this.#client,
       admits: (length) => login?.admitsFrame(length) ?? true,
+      mayReceive: (bytes, granted) => login?.reserveFrame(bytes, granted) ?? true,
       granted: () => this.#resumeReading?.(),
     });
     this.#reader = new FrameReader(
@@ -200,7 +201,9 @@ export class Connection implements ExchangeOwner {
   /** Serves the client; resolves when the connection is closed. Never rejects. */
   async serve(): Promise<void> {
     try {
-      if (this.#socket.secure) await this.connectionState.login!.secure(this.#socket.secure);
+      const { secure } = this.#socket;
+      const { reportLimit } = this.#services.dispatcher;
+      if (secure) await runAsClient(this.clientHost, () => this.connectionState.login!.secure(secure), reportLimit);
       await this.#readAll();
     } catch (error) {
       this.#fail(error);
@@ -358,7 +361,7 @@ export class Connection implements ExchangeOwner {
       this.#beginFinishing(LAST_REPLIES_MS);
       return false;
     }
-    if (this.#turn === "awaited") return false;
+    if (this.#turn === "awaited" || this.#replies.isPostponed) return false;
     return this.#holder === null && this.#silence === null && this.#replies.unanswered < MAX_UNANSWERED &&
       this.#replies.unwrittenBytes < MAX_UNWRITTEN_BYTES && this.#replies.pendingRequestBytes < MAX_PENDING_BYTES;
   }

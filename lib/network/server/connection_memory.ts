@@ -20,6 +20,8 @@ const UNCOUNTED_BYTES = 4096;
 interface Owner {
   client(): string;
   admits(length: number): boolean;
+  /** See `Login.reserveFrame`. */
+  mayReceive?(bytes: number, granted: () => void): boolean;
   /** Called when a frame that had to wait can be received. */
   granted(): void;
 }
@@ -53,6 +55,7 @@ export class ConnectionMemory implements FrameAdmission {
   readonly #unwritten: MemoryReservation;
   readonly received: Progress;
   readonly sent: Progress;
+  #isHeldBack = false;
 
   constructor(private readonly budget: MemoryBudget, clock: Clock, private readonly owner: Owner) {
     this.received = new Progress(clock, () => Math.max(PROGRESS_BYTES, PROGRESS_PART * this.#frame.bytes));
@@ -64,7 +67,7 @@ export class ConnectionMemory implements FrameAdmission {
 
   /** Whether a frame waits for room. */
   get isWaiting(): boolean {
-    return this.#frame.isWaiting;
+    return this.#isHeldBack || this.#frame.isWaiting;
   }
 
   admits(length: number): boolean {
@@ -80,7 +83,8 @@ export class ConnectionMemory implements FrameAdmission {
 
   reserve(bytes: number): boolean {
     this.received.restart();
-    return this.#frame.reserve(bytes, this.owner.client(), this.owner.granted);
+    this.#isHeldBack = this.owner.mayReceive?.(bytes, this.owner.granted) === false;
+    return !this.#isHeldBack && this.#frame.reserve(bytes, this.owner.client(), this.owner.granted);
   }
 
   release(): void {

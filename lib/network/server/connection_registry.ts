@@ -102,7 +102,9 @@ export class ConnectionRegistry {
     this.#sweep ??= repeat(this.#services.clock, () => this.#sweepIntervalMs(), () => this.#closeIdle());
     connection.serve().then(() => this.#remove(connection));
     const pauses = connection.connectionState.login?.isPending && ++this.#loginCount % LOGINS_PER_PAUSE === 0;
-    return Math.max(this.#limits.accepted?.() ?? 0, pauses ? 1 : 0);
+    const throttleMs = this.#limits.accepted?.() ?? 0;
+    if (throttleMs > 0) this.#services.dispatcher.reportLimit("max.connection.creation.rate", clientHost);
+    return Math.max(throttleMs, pauses ? 1 : 0);
   }
 
   /** Limits the connections because file descriptors are scarce. Closes the newest ones that exceed the limit. */

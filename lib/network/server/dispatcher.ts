@@ -63,8 +63,10 @@ const LARGE_BYTES = 2 << 20;
 const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
-/** A client that holds twice the pool gets no response that takes more memory than this. */
-const SMALL_RESPONSE_BYTES = 64 << 10;
+/** Requests and responses up to this size need no room in their client's share, so they pass its unread responses. */
+const SMALL_BYTES = 64 << 10;
+/** Small requests wait too once this multiple of the pool is used. */
+const OVERDRAFT = 1.25;
 
 /** An exchange's view of its connection. */
 export interface ExchangeOwner {
@@ -124,6 +126,10 @@ export class Exchange implements RequestContext {
   readonly client: string;
   /** The memory of the decoded request, until the response is encoded. Null if it is too little to count. */
   memory: MemoryReservation | null = null;
+  /** A copy of the frame, if the request can be handled again. */
+  frameCopy: Uint8Array | null = null;
+  /** Whether a response was dropped for lack of memory. */
+  isPostponed = false;
   /** Whose time the request takes. Large requests queue apart, so that the small ones of their client can pass. */
   lane: string;
   /** Whether request and response are SASL tokens without a header. */
@@ -260,6 +266,7 @@ export class Dispatcher {
     let outcome: Reply<unknown> | Promise<Reply<unknown>>;
     try {
       const isLong = frame.length > LARGE_FRAME_BYTES && !exchange.handler.hasRecords;
+      if (exchange.handler.isRepeatable && !isLong) exchange.frameCopy = frame.slice();
       const decoded = isLong ? null : this.#decode(exchange, frame);
       outcome = decoded !== null && decoded.bytes < LARGE_BYTES && this.#admits(exchange, decoded.bytes)
         ? this.#handle(exchange, decoded.request)
@@ -293,17 +300,19 @@ export class Dispatcher {
     }
   }
 
-  /** Charges for a decoded request if its client has room. */
+  /** Charges for a decoded request if there is room. */
   #admits(exchange: Exchange, bytes: number): boolean {
     const isCounted = bytes > UNCOUNTED_BYTES;
     if (!isCounted && !exchange.handler.largeReplies) return true;
-    if (bytes > this.memory.responses.roomFor(exchange.client)) return false;
-    if (isCounted) (exchange.memory = new MemoryReservation(this.memory.responses)).resize(bytes, exchange.client);
+    const pool = this.memory.responses;
+    const passes = bytes <= SMALL_BYTES && pool.usedBytes < OVERDRAFT * pool.limitBytes;
+    if (!passes && bytes > pool.roomFor(exchange.client)) return false;
+    if (isCounted) (exchange.memory = new MemoryReservation(pool)).resize(bytes, exchange.client);
     return true;
   }
 
   #handle(exchange: Exchange, request: unknown): Reply<unknown> | Promise<Reply<unknown>> {
-    return runAsClient(exchange.client, () => exchange.handler.handle(request, exchange));
+    return runAsClient(exchange.client, () => exchange.handler.handle(request, exchange), this.reportLimit);
   }
 
   /**
@@ -370,30 +379,55 @@ export class Dispatcher {
     if (this.#meter?.isActive() && !isLoggingIn(exchange)) exchange.throttle(this.#meter.spent(exchange, ms));
   }
 
-  /** Writes the response frame of a ready exchange. On failure, writes nothing and returns false. */
+  /**
+   * Writes the response frame of a ready exchange. Writes nothing and returns false on failure, or if the exchange is
+   * pending again.
+   */
   write(exchange: Exchange, writer: Writer): boolean {
     const startMs = this.#clock.monotonicMs();
     const isWritten = this.#tryWrite(exchange, writer) ||
       (exchange.state === "ready" && this.#answerError(exchange, ErrorCode.UNKNOWN_SERVER_ERROR) &&
         this.#tryWrite(exchange, writer));
-    if (!Number.isNaN(exchange.startedMs)) this.observer?.answered(exchange);
     this.yielder.worked(this.#clock.monotonicMs() - startMs, exchange.lane);
+    if (exchange.state === "pending") return false;
+    if (!Number.isNaN(exchange.startedMs)) this.observer?.answered(exchange);
     // The connection charges for the encoded response first. Waiting requests would otherwise take its room.
     const { memory } = exchange;
     if (memory !== null) queueMicrotask(() => memory.release());
     return isWritten;
   }
 
-  /**
-   * Responses whose size nobody could foresee may become ready together, and take their client far beyond its limit.
-   */
-  #isExcessive({ client, memory }: Exchange, writer: Writer): boolean {
-    const { held, limitBytes } = this.memory.responses;
-    return writer.position > SMALL_RESPONSE_BYTES && (held.get(client) ?? 0) - (memory?.bytes ?? 0) > 2 * limitBytes;
+  /** Responses whose size nobody could foresee may become ready together, and take their client far beyond its limit. */
+  #hasRoomFor({ client, memory, frameCopy }: Exchange, bytes: number): boolean {
+    const pool = this.memory.responses;
+    const reservedBytes = memory?.bytes ?? 0;
+    if (bytes <= SMALL_BYTES || bytes <= reservedBytes) return true;
+    if (frameCopy !== null) return pool.admitsBriefly(client, bytes - reservedBytes);
+    return (pool.held.get(client) ?? 0) - reservedBytes <= 2 * pool.limitBytes;
+  }
+
+  /** Handles a request again once a response of `bytes` has room, or else has the client retry. */
+  #dropResponse(exchange: Exchange, bytes: number): void {
+    const { frameCopy, memory, handler: { overloadError } } = exchange;
+    this.reportLimit("client.memory.max.bytes", exchange.client);
+    if (frameCopy === null) {
+      if (overloadError !== undefined) this.#answerError(exchange, overloadError);
+      else this.#fail(exchange, new CloseConnection("the client has too many unread responses"));
+      return;
+    }
+    const wantedBytes = bytes + (memory?.bytes ?? 0);
+    // Requests that kept memory while they wait for more could block one another for good.
+    memory?.release();
+    exchange.release?.();
+    exchange.response = exchange.release = null;
+    exchange.state = "pending";
+    exchange.isPostponed = true;
+    this.#await(exchange, this.#runInTurns(exchange, frameCopy, wantedBytes));
   }
 
   #tryWrite(exchange: Exchange, writer: Writer): boolean {
     const { handler: { response }, responseVersion } = exchange;
+    const { position, byteLength } = writer;
     writer.beginFrame();
     try {
       if (exchange.isBareToken) writer.raw((exchange.response as SaslReply).authBytes);
@@ -401,16 +435,18 @@ export class Dispatcher {
         writeResponseHeader(writer, exchange.correlationId, responseHeaderVersion(response, responseVersion));
         encode(response, responseVersion, exchange.response, writer);
       }
-      if (this.#isExcessive(exchange, writer)) {
-        this.reportLimit("client.memory.max.bytes", exchange.client);
-        throw new CloseConnection("the client has too many unread responses");
+      // `position` leaves out linked buffers, such as records, for which their handler has reserved memory.
+      const bytes = exchange.frameCopy === null ? writer.position - position : writer.byteLength - byteLength;
+      if (!this.#hasRoomFor(exchange, bytes)) {
+        writer.abandonFrame();
+        this.#dropResponse(exchange, bytes);
+        return exchange.state === "ready" && this.#tryWrite(exchange, writer);
       }
       writer.endFrame();
       return true;
     } catch (error) {
       writer.abandonFrame();
-      if (error instanceof CloseConnection) this.#fail(exchange, error);
-      else this.#logger.error("cannot encode response", { ...described(exchange), error });
+      this.#logger.error("cannot encode response", { ...described(exchange), error });
       return false;
     }
   }

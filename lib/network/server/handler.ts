@@ -72,6 +72,10 @@ export interface Handler<Req, Res> {
    * written, so that a connection holds one large reply at most.
    */
   readonly largeReplies?: boolean;
+  /** With `largeReplies`: whether a response that finds no memory may be dropped, and the request handled again later. */
+  readonly isRepeatable?: boolean;
+  /** A top-level error after which clients retry. Replaces a large response while the client has far too many unread. */
+  readonly overloadError?: ErrorCode;
   /** Whether most of a long request is records, which decoding does not copy. */
   readonly hasRecords?: boolean;
   /** Whether this is an inter-broker API, which is not advertised to clients. */

@@ -37,8 +37,10 @@ export interface Login {
   readonly principal: Principal | undefined;
   /** Runs the TLS handshake and judges its outcome. Never rejects. */
   secure(handshake: TlsHandshake): Promise<void>;
-  /** Returns whether a frame of this length may be received now. */
+  /** Returns whether a frame of this length is allowed. */
   admitsFrame(bytes: number): boolean;
+  /** Returns whether a frame may take a buffer of this size now. If not, calls `granted` when it may. */
+  reserveFrame(bytes: number, granted: () => void): boolean;
   /** Returns the principal of the next request; null if it must not be served. */
   principalFor(apiKey: number): Principal | null;
   /** Answers SaslHandshake. */
@@ -47,7 +49,7 @@ export interface Login {
     apiVersion: number,
   ): Promise<{ errorCode: ErrorCode; mechanisms: readonly string[] }>;
   /** Answers SaslAuthenticate. */
-  authenticate(token: Uint8Array): Promise<SaslReply>;
+  authenticate(token: Uint8Array, clientId: string | null): Promise<SaslReply>;
   /** Logs that the client began a TLS handshake on a listener without TLS. */
   sawTls(): void;
   /** Called when the connection has closed. */

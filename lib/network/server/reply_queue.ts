@@ -12,7 +12,7 @@
 
 import { assert } from "../../base/errors.ts";
 import { Writer } from "../../protocol/writer.ts";
-import type { Dispatcher, Exchange } from "./dispatcher.ts";
+import type { Dispatcher, Exchange, ExchangeState } from "./dispatcher.ts";
 
 /** While this many bytes of responses are unwritten, no other is encoded, and the connection starts no request. */
 export const MAX_UNWRITTEN_BYTES = 1 << 20;
@@ -107,6 +107,11 @@ export class ReplyQueue {
     return this.#hasWaiting && this.#waiting[this.#head].state === "pending";
   }
 
+  /** Whether the first request will be handled again, so that no later request may start. */
+  get isPostponed(): boolean {
+    return this.#hasWaiting && this.#waiting[this.#head].isPostponed;
+  }
+
   get #hasWaiting(): boolean {
     return this.#waiting.length > this.#head;
   }
@@ -187,6 +192,11 @@ export class ReplyQueue {
       if (batch.count === 0) {
         this.#gathered = null;
         this.#batches.give(batch);
+      }
+      if (exchange.state as ExchangeState === "pending") {
+        this.#waiting.splice(this.#head, 0, exchange);
+        this.#pendingRequestBytes += exchange.requestBytes;
+        return;
       }
       dispose(exchange);
     } else if (exchange.state === "silent") {

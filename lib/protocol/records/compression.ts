@@ -9,6 +9,7 @@
  */
 import { Buffer } from "node:buffer";
 import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
+import { limitReached } from "../../base/client.ts";
 import { ErrorCode, unreachable } from "../../base/errors.ts";
 import { Compression } from "./batch.ts";
 import { lz4Compress, lz4Decompress } from "./codecs/lz4.ts";
@@ -158,7 +159,10 @@ function isOneGzipMember(bytes: Uint8Array, unpackedBytes: number): boolean {
 function zstdDecompress(bytes: Uint8Array, maxBytes: number, scratch?: ScratchBuffer): Uint8Array | RecordsFault {
   const frames = zstdFrames(bytes);
   if (frames instanceof RecordsFault) return frames;
-  if (frames.length > MAX_ZSTD_FRAMES) return malformed("zstd", `more than ${MAX_ZSTD_FRAMES} frames`);
+  if (frames.length > MAX_ZSTD_FRAMES) {
+    limitReached("the bound on zstd frames");
+    return malformed("zstd", `more than ${MAX_ZSTD_FRAMES} frames`);
+  }
   const parts: Uint8Array[] = [];
   let total = 0;
   for (const frame of frames) {

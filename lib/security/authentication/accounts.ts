@@ -1,6 +1,7 @@
 /** Checks passwords against users and delegation tokens. An unknown name takes the same steps as a known one. */
 
 import { FairMutex } from "../../base/async/mutex.ts";
+import { limitReached } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { type Principal, userPrincipal } from "../../base/principal.ts";
 import {
@@ -131,6 +132,7 @@ export class Accounts {
 
   #hash<T>(hash: () => Promise<T>, { clientHost, signal }: LoginAttempt): Promise<T> {
     if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#hashes.isBusy(clientHost)) {
+      limitReached("the bound on waiting passwords");
       throw new LoginFailure("too many log-ins at once");
     }
     this.#waitingHashes++;

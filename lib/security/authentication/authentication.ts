@@ -182,7 +182,7 @@ export class Authentication {
     if (accepted.length === 0) throw new LoginFailure("no listener takes passwords");
     const only = accepted.length === 1 ? accepted[0] : undefined;
     return await this.#failures.attempt(
-      { clientHost, claim: value },
+      { clientHost, claim: value, user: name },
       () => this.accounts.checkPassword(name, password, configured, { clientHost }, only),
     );
   }
@@ -213,6 +213,7 @@ export class Authentication {
       config,
       audit,
       security,
+      reportLimit: this.options.reportLimit,
       pending: new PendingLogins(
         clock,
         config.get("max.unauthenticated.connections"),

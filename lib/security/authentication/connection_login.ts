@@ -10,6 +10,7 @@
 import { type Clock, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Actor, Audit } from "../../base/observability/audit.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import { errorText, type LogFields } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -19,7 +20,7 @@ import { BROKER_SERVER_NAME, type Login, type SaslReply, type TlsHandshake } fro
 import { apiVersionsRequest } from "../../protocol/messages/api_versions.ts";
 import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authenticate.ts";
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
-import { claimOf, LoginFailure, type SaslExchange } from "../sasl/server.ts";
+import { claimOf, LoginFailure, type SaslExchange, userOfClaim } from "../sasl/server.ts";
 import type { LoginAttempt, LoginProof } from "./accounts.ts";
 import { BROKER_MECHANISM } from "./cluster_secret.ts";
 import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
@@ -36,6 +37,7 @@ export interface ListenerLogins {
   readonly clock: Clock;
   readonly config: BrokerConfig;
   readonly audit: Audit;
+  readonly reportLimit?: ReportLimit;
   readonly security: ListenerSecurity;
   readonly pending: PendingLogins;
   readonly failures: FailedLogins;
@@ -75,17 +77,18 @@ export class ConnectionLogin implements Login {
   #earlyRequests = 0;
   #turns = 0;
   #deadline: Timer | null = null;
+  /** When the log-in must be over, in monotonic ms. */
+  #deadlineMs = Infinity;
   readonly #closed = new AbortController();
 
   constructor(private readonly connection: Connection, private readonly shared: ListenerLogins) {
-    const { security, pending, clock, config } = shared;
+    const { security, pending, config } = shared;
     if (security.protocol === "PLAINTEXT") {
       this.#session = ANONYMOUS_SESSION;
       return;
     }
     pending.add(connection);
-    const timeoutMs = config.get("connection.authentication.timeout.ms");
-    this.#deadline = clock.schedule(timeoutMs, () => connection.close("did not log in in time"));
+    this.#closeIn(config.get("connection.authentication.timeout.ms"));
   }
 
   get expectsBareToken(): boolean {
@@ -131,7 +134,11 @@ export class ConnectionLogin implements Login {
   }
 
   admitsFrame(bytes: number): boolean {
-    return this.#session !== null || this.shared.pending.admitsFrame(this.connection, bytes);
+    return this.#session !== null || this.shared.pending.allowsLength(this.connection, bytes);
+  }
+
+  reserveFrame(bytes: number, granted: () => void): boolean {
+    return this.#session !== null || this.shared.pending.admitsFrame(this.connection, bytes, granted);
   }
 
   principalFor(apiKey: number): Principal | null {
@@ -167,7 +174,7 @@ export class ConnectionLogin implements Login {
     return { errorCode: ErrorCode.NONE, mechanisms };
   }
 
-  async authenticate(token: Uint8Array): Promise<SaslReply> {
+  async authenticate(token: Uint8Array, clientId: string | null): Promise<SaslReply> {
     const { security } = this.shared;
     const attempt = this.#attempt;
     if (attempt === null) {
@@ -187,9 +194,15 @@ export class ConnectionLogin implements Login {
       // Keys cannot be guessed, and a client that is in must not be put out by its neighbor's failures.
       const isExempt = mechanism === BROKER_MECHANISM || mechanism === "OAUTHBEARER" ||
         this.principal?.byToken === false;
-      const next = () => steps.next(message);
+      const next = () => this.#withoutDeadline(steps.next(message));
       const claim = attempt.claim ??= claimOf(mechanism, message);
-      const limited = () => this.shared.failures.attempt({ ...applicant, claim }, next, ({ done }) => done!);
+      const user = userOfClaim(mechanism, claim);
+      const limited = () =>
+        this.shared.failures.attempt(
+          { ...applicant, claim, user, clientId, hidesPassword: mechanism !== "PLAIN" },
+          next,
+          ({ done }) => done!,
+        );
       const step = await (isExempt ? next() : limited());
       return step.done ? success(step.value.reply, this.#accept(mechanism, step.value.proof)) : success(step.value, 0);
     } catch (error) {
@@ -226,8 +239,30 @@ export class ConnectionLogin implements Login {
     // A client can ask for turns without end, with a handshake in many pieces or by authenticating again.
     const hasPriority = this.#turns > 0 && this.#turns < MAX_TURNS_WITH_PRIORITY;
     this.#turns++;
-    await this.shared.pending.turn(this.connection, hasPriority);
+    const turn = this.shared.pending.turn(this.connection, hasPriority);
+    await (this.#turns <= MAX_TURNS_WITH_PRIORITY ? this.#withoutDeadline(turn) : turn);
     if (this.#closed.signal.aborted) throw new Error("the connection is closed");
+  }
+
+  /** Stops the client's time while the client waits for the broker. */
+  async #withoutDeadline<T>(wait: Promise<T>): Promise<T> {
+    const leftMs = this.#deadlineMs - this.shared.clock.monotonicMs();
+    this.#deadline?.cancel();
+    try {
+      return await wait;
+    } finally {
+      if (this.#deadline !== null) this.#closeIn(Math.max(0, leftMs));
+    }
+  }
+
+  #closeIn(ms: number): void {
+    const { clock, reportLimit } = this.shared;
+    this.#deadlineMs = clock.monotonicMs() + ms;
+    this.#deadline?.cancel();
+    this.#deadline = clock.schedule(Math.ceil(ms), () => {
+      reportLimit?.("connection.authentication.timeout.ms", this.connection.clientHost);
+      this.connection.close("did not log in in time");
+    });
   }
 
   /** Starts a SASL session. Returns its lifetime in ms, or 0 for none. @throws {LoginFailure} */
@@ -277,6 +312,7 @@ export class ConnectionLogin implements Login {
 
   #leavePending(): void {
     this.#deadline?.cancel();
+    this.#deadline = null;
     this.shared.pending.delete(this.connection);
   }
 

@@ -4,8 +4,11 @@
  * Once an address has failed too often, all its verdicts are delayed. A right password waits as long as a wrong one, or
  * the delay would tell them apart. Where the delay would get too long, no password gets a verdict.
  *
- * A claim that has failed before is delayed and refused sooner. So clients that retry an outdated password never bring
- * their address to the point where its other claims wait, and the address gets no more verdicts in total.
+ * An address can have many users, so those that cause no failures are spared:
+ * - A claim that has failed before is delayed and refused sooner, and so is a user with several such claims. Neither
+ *   retries nor guesses at one user bring the address to the point where its other claims wait.
+ * - A user whose last log-in with this address and client ID succeeded does not wait. One failure ends that trust, and
+ *   the address pays for the failure, so the rate of guesses stays the same.
  */
 
 import { FairCache } from "../../base/client.ts";
@@ -19,6 +22,8 @@ const BURST_MS = 10_000;
 const MAX_DELAY_MS = 5000;
 const MAX_ADDRESSES = 10_000;
 const MAX_CLAIMS = 10_000;
+/** So many different claims may fail for a user before that counts as guessing. */
+const MAX_OUTDATED_CLAIMS = 3;
 
 /** A log-in that was not judged. */
 export class TooManyFailures extends LoginFailure {}
@@ -28,11 +33,20 @@ interface Applicant {
   readonly clientHost: string;
   /** The name with the password. SCRAM does not reveal whether a password is the same again, so there the name alone. */
   readonly claim: string;
+  /** If so, the client ID tells an outdated application from the user's others. */
+  readonly hidesPassword?: boolean;
+  readonly user?: string;
+  readonly clientId?: string | null;
 }
+
+type Keys = Readonly<Record<"claim" | "user" | "application", string>>;
 
 export class FailedLogins {
   /** Keyed hashes, since a wrong password is often close to a right password. */
   readonly #failedClaims = new FairCache<true>(MAX_CLAIMS);
+  /** How many different claims have failed for each user of an address. */
+  readonly #failedCounts = new FairCache<number>(MAX_CLAIMS);
+  readonly #trusted = new FairCache<true>(MAX_CLAIMS);
   readonly #hashKey = randomText();
   /** When the failures of each address are paid off, in monotonic ms. */
   readonly #paidMs = new FairCache<number>(MAX_ADDRESSES);
@@ -49,31 +63,53 @@ export class FailedLogins {
    * @param isVerdict whether a result shows that the password is right
    * @throws {LoginFailure}
    */
-  async attempt<T>({ clientHost, claim }: Applicant, step: () => Promise<T>, isVerdict = (_: T) => true): Promise<T> {
-    const hash = hmac("SCRAM-SHA-256", this.#hashKey, `${clientHost} ${claim}`).toString("base64");
-    if (this.#delayMs(clientHost, hash) > MAX_DELAY_MS) return await this.#refuse();
+  async attempt<T>(applicant: Applicant, step: () => Promise<T>, isVerdict = (_: T) => true): Promise<T> {
+    const { clientHost } = applicant;
+    const keys = this.#keysOf(applicant);
+    if (this.#delayMs(clientHost, keys) > MAX_DELAY_MS) return await this.#refuse();
     const [outcome] = await Promise.allSettled([step()]);
     if (outcome.status === "fulfilled" && !isVerdict(outcome.value)) return outcome.value;
-    const delayMs = this.#delayMs(clientHost, hash);
+    const delayMs = this.#delayMs(clientHost, keys);
     if (delayMs > MAX_DELAY_MS) return await this.#refuse();
-    if (outcome.status === "rejected") {
-      this.#paidMs.set(
-        clientHost,
-        Math.max(this.#paidMs.get(clientHost) ?? 0, this.clock.monotonicMs()) + 1000 / this.rate,
-      );
-      this.#failedClaims.set(hash, true);
-    } else this.#failedClaims.delete(hash);
+    if (this.#debtMs(clientHost) === 0) this.#failedCounts.delete(keys.user);
+    if (outcome.status === "rejected") this.#recordFailure(clientHost, keys);
     if (delayMs > 0) await sleep(this.clock, delayMs);
     if (outcome.status === "rejected") throw outcome.reason;
+    this.#failedClaims.delete(keys.claim);
+    this.#trusted.set(keys.application, true);
     return outcome.value;
   }
 
+  #keysOf({ clientHost, claim, hidesPassword, user = claim, clientId }: Applicant): Keys {
+    const hash = (...parts: unknown[]) =>
+      hmac("SCRAM-SHA-256", this.#hashKey, JSON.stringify([clientHost, parts])).toString("base64");
+    return { claim: hash(claim, hidesPassword && clientId), user: hash(user), application: hash(user, clientId) };
+  }
+
+  #recordFailure(clientHost: string, { claim, user, application }: Keys): void {
+    this.#paidMs.set(clientHost, this.clock.monotonicMs() + this.#debtMs(clientHost) + 1000 / this.rate);
+    if (!this.#failedClaims.get(claim)) this.#failedCounts.set(user, (this.#failedCounts.get(user) ?? 0) + 1);
+    this.#failedClaims.set(claim, true);
+    this.#trusted.delete(application);
+  }
+
+  #debtMs(clientHost: string): number {
+    return Math.max(0, (this.#paidMs.get(clientHost) ?? -Infinity) - this.clock.monotonicMs());
+  }
+
   /** Returns and reports the delay of a verdict. */
-  #delayMs(clientHost: string, claimHash: string): number {
-    const burstMs = this.#failedClaims.get(claimHash) ? BURST_MS - MAX_DELAY_MS - 1000 / this.rate : BURST_MS;
-    const delayMs = (this.#paidMs.get(clientHost) ?? -Infinity) - burstMs - this.clock.monotonicMs();
+  #delayMs(clientHost: string, keys: Keys): number {
+    const delayMs = this.#debtMs(clientHost) - this.#allowedDebtMs(keys);
     if (delayMs > 0) this.reportLimit?.("max.failed.authentication.rate", clientHost);
     return delayMs;
+  }
+
+  /** Each class of applicants is refused before its failures can delay the next class. */
+  #allowedDebtMs({ claim, user, application }: Keys): number {
+    const stepMs = MAX_DELAY_MS + 1000 / this.rate;
+    if (this.#failedClaims.get(claim)) return BURST_MS - stepMs;
+    if (this.#trusted.get(application)) return BURST_MS + stepMs;
+    return (this.#failedCounts.get(user) ?? 0) > MAX_OUTDATED_CLAIMS ? BURST_MS - stepMs : BURST_MS;
   }
 
   async #refuse(): Promise<never> {

@@ -14,6 +14,8 @@ const PAUSE_MS = 2;
 /** Timers fire late on a busy broker. One step runs per this many ms of delay, or a burst would time out. */
 const MS_PER_STEP = 4;
 const MAX_STEPS_PER_TURN = 32;
+/** A log-in behind so many others waits noticeably. */
+const LONG_QUEUE = 100;
 
 interface Pending {
   readonly clientHost: string;
@@ -25,6 +27,7 @@ export class PendingLogins {
   /** The memory of each client's longest such frame. */
   readonly #largeSenders = new Map<Pending, number>();
   #largeBytes = 0;
+  readonly #waitingSenders = new Map<Pending, { readonly bytes: number; granted(): void }>();
   /** Log-ins that wait for their first step, and log-ins that wait for a later step. */
   readonly #beginning = new Map<Pending, () => void>();
   readonly #continuing = new Map<Pending, () => void>();
@@ -59,12 +62,34 @@ export class PendingLogins {
     if (own?.delete(connection)) this.#count--;
     if (own?.size === 0) this.#byHost.delete(connection.clientHost);
     this.#largeBytes -= this.#largeSenders.get(connection) ?? 0;
-    this.#largeSenders.delete(connection);
+    this.#waitingSenders.delete(connection);
+    if (this.#largeSenders.delete(connection)) this.#admitWaitingSenders();
     this.#release(connection);
   }
 
-  admitsFrame(connection: Pending, bytes: number): boolean {
-    if (bytes > this.maxFrameBytes) return false;
+  /** Returns whether a frame is short enough for a client that has not logged in. */
+  allowsLength({ clientHost }: Pending, bytes: number): boolean {
+    if (bytes > this.maxFrameBytes) this.reportLimit?.("sasl.server.max.receive.size", clientHost);
+    return bytes <= this.maxFrameBytes;
+  }
+
+  /** Reserves memory for a frame and returns true if there is room. Otherwise does so later, and calls `granted`. */
+  admitsFrame(connection: Pending, bytes: number, granted?: () => void): boolean {
+    if (this.#reserve(connection, bytes)) return true;
+    this.reportLimit?.("the bound on large log-in messages", connection.clientHost);
+    if (granted) this.#waitingSenders.set(connection, { bytes, granted });
+    return false;
+  }
+
+  #admitWaitingSenders(): void {
+    for (const [connection, { bytes, granted }] of this.#waitingSenders) {
+      if (!this.#reserve(connection, bytes)) return;
+      this.#waitingSenders.delete(connection);
+      granted();
+    }
+  }
+
+  #reserve(connection: Pending, bytes: number): boolean {
     if (bytes <= SMALL_FRAME_BYTES) return true;
     const growthBytes = memoryOfFrame(bytes) - (this.#largeSenders.get(connection) ?? 0);
     if (growthBytes <= 0) return true;
@@ -79,6 +104,9 @@ export class PendingLogins {
    * end one after the other, and not all together at its end.
    */
   turn(connection: Pending, hasBegun = false): Promise<void> {
+    if (this.#beginning.size + this.#continuing.size >= LONG_QUEUE) {
+      this.reportLimit?.("the bound on the rate of log-ins", connection.clientHost);
+    }
     return new Promise((resolve) => {
       (hasBegun ? this.#continuing : this.#beginning).set(connection, resolve);
       if (!this.#isPacing) void this.#pace();

@@ -8,6 +8,7 @@
 
 import type { Buffer } from "node:buffer";
 import * as z from "zod";
+import { limitReached } from "../../base/client.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { digest, hmac } from "../sasl/scram.ts";
@@ -30,8 +31,10 @@ export type DelegationToken = z.infer<typeof tokenSchema>;
 
 const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
 
-/** About 1,100 tokens. Creating one's own takes no right, so no owner may fill the file. */
-const MAX_CHARACTERS_PER_OWNER = 256 * 1024;
+/** About 4,400 tokens. Creating one's own takes no right, so no owner may fill the file. */
+const MAX_CHARACTERS_PER_OWNER = 1024 * 1024;
+/** The part of these for the names of renewers, whose length the client chooses. */
+const MAX_RENEWER_CHARACTERS = 256 * 1024;
 
 const MAX_RENEWERS = 100;
 
@@ -51,6 +54,7 @@ export class TokenStore {
   ) {
     this.file = new StateFile(options, {
       name: "tokens.json",
+      isLarge: true,
       isPrivate: true,
       initial: NO_TOKENS,
       fallback: NO_TOKENS,
@@ -91,7 +95,10 @@ export class TokenStore {
 
   /** Adds a token and removes expired ones, early if their room is needed. Resolves to null when that is durable. */
   async add(given: DelegationToken): Promise<Refusal | null> {
-    if (given.renewers.length > MAX_RENEWERS) return refuse(ErrorCode.POLICY_VIOLATION, "too many renewers");
+    if (given.renewers.length > MAX_RENEWERS) {
+      limitReached("the bound on delegation tokens");
+      return refuse(ErrorCode.POLICY_VIOLATION, "too many renewers");
+    }
     const token = { ...given, credentials: this.#credentialsOf(given) };
     return await this.alter(() => {
       for (const keptMs of [KEPT_MS, 0]) {
@@ -99,8 +106,12 @@ export class TokenStore {
           expiresMs + keptMs > token.issuedMs && (keptMs > 0 || owner !== token.owner || this.get(id) !== undefined);
         const tokens = [...this.all().filter(isKept), token];
         const own = tokens.filter(({ owner }) => owner === token.owner);
-        if (JSON.stringify(own).length <= MAX_CHARACTERS_PER_OWNER) return tokens;
+        const renewers = JSON.stringify(own.flatMap(({ renewers }) => renewers));
+        if (JSON.stringify(own).length <= MAX_CHARACTERS_PER_OWNER && renewers.length <= MAX_RENEWER_CHARACTERS) {
+          return tokens;
+        }
       }
+      limitReached("the bound on delegation tokens");
       return refuse(ErrorCode.POLICY_VIOLATION, "the owner has too many tokens");
     });
   }

@@ -57,6 +57,7 @@ export class UserStore {
   constructor(options: StateOptions) {
     this.#file = new StateFile<z.infer<typeof fileSchema>>(options, {
       name: "credentials.json",
+      isLarge: true,
       isPrivate: true,
       initial: NO_USERS,
       fallback: NO_USERS,

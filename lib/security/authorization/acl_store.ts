@@ -51,6 +51,7 @@ export class AclStore {
   private constructor(options: StateOptions, onChange: (acls: readonly Acl[]) => void) {
     this.#file = new StateFile<StoredAcls>(options, {
       name: "acls.json",
+      isLarge: true,
       isPrivate: true,
       initial: { version: 1, acls: [] },
       fallback: { version: 1, acls: DENY_EVERYTHING },

@@ -6,8 +6,10 @@
  * 1 windows (at least one) of `quota.window.size.seconds`. Topic mutations have their own window settings (KIP-599).
  */
 
+import { clientOf } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import type { Principal } from "../../base/principal.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { AppliedQuota, QuotaKind, QuotaTable } from "./quota_table.ts";
@@ -20,11 +22,13 @@ const SWEEP_FROM = 1000;
 export interface QuotaSubject {
   readonly principal: Principal;
   readonly clientId: string | null;
+  readonly clientHost?: string;
 }
 
 export interface ClientQuotasOptions {
   readonly clock: Clock;
   readonly config: BrokerConfig;
+  readonly reportLimit?: ReportLimit;
   /** Returns the current quotas. */
   readonly table: () => QuotaTable;
   /** Returns a bucket that the broker's other workers use too. */
@@ -98,7 +102,7 @@ export class ClientQuotas {
     const nowMs = this.#options.clock.monotonicMs();
     const wanted = Math.min(bytes, limits.rate * limits.burstSeconds);
     const missing = wanted - bucket.level(limits, nowMs);
-    if (missing > 0) return Math.max(1, waitMs(missing, limits.rate));
+    if (missing > 0) return this.#reported("consumer_byte_rate", subject, Math.max(1, waitMs(missing, limits.rate)));
     bucket.take(bytes, limits, nowMs);
     return 0;
   }
@@ -116,10 +120,10 @@ export class ClientQuotas {
       const { bucket, limits } = this.#bucketOf("controller_mutation_rate", quota);
       const nowMs = this.#options.clock.monotonicMs();
       if (mode === "permissive") {
-        throttleMs = Math.max(throttleMs, bucket.take(partitions, limits, nowMs));
+        throttleMs = Math.max(throttleMs, this.#take("controller_mutation_rate", subject, partitions));
         return null;
       }
-      const debtMs = bucket.debtMs(limits, nowMs);
+      const debtMs = this.#reported("controller_mutation_rate", subject, bucket.debtMs(limits, nowMs));
       if (debtMs === 0) {
         bucket.take(partitions, limits, nowMs);
         return null;
@@ -158,7 +162,19 @@ export class ClientQuotas {
     const quota = this.#find(kind, subject);
     if (quota === null) return 0;
     const { bucket, limits } = this.#bucketOf(kind, quota);
-    return bucket.take(count, limits, this.#options.clock.monotonicMs());
+    return this.#reported(kind, subject, bucket.take(count, limits, this.#options.clock.monotonicMs()));
+  }
+
+  /** Returns `throttleMs`, and reports a client that is throttled. */
+  #reported(
+    kind: QuotaKind,
+    { principal, clientId, clientHost = principal.id }: QuotaSubject,
+    throttleMs: number,
+  ): number {
+    if (throttleMs > 0) {
+      this.#options.reportLimit?.(kind, clientOf({ principal, clientHost }), { clientId, throttleMs });
+    }
+    return throttleMs;
   }
 
   #find(kind: QuotaKind, { principal, clientId }: QuotaSubject): AppliedQuota | null {

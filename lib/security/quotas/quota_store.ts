@@ -36,6 +36,7 @@ export class QuotaStore {
   private constructor(options: StateOptions, private readonly inherited: readonly StoredQuota[]) {
     this.#file = new StateFile(options, {
       name: "quotas.json",
+      isLarge: true,
       initial: NO_QUOTAS,
       fallback: NO_QUOTAS,
       parse: (json) => fileSchema.parse(json),

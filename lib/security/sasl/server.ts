@@ -68,6 +68,11 @@ export function claimOf(mechanism: string, first: string): string {
   return mechanism === "PLAIN" ? first : first.split(",r=", 1)[0];
 }
 
+/** Returns the name in a claim, which may be malformed. */
+export function userOfClaim(mechanism: string, claim: string): string {
+  return claim.split(mechanism === "PLAIN" ? "\0" : ",n=", 2)[1] ?? "";
+}
+
 /** Parses the only message of PLAIN (RFC 4616). @throws {LoginFailure} */
 export function parsePlain(message: string): { name: string; password: string } {
   const [, authorizationId, name, password] = parse(/^([^\0]*)\0([^\0]+)\0([^\0]+)$/, message);

@@ -16,6 +16,8 @@ export interface JournalRecord {
   readonly timestamp: number;
   /** Whether a later entry has the same key. */
   isReplaced: boolean;
+  /** The length of key and value, if reading those makes copies. Never set for a tombstone. */
+  readonly packedBytes?: number;
 }
 
 /** Approximate memory of a record, excluding key and value. */
@@ -69,11 +71,10 @@ export class ChangeFeed {
     let heldBytes = 0;
     let tombstoneBytes = 0;
     this.#records = this.#records.toReversed().filter((record) => {
-      const isKept = record.value === null
-        ? tombstoneBytes < TOMBSTONE_BYTES
-        : !record.isReplaced || heldBytes < RECENT_BYTES;
+      const isTombstone = record.packedBytes === undefined && record.value === null;
+      const isKept = isTombstone ? tombstoneBytes < TOMBSTONE_BYTES : !record.isReplaced || heldBytes < RECENT_BYTES;
       if (isKept) heldBytes += memoryOf(record);
-      if (record.value === null) tombstoneBytes += memoryOf(record);
+      if (isTombstone) tombstoneBytes += memoryOf(record);
       return isKept;
     }).reverse();
     this.#heldBytes = heldBytes;
@@ -81,6 +82,11 @@ export class ChangeFeed {
   }
 }
 
-function memoryOf({ key, value }: JournalRecord): number {
-  return RECORD_BYTES + key.length + (value?.length ?? 0);
+/** Returns the bytes of key and value. */
+export function lengthOf(record: JournalRecord): number {
+  return record.packedBytes ?? record.key.length + (record.value?.length ?? 0);
+}
+
+function memoryOf(record: JournalRecord): number {
+  return RECORD_BYTES + lengthOf(record);
 }

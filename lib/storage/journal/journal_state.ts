@@ -2,15 +2,45 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
-import { ChangeFeed, type JournalRecord } from "./change_feed.ts";
+import { ChangeFeed, type JournalRecord, lengthOf } from "./change_feed.ts";
 
 /** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
 /** V8 hashes longer strings by their length alone. */
 const MAX_PLAIN_KEY_BYTES = 16_000;
+/** Packing would save a larger record little. */
+const MAX_PACKED_BYTES = 512;
 
 /** Selects the keys whose changes go to the feed. */
 export type FeedFilter = (key: Uint8Array) => boolean;
+
+/** Keeps key and value as Latin-1 strings, because each typed array costs about 200 bytes. */
+class PackedRecord implements JournalRecord {
+  readonly #key: string;
+  readonly #value: string;
+  readonly offset: number;
+  readonly timestamp: number;
+  isReplaced = false;
+
+  constructor(key: string, { value, offset, timestamp }: JournalRecord) {
+    this.#key = key;
+    this.#value = latin1Of(value!);
+    this.offset = offset;
+    this.timestamp = timestamp;
+  }
+
+  get key(): Uint8Array {
+    return bytesIn(this.#key);
+  }
+
+  get value(): Uint8Array {
+    return bytesIn(this.#value);
+  }
+
+  get packedBytes(): number {
+    return this.#key.length + this.#value.length;
+  }
+}
 
 /** Built by applying records in the order of the files. */
 export class JournalState {
@@ -46,13 +76,16 @@ export class JournalState {
       before.isReplaced = true;
       this.bytes -= bytesOf(before);
     }
+    const isPlain = record.key.length <= MAX_PLAIN_KEY_BYTES;
+    const isSmall = record.value !== null && bytesOf(record) <= MAX_PACKED_BYTES;
+    const kept = isSmall && (isInFeed || record.timestamp !== NO_TIMESTAMP) ? new PackedRecord(key, record) : record;
     if (record.value === null) this.#live.delete(key);
     else {
-      const isPacked = !isInFeed && record.timestamp === NO_TIMESTAMP && record.key.length <= MAX_PLAIN_KEY_BYTES;
-      this.#live.set(key, isPacked ? latin1Of(record.value) : record);
+      const isBare = !isInFeed && record.timestamp === NO_TIMESTAMP && isPlain;
+      this.#live.set(key, isBare ? latin1Of(record.value) : kept);
       this.bytes += bytesOf(record);
     }
-    if (isInFeed) this.feed.add(record);
+    if (isInFeed) this.feed.add(kept);
   }
 
   /** Returns records that rebuild this state, with the offsets of the feed. */
@@ -60,13 +93,21 @@ export class JournalState {
     this.feed.compact();
     const others = [...this.values()].filter(({ key }) => !this.isInFeed(key));
     const { endOffset, records } = this.feed;
-    return records.concat(others.map((record, at) => ({ ...record, offset: endOffset + at })));
+    return records.concat(
+      others.map(({ key, value, timestamp }, at) => ({
+        key,
+        value,
+        timestamp,
+        isReplaced: false,
+        offset: endOffset + at,
+      })),
+    );
   }
 }
 
 /** Returns the approximate size of an entry on disk. */
-export function bytesOf({ key, value }: JournalRecord): number {
-  return key.length + (value?.length ?? 0) + ENTRY_OVERHEAD_BYTES;
+export function bytesOf(record: JournalRecord): number {
+  return lengthOf(record) + ENTRY_OVERHEAD_BYTES;
 }
 
 function unpack(key: Uint8Array, value: string): JournalRecord {

@@ -9,6 +9,7 @@
 import { repairAdvice } from "../../base/advice.ts";
 import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { Mutex } from "../../base/async/mutex.ts";
+import { limitReached } from "../../base/client.ts";
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -24,6 +25,7 @@ import { Witness } from "./witness.ts";
 const REPAIR_INTERVAL_MS = 5000;
 /** Clients must not grow a file until reading it stalls every broker. */
 const MAX_BYTES = 8 << 20;
+const MAX_LARGE_BYTES = 32 << 20;
 
 /** Tells processes of changed state files before their next poll. */
 export interface StateChangeNotifier {
@@ -50,6 +52,8 @@ export interface StateFormat<T> {
   readonly name: string;
   /** Whether the file controls access. It is then in `DATA/__cluster/` itself, and only its owner may read it. */
   readonly isPrivate?: boolean;
+  /** Whether the file grows with the number of users. No ordinary user may be able to fill such a file. */
+  readonly isLarge?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
   /** The content to assume if the file and its copy are lost: safe whatever they held. Absent if no loss matters. */
@@ -137,8 +141,10 @@ export class StateFile<T extends object> {
         if (isRefusal(value)) return value;
         const sizeOf = (content: T) => this.#file.replacements(content)[0].bytes.length;
         const size = sizeOf(value);
-        if (size > MAX_BYTES && size > sizeOf(present)) {
-          return refuse(ErrorCode.POLICY_VIOLATION, `${this.format.name} would be larger than ${MAX_BYTES >> 20} MiB`);
+        const maxBytes = this.format.isLarge ? MAX_LARGE_BYTES : MAX_BYTES;
+        if (size > maxBytes && size > sizeOf(present)) {
+          limitReached(`the bound on ${this.format.name}`);
+          return refuse(ErrorCode.POLICY_VIOLATION, `${this.format.name} would be larger than ${maxBytes >> 20} MiB`);
         }
         await this.#file.write(fence, value);
         this.#setLost(false);

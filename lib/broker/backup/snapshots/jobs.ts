@@ -1,5 +1,6 @@
 /** Work that takes longer than a client waits for a response. The client asks for its progress instead. */
 
+import { limitReached } from "../../../base/client.ts";
 import { type Clock, finishesWithin, type Timer } from "../../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
@@ -37,6 +38,7 @@ export class Jobs {
     const own = [...this.#jobs].filter(([, job]) => job.owner === owner);
     const ended = own.filter(([, { outcome }]) => outcome !== null);
     if (own.length - ended.length >= MAX_RUNNING_PER_OWNER) {
+      limitReached("the bound on running jobs");
       return refuse(
         ErrorCode.THROTTLING_QUOTA_EXCEEDED,
         `${MAX_RUNNING_PER_OWNER} jobs of this user are still running`,

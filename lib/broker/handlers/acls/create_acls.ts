@@ -1,5 +1,6 @@
 /** CreateAcls (0–3): adds the valid ACLs of a request together. Responds once they are durable and in force here. */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { createAclsRequest, createAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
@@ -19,7 +20,10 @@ export function createAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Check
     denied: ({ creations }, errorCode) => responseOf(creations.map(() => ({ errorCode }))),
     async handle({ creations }, _, access) {
       if (aclStore === null) return responseOf(creations.map(() => NO_AUTHORIZER));
-      if (creations.length > MAX_CHANGES) return responseOf(creations.map(() => TOO_MANY));
+      if (creations.length > MAX_CHANGES) {
+        limitReached("the bound on ACLs in a request");
+        return responseOf(creations.map(() => TOO_MANY));
+      }
       const outcomes = creations.map(validated);
       const valid = outcomes.flatMap((outcome) => isRefusal(outcome) ? [] : outcome);
       const failure = valid.length === 0 ? null : await aclStore.alter((present) => [...present, ...valid]);

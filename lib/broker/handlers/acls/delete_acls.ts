@@ -1,5 +1,6 @@
 /** DeleteAcls (0–3): removes the ACLs that match any filter. Responds once that is durable and in force here. */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { deleteAclsRequest, deleteAclsResponse } from "../../../protocol/messages/acls.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
@@ -26,7 +27,10 @@ export function deleteAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Check
     denied: ({ filters }, errorCode) => responseOf(filters.map(() => ({ errorCode }))),
     async handle({ filters }, _, access) {
       if (aclStore === null) return responseOf(filters.map(() => NO_AUTHORIZER));
-      if (filters.length > MAX_CHANGES) return responseOf(filters.map(() => TOO_MANY));
+      if (filters.length > MAX_CHANGES) {
+        limitReached("the bound on ACLs in a request");
+        return responseOf(filters.map(() => TOO_MANY));
+      }
       let outcomes: (Acl[] | Refusal)[] = [];
       let removed = new Set<Acl>();
       const failure = await aclStore.alter((present) => {
@@ -48,7 +52,10 @@ function matchesOf(filters: Request["filters"], acls: readonly Acl[]): (Acl[] | 
   let length = 0;
   return filters.map(filterFromWire).map((filter) => {
     if (filter === null) return INVALID_CODE;
-    if (comparisons > MAX_COMPARISONS || matches > MAX_MATCHES || length > MAX_MATCHED_LENGTH) return TOO_WIDE;
+    if (comparisons > MAX_COMPARISONS || matches > MAX_MATCHES || length > MAX_MATCHED_LENGTH) {
+      limitReached("the bound on ACLs in a request");
+      return TOO_WIDE;
+    }
     const candidates = filter.name === undefined || filter.patternType === "match"
       ? acls
       : byName.get(filter.name) ?? [];

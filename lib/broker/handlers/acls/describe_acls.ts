@@ -17,6 +17,7 @@ export function describeAclsHandler({ aclStore }: Pick<Broker, "aclStore">): Han
     request: describeAclsRequest,
     response: describeAclsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request) {
       if (aclStore === null) {
         const { errorCode, message: errorMessage } = NO_AUTHORIZER;

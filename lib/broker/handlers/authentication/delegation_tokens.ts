@@ -105,6 +105,7 @@ export function describeDelegationTokenHandler(
     request: describeDelegationTokenRequest,
     response: describeDelegationTokenResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle({ owners }, context, access) {
       const store = storeFor(broker, context);
       if (typeof store === "number") return { errorCode: store, tokens: [], throttleTimeMs: 0 };

@@ -21,6 +21,7 @@ export function describeUserScramCredentialsHandler(
     request: describeUserScramCredentialsRequest,
     response: describeUserScramCredentialsResponse,
     largeReplies: true,
+    isRepeatable: true,
     denied({ users }, errorCode) {
       const results = (users ?? []).map(({ name }) => ({
         user: name,

@@ -25,7 +25,7 @@ export function saslAuthenticateHandler(): Handler<
   return {
     request: saslAuthenticateRequest,
     response: saslAuthenticateResponse,
-    handle: ({ authBytes }, context) => loginOf(context).authenticate(authBytes),
+    handle: ({ authBytes }, context) => loginOf(context).authenticate(authBytes, context.clientId),
   };
 }
 

@@ -31,6 +31,7 @@ export function describeLogDirsHandler(
     request: describeLogDirsRequest,
     response: describeLogDirsResponse,
     largeReplies: true,
+    isRepeatable: true,
     async handle(request) {
       const wanted = select(broker, request);
       // Partitions in an unavailable folder are omitted.

@@ -26,6 +26,7 @@ export function describeQuorumHandler(
     request: describeQuorumRequest,
     response: describeQuorumResponse,
     largeReplies: true,
+    isRepeatable: true,
     async handle({ topics }, context) {
       const [topic] = topics;
       const isMetadata = topics.length === 1 && topic.topicName === METADATA_TOPIC && topic.partitions.length === 1 &&

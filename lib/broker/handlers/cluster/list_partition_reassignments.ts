@@ -20,6 +20,7 @@ export function listPartitionReassignmentsHandler(
     request: listPartitionReassignmentsRequest,
     response: listPartitionReassignmentsResponse,
     largeReplies: true,
+    isRepeatable: true,
     denied: (request, errorCode) => ({
       throttleTimeMs: 0,
       errorCode,

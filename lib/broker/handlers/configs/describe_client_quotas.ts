@@ -25,6 +25,7 @@ export function describeClientQuotasHandler(
     request: describeClientQuotasRequest,
     response: describeClientQuotasResponse,
     largeReplies: true,
+    isRepeatable: true,
     denied: (_, errorCode) => ({ throttleTimeMs: 0, errorCode, errorMessage: null, entries: null }),
     handle(request) {
       const matches = matcherOf(request);

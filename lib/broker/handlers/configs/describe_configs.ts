@@ -37,6 +37,7 @@ export function describeConfigsHandler(
     request: describeConfigsRequest,
     response: describeConfigsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request, _, access) {
       const { includeSynonyms, includeDocumentation } = request;
       // As in Kafka, one unknown type fails the whole request.

@@ -22,6 +22,7 @@ export function listConfigResourcesHandler(
     request: listConfigResourcesRequest,
     response: listConfigResourcesResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request, { apiVersion }) {
       const resourceTypes = apiVersion === 0 ? [ResourceType.CLIENT_METRICS] : request.resourceTypes;
       if (resourceTypes.some((type) => !allResourceTypes.includes(type))) {

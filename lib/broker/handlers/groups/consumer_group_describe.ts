@@ -21,6 +21,7 @@ export function consumerGroupDescribeHandler(
     request: consumerGroupDescribeRequest,
     response: consumerGroupDescribeResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle: (request, _, access) =>
       describeEach(request, access, { assignorName: "", members: [] }, (groupId) => {
         const group = broker.groups.of(groupId).describeConsumer(groupId);

@@ -4,6 +4,7 @@
  * subscribe by regex.
  */
 
+import { ErrorCode } from "../../../base/errors.ts";
 import { PartitionsBuilder, type TopicPartitions } from "../../../coordinator/groups/membership/topic_partitions.ts";
 import {
   consumerGroupHeartbeatRequest,
@@ -23,6 +24,7 @@ export function consumerGroupHeartbeatHandler(
   return {
     request: consumerGroupHeartbeatRequest,
     response: consumerGroupHeartbeatResponse,
+    overloadError: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     handle(request, context, access) {
       requireDescribe(access, request.subscribedTopicNames);
       const coordinator = groups.of(request.groupId);

@@ -21,6 +21,7 @@ export function describeGroupsHandler(
     request: describeGroupsRequest,
     response: describeGroupsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request, { apiVersion }, access) {
       const describe = (groupId: string) => {
         const denial = access.check("Describe", "group", groupId);

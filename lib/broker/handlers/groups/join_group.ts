@@ -1,5 +1,6 @@
 /** JoinGroup (0–9): a member joins the next generation of a classic group. */
 
+import { ErrorCode } from "../../../base/errors.ts";
 import { deferReply } from "../../../network/server/handler.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../protocol/messages/join_group.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
@@ -19,6 +20,7 @@ export function joinGroupHandler(
   return {
     request: joinGroupRequest,
     response: joinGroupResponse,
+    overloadError: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     denied: (_, errorCode, { apiVersion }) => ({
       throttleTimeMs: 0,
       errorCode,

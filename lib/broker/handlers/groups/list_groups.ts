@@ -13,6 +13,7 @@ export function listGroupsHandler(
     request: listGroupsRequest,
     response: listGroupsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle({ statesFilter, typesFilter }, _, access) {
       const errorCode = groups.availability;
       if (errorCode !== ErrorCode.NONE) return { throttleTimeMs: 0, errorCode, groups: [] };

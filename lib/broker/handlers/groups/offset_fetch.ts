@@ -48,6 +48,7 @@ export function offsetFetchHandler(
     request: offsetFetchRequest,
     response: offsetFetchResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request, { apiVersion }, access) {
       const { clock, config, groups } = broker;
       const answer = () => responseTo(broker, request, apiVersion, access);

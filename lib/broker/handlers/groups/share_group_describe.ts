@@ -16,6 +16,7 @@ export function shareGroupDescribeHandler(
     request: shareGroupDescribeRequest,
     response: shareGroupDescribeResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle: (request, _, access) =>
       describeEach(request, access, { assignorName: "", members: [] }, (groupId) => {
         const group = broker.groups.of(groupId).find("share", groupId);

@@ -1,5 +1,6 @@
 /** ShareGroupHeartbeat (1): a member of a share group joins, renews its session, subscribes or leaves (KIP-932). */
 
+import { ErrorCode } from "../../../base/errors.ts";
 import { SHARE_DEFAULTS } from "../../../coordinator/groups/share/share_group.ts";
 import {
   shareGroupHeartbeatRequest,
@@ -16,6 +17,7 @@ export function shareGroupHeartbeatHandler(
   return {
     request: shareGroupHeartbeatRequest,
     response: shareGroupHeartbeatResponse,
+    overloadError: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     handle({ groupId, subscribedTopicNames: topicNames, ...member }, context, access) {
       requireDescribe(access, topicNames);
       const coordinator = groups.of(groupId);

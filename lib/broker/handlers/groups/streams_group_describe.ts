@@ -20,6 +20,7 @@ export function streamsGroupDescribeHandler(
     request: streamsGroupDescribeRequest,
     response: streamsGroupDescribeResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle: (request, _, access) =>
       describeEach(request, access, { members: [] }, (groupId) => {
         const group = groups.of(groupId).find("streams", groupId);

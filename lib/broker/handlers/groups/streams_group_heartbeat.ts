@@ -42,6 +42,7 @@ export function streamsGroupHeartbeatHandler(
   return {
     request: streamsGroupHeartbeatRequest,
     response: streamsGroupHeartbeatResponse,
+    overloadError: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     largeReplies: true,
     handle(request, context, access) {
       const topics = topicsOfTopology(request.topology);

@@ -16,6 +16,7 @@ export function syncGroupHandler(
   return {
     request: syncGroupRequest,
     response: syncGroupResponse,
+    overloadError: ErrorCode.COORDINATOR_NOT_AVAILABLE,
     handle(request, { apiVersion }) {
       const { groupId, groupInstanceId: instanceId, ...sync } = request;
       if (apiVersion >= PROTOCOL_SINCE && (sync.protocolType === null || sync.protocolName === null)) {

@@ -22,6 +22,7 @@ export function describeProducersHandler(
     request: describeProducersRequest,
     response: describeProducersResponse,
     largeReplies: true,
+    isRepeatable: true,
     async handle(request, _, access) {
       const items = new YieldingItems();
       const answers = new RepeatedKeyResponses();

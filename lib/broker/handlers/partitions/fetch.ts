@@ -6,7 +6,7 @@
  *
  * kaas has no followers: a request that names a replica is served like a consumer's, but needs ClusterAction.
  */
-import { clientOf } from "../../../base/client.ts";
+import { clientOf, limitReached } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { MemoryReservation } from "../../../base/memory_budget.ts";
 import {
@@ -57,6 +57,7 @@ export function fetchHandler(broker: Broker): CheckingHandler<FetchRequest, Fetc
   return {
     request: fetchRequest,
     response: fetchResponse,
+    overloadError: ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
     largeReplies: true,
     handle(request, context, access) {
       const { sessionId, sessionEpoch } = request;
@@ -232,6 +233,7 @@ class FetchOperation {
     }
     const parts = this.session.kind === "incremental" ? fetchResult.parts.filter(hasChanges) : fetchResult.parts;
     if (session !== null && fetchResult.unknown > MAX_REFUSED_IN_SESSION) {
+      limitReached("the bound on unknown partitions in a session");
       this.broker.fetchSessions.abandon(session);
       session = null;
     }

@@ -9,9 +9,10 @@ import { storedCodec } from "../../../cluster/topics/batch_rules.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { Compression, nextOffset, sizeInBytes } from "../../../protocol/records/batch.ts";
 import { concatenate } from "../../../protocol/records/concatenate.ts";
-import type { RecordsFault } from "../../../protocol/records/fault.ts";
+import { RecordsFault } from "../../../protocol/records/fault.ts";
 import type { LegacyMagic } from "../../../protocol/records/legacy.ts";
 import type { ReadOutcome, ReadRequest } from "../../../storage/log/log_reader.ts";
+import { unlessQueueFull } from "../../partitions/batch_thread.ts";
 import type { FetchPartition } from "../../partitions/fetch_session.ts";
 import type { ReadableLog, ReadablePartition } from "../../partitions/readable_partition.ts";
 import { checkLeaderEpoch, currentLeader, notLeaderError } from "../shared/leader_hint.ts";
@@ -265,7 +266,11 @@ async function convert(
     const startMs = clock.monotonicMs();
     const outcome = batchThread.run("downConvert", [batches.subarray(at, end), magic, fromOffset], isWanted);
     yielder.worked(clock.monotonicMs() - startMs);
-    const set = await outcome;
+    // Old consumers retry after few errors.
+    const set = await unlessQueueFull(
+      Promise.resolve(outcome),
+      ({ message }) => new RecordsFault(ErrorCode.NOT_LEADER_OR_FOLLOWER, message),
+    );
     if (set instanceof Uint8Array) {
       sets.push(set);
       bytes += set.length;

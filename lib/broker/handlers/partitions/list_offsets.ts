@@ -12,6 +12,7 @@ import { listOffsetsRequest, listOffsetsResponse } from "../../../protocol/messa
 import { NO_TIMESTAMP } from "../../../protocol/records/batch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
+import { unlessQueueFull } from "../../partitions/batch_thread.ts";
 import type { ReadableLog } from "../../partitions/readable_partition.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { checkLeaderEpoch, notLeaderError } from "../shared/leader_hint.ts";

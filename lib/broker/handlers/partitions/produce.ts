@@ -12,6 +12,7 @@
  * leader; 12 adds the partition to the transaction; 13 topic ids.
  */
 import { andThen } from "../../../base/async/yielding.ts";
+import { limitReached } from "../../../base/client.ts";
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
@@ -47,6 +48,7 @@ import {
 import type { Access } from "../../../security/authorization/authorizer.ts";
 import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
+import { unlessQueueFull } from "../../partitions/batch_thread.ts";
 import { FirstSequences } from "../../partitions/first_sequences.ts";
 import type { Partition } from "../../partitions/partitions.ts";
 import { type VerificationResult, verifyOrAddPartitions } from "../../shards/transaction_verification.ts";
@@ -261,7 +263,10 @@ class Production {
   #prepare(write: Write, admission: VerificationResult | null): void | Promise<void> {
     const target = this.#target(write);
     if (target === undefined || !this.#isAdmitted(write, target.topic, admission)) return;
-    if (this.#growthBytes > MAX_GROWTH_BYTES) return this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+    if (this.#growthBytes > MAX_GROWTH_BYTES) {
+      limitReached("the bound on recompressed batches");
+      return this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+    }
     const { batchThread, clock } = this.broker;
     const { records, reply } = write;
     const prepareParams = prepareParamsFor(target.topic, reply.index, {
@@ -273,12 +278,17 @@ class Production {
       reply.errorCode === ErrorCode.NONE && (this.request.acks === 0 || !this.context.signal.aborted);
     const outcome = batchThread.run("prepare", [records, prepareParams], isWanted);
     if (!(outcome instanceof Promise)) return this.#prepared(write, target.log, outcome);
-    return this.#waitFor(outcome.then((done) => this.#prepared(write, target.log, done)), write);
+    const prepared = outcome.then((done) => this.#prepared(write, target.log, done));
+    return this.#waitFor(unlessQueueFull(prepared, ({ code }) => this.#refuse(write, code)), write);
   }
 
   #prepared(write: Write, log: PartitionLog, outcome: ProducedOutcome): void {
     if (write.reply.errorCode !== ErrorCode.NONE) return;
-    if (outcome.kind === "refused") return this.#refuseBatch(write, log, outcome);
+    if (outcome.kind === "refused") {
+      if (outcome.isTooLarge) limitReached("the bound on decompressed batches");
+      else if (outcome.errorCode === ErrorCode.MESSAGE_TOO_LARGE) limitReached("max.message.bytes");
+      return this.#refuseBatch(write, log, outcome);
+    }
     write.batch = outcome.batch;
     this.#growthBytes += outcome.batch.length - (write.records?.length ?? 0);
   }

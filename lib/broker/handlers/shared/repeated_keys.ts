@@ -1,5 +1,6 @@
 /** Finds repeated items in a request, and limits the size of their answers. */
 
+import { limitReached } from "../../../base/client.ts";
 import { CloseConnection } from "../../../network/server/handler.ts";
 
 /** Limit of the approximate size of all repeated answers in one response. */
@@ -30,7 +31,10 @@ export class RepeatedKeyResponses {
     let known = this.#answers.get(key);
     if (known === undefined) this.#answers.set(key, known = { answer: build() });
     else this.#repeatedBytes += known.bytes ??= sizeOf(known.answer);
-    if (this.#repeatedBytes > MAX_REPEATED_BYTES) throw new CloseConnection("the request repeats too much");
+    if (this.#repeatedBytes > MAX_REPEATED_BYTES) {
+      limitReached("the bound on repeated names");
+      throw new CloseConnection("the request repeats too much");
+    }
     return known.answer as T;
   }
 }

@@ -19,12 +19,12 @@ const MAX_MEMORY_WAIT_MS = 5000;
 export function maxResponseBytes(broker: Broker, context: RequestContext, askedBytes: number): number {
   const pool = broker.memory.responses;
   const roomBytes = pool.roomFor(clientOf(context));
-  return Math.min(
-    askedBytes,
-    broker.config.get("fetch.max.bytes"),
-    broker.quotas.maxFetchBytes(context),
-    Math.floor(Math.max(roomBytes - pool.limitBytes / 2, roomBytes * PART_WHEN_SHORT, MIN_RESPONSE_BYTES)),
-  );
+  const allowedBytes = Math.min(askedBytes, broker.config.get("fetch.max.bytes"), broker.quotas.maxFetchBytes(context));
+  const spareBytes = roomBytes - pool.limitBytes / 2;
+  const fittingBytes = Math.floor(Math.max(spareBytes, roomBytes * PART_WHEN_SHORT, MIN_RESPONSE_BYTES));
+  // In a small container, even an empty pool has less to spare than clients ask for by default.
+  if (fittingBytes < allowedBytes && spareBytes < pool.limitBytes / 4) pool.onShortage?.(clientOf(context));
+  return Math.min(allowedBytes, fittingBytes);
 }
 
 /** Memory for the records of a response, until the connection charges for them. Long polls can end all at once. */

@@ -3,7 +3,7 @@
  * partitions, waiting for them if asked to. The read overlaps with the sync of the acknowledgements.
  */
 
-import { clientOf } from "../../../base/client.ts";
+import { clientOf, limitReached } from "../../../base/client.ts";
 import { sleep, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, errorName, isRefusal, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
 import { deferReply, type Reply, type RequestContext, withRelease } from "../../../network/server/handler.ts";
@@ -34,6 +34,7 @@ export function shareFetchHandler(broker: Broker): CheckingHandler<Request, Resp
   return {
     request: shareFetchRequest,
     response: shareFetchResponse,
+    overloadError: ErrorCode.SHARE_SESSION_NOT_FOUND,
     largeReplies: true,
     async handle(request, context, access) {
       const named = namedPartitions(request);
@@ -174,7 +175,10 @@ class ShareFetchOperation {
         ),
       );
     }
-    if (all.length - opening.length > MAX_REFUSED_IN_SESSION) void broker.shares.sessions.close(this.session);
+    if (all.length - opening.length > MAX_REFUSED_IN_SESSION) {
+      limitReached("the bound on unknown partitions in a session");
+      void broker.shares.sessions.close(this.session);
+    }
     if (await this.context.connectionState.waits.until(Promise.all(opening)) === null) return [];
     return all.filter((one) => this.#outcomes.get(one) === null);
   }

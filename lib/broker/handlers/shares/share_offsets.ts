@@ -33,6 +33,7 @@ export function describeShareGroupOffsetsHandler(
     request: describeShareGroupOffsetsRequest,
     response: describeShareGroupOffsetsResponse,
     largeReplies: true,
+    isRepeatable: true,
     async handle(request, context, access) {
       const answers = new RepeatedKeyResponses();
       const groups = [];

@@ -5,6 +5,7 @@
  */
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { MAX_PARTITIONS_PER_REQUEST, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
@@ -53,7 +54,10 @@ export function createTopicsHandler(
         if (repeated.has(spec.name)) {
           return refused(spec.name, refuse(ErrorCode.INVALID_REQUEST, `topic ${spec.name} is named more than once`));
         }
-        if (specs.size > MAX_PARTITIONS_PER_REQUEST) return refused(spec.name, TOO_MANY_TOPICS);
+        if (specs.size > MAX_PARTITIONS_PER_REQUEST) {
+          limitReached("the bound on new partitions in a request");
+          return refused(spec.name, TOO_MANY_TOPICS);
+        }
         if (!allowsCreation(access, spec.name)) return refused(spec.name, TOPIC_DENIED);
         const audit = audited(access, "topic created", { topic: spec.name });
         const outcome = request.validateOnly

@@ -27,6 +27,7 @@ export function describeTopicPartitionsHandler(broker: DescribingBroker): Checki
     request: describeTopicPartitionsRequest,
     response: describeTopicPartitionsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle(request, _, access) {
       if (!hasValidCursor(request)) {
         const topics = request.topics.map(({ name }) => refused(name, ErrorCode.INVALID_REQUEST));

@@ -34,6 +34,7 @@ export function metadataHandler(broker: MetadataBroker): CheckingHandler<Metadat
     response: metadataResponse,
     // A response for all topics can be large. Apply backpressure to clients that send requests without reading.
     largeReplies: true,
+    isRepeatable: true,
     async handle(request, context, access) {
       // Versions 10 and 11 have the fields for topic ids, but do not allow them.
       if (

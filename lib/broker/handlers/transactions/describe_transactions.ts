@@ -46,6 +46,7 @@ export function describeTransactionsHandler(
     request: describeTransactionsRequest,
     response: describeTransactionsResponse,
     largeReplies: true,
+    isRepeatable: true,
     handle({ transactionalIds }, _, access) {
       const answers = new RepeatedKeyResponses();
       const transactionStates = transactionalIds.map((id) => answers.of(id, () => describe(id, access)));

@@ -3,6 +3,7 @@
  * (KIP-994) and id pattern (KIP-1152).
  */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { SubscriptionRegex } from "../../../coordinator/groups/regex/subscription_regex.ts";
 import { type Transaction, transactionStates } from "../../../coordinator/transactions/transaction.ts";
@@ -27,6 +28,7 @@ export function listTransactionsHandler(
     request: listTransactionsRequest,
     response: listTransactionsResponse,
     largeReplies: true,
+    isRepeatable: true,
     async handle(request, _, access) {
       const { availability } = transactions;
       if (availability !== ErrorCode.NONE) return refused(availability);
@@ -41,6 +43,7 @@ export function listTransactionsHandler(
         const { transactionalId, producerId, state: transactionState } = one;
         if (pattern !== null) {
           if (pattern.size * transactionalId.length > MAX_MATCH_STEPS) {
+            limitReached("the bound on regular expressions");
             return refused(ErrorCode.INVALID_REGULAR_EXPRESSION);
           }
           await yielder.beforeNext();

@@ -15,6 +15,7 @@
  * - `wakeMs` is never later than the next deadline.
  */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { ClassicMembers } from "./classic_members.ts";
 import type {
@@ -148,6 +149,7 @@ export class ClassicGroup {
         return answer(refusedSync(ErrorCode.REBALANCE_IN_PROGRESS));
       case "CompletingRebalance":
         if (memberId === this.leaderId && assignmentBytes(assignments) > MAX_GROUP_BYTES) {
+          limitReached("the bound on a group's assignments");
           return answer(refusedSync(ErrorCode.MESSAGE_TOO_LARGE));
         }
         this.#wakeBy(member.renewSession(nowMs));
@@ -233,10 +235,16 @@ export class ClassicGroup {
     const member = memberId === "" && instanceId !== null
       ? this.#members.byInstance(instanceId)
       : this.members.get(memberId);
-    if (this.#members.bytesWith(metadata, member) > MAX_GROUP_BYTES) return false;
+    if (this.#members.bytesWith(metadata, member) > MAX_GROUP_BYTES) {
+      limitReached("the bound on a group's metadata");
+      return false;
+    }
     if (this.state === "Empty") return true;
-    if (this.state !== "PreparingRebalance") return member !== undefined || this.members.size < maxSize;
-    return (member !== undefined && member.join !== null) || this.#answers.waitingJoins < maxSize;
+    const hasRoom = this.state === "PreparingRebalance"
+      ? (member !== undefined && member.join !== null) || this.#answers.waitingJoins < maxSize
+      : member !== undefined || this.members.size < maxSize;
+    if (!hasRoom) limitReached("group.max.size");
+    return hasRoom;
   }
 
   #supports(protocolType: string, protocols: readonly MemberProtocol[]): boolean {

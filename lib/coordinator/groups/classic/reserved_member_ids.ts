@@ -1,5 +1,7 @@
 /** Ids given to new members that have not yet rejoined with them (KIP-394). */
 
+import { limitReached } from "../../../base/client.ts";
+
 /** Maximum number of reserved ids. Beyond it, the oldest is dropped. */
 const MAX_IDS = 10_000;
 const ID_BYTES = 128;
@@ -22,7 +24,10 @@ export class ReservedMemberIds {
   }
 
   add(id: string, expiryMs: number): void {
-    if (this.#expiries.size >= MAX_IDS) this.delete(this.#expiries.keys().next().value!);
+    if (this.#expiries.size >= MAX_IDS) {
+      limitReached("the bound on reserved member IDs");
+      this.delete(this.#expiries.keys().next().value!);
+    }
     this.#expiries.set(id, expiryMs);
     this.bytes += ID_BYTES + id.length;
   }

@@ -7,6 +7,7 @@
  * target have been released. Its heartbeat then gets REBALANCE_IN_PROGRESS, and its rebalance timeout starts.
  */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import {
   CONSUMER_PROTOCOL_TYPE,
@@ -146,7 +147,10 @@ export class ClassicProtocolAdapter {
     // Issued ids are not tracked. But a client that claims partitions is a former member and must give them up first.
     const wasRemoved = request.memberId !== "" && (instanceId !== null || ownedPartitions.length > 0);
     if (wasRemoved) return refusedJoin(ErrorCode.UNKNOWN_MEMBER_ID);
-    if (group.members.size >= maxSize) return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
+    if (group.members.size >= maxSize) {
+      limitReached("group.consumer.max.size");
+      return refusedJoin(ErrorCode.GROUP_MAX_SIZE_REACHED);
+    }
     if (request.memberId === "" && instanceId === null && request.needsKnownId) {
       return refusedJoin(ErrorCode.MEMBER_ID_REQUIRED, memberId);
     }

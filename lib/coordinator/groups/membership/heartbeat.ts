@@ -133,7 +133,7 @@ function findPlace<M extends ClientMetadata>(
 ): Member<M> | GroupRefusal | undefined {
   const known = group.members.get(memberId);
   const holder = instanceId === null ? known : group.byInstance(instanceId) ?? known;
-  if (holder === undefined) return group.members.size >= maxSize ? groupIsFull(maxSize) : undefined;
+  if (holder === undefined) return group.members.size >= maxSize ? groupIsFull(group.type, maxSize) : undefined;
   if (holder === known) return holder;
   if (!holder.isAway && !isReplaceable?.(holder.metadata)) {
     return unreleasedInstance(memberId, instanceId!, holder.memberId);

@@ -1,5 +1,6 @@
 /** Responses and errors of consumer, share and streams groups, independent of the wire format. */
 
+import { limitReached } from "../../../base/client.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import type { TopicPartitions } from "./topic_partitions.ts";
 
@@ -55,7 +56,8 @@ export function fencedEpoch(given: number, known: number): GroupRefusal {
   return refusal(ErrorCode.FENCED_MEMBER_EPOCH, message);
 }
 
-export function groupIsFull(maxSize: number): GroupRefusal {
+export function groupIsFull(type: string, maxSize: number): GroupRefusal {
+  limitReached(`group.${type}.max.size`);
   return refusal(
     ErrorCode.GROUP_MAX_SIZE_REACHED,
     `The group has reached its maximum capacity of ${maxSize} members.`,

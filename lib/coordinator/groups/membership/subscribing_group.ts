@@ -1,5 +1,6 @@
 /** What consumer and share groups have in common: members subscribe to topics, and are assigned their partitions. */
 
+import { limitReached } from "../../../base/client.ts";
 import type { Assignor } from "./assignor.ts";
 import { GroupMembership, type MembershipSettings } from "./group_membership.ts";
 import { Member, memoryOfTexts } from "./member.ts";
@@ -129,7 +130,9 @@ export function topicNamesAfter(before: readonly string[], sent: readonly string
 
 /** Returns the error for a subscription that is too large, or null. */
 export function subscriptionProblem(topicNames: readonly string[] | null): GroupRefusal | null {
-  return (topicNames?.length ?? 0) > MAX_TOPICS ? invalidRequest("SubscribedTopicNames has too many topics.") : null;
+  if ((topicNames?.length ?? 0) <= MAX_TOPICS) return null;
+  limitReached("the bound on subscribed topics");
+  return invalidRequest("SubscribedTopicNames has too many topics.");
 }
 
 /** Whether two lists have the same members, in any order. */

@@ -3,6 +3,7 @@
  * Matching is linear in the length of the name. Both the compiled program and the work to compile it are bounded.
  */
 import { RE2JS, RE2JSException } from "re2js";
+import { limitReached } from "../../../base/client.ts";
 
 const MAX_INSTRUCTIONS = 10_000;
 /** Limit of {@link compileCost}. RE2's own limits admit expressions that take seconds to compile. */
@@ -34,11 +35,10 @@ export class SubscriptionRegex {
 
   /** Returns the compiled expression, or the reason why it is invalid. */
   static compile(expression: string): SubscriptionRegex | { readonly problem: string } {
-    const tooLarge = { problem: "the expression is too large" };
-    if (expression.length > MAX_COMPILE_COST || compileCost(expression) > MAX_COMPILE_COST) return tooLarge;
+    if (expression.length > MAX_COMPILE_COST || compileCost(expression) > MAX_COMPILE_COST) return tooLarge();
     try {
       const compiled = RE2JS.compile(expression);
-      return compiled.programSize() > MAX_INSTRUCTIONS ? tooLarge : new SubscriptionRegex(compiled);
+      return compiled.programSize() > MAX_INSTRUCTIONS ? tooLarge() : new SubscriptionRegex(compiled);
     } catch (error) {
       if (error instanceof RE2JSException) return { problem: error.message.slice(0, 200) };
       throw error;
@@ -73,4 +73,9 @@ function compileCost(expression: string): number {
   const occurrences = (pattern: RegExp) => expression.match(pattern)?.length ?? 0;
   return size + occurrences(/\\p/gi) * UNICODE_CLASS_COST +
     occurrences(/-(\\x\{|\\?[\u0100-\uffff])/g) * UNICODE_RANGE_COST;
+}
+
+function tooLarge(): { problem: string } {
+  limitReached("the bound on regular expressions");
+  return { problem: "the expression is too large" };
 }

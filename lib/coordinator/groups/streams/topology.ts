@@ -1,11 +1,12 @@
 /**
- * The topology of a Kafka Streams application (KIP-1071): its validation, and the sizes of its internal topics. Pure.
+ * The topology of a Kafka Streams application (KIP-1071): its validation, and the sizes of its internal topics.
  *
  * - A subtopology has as many tasks as its largest source topic has partitions. So have its changelog topics.
  * - A repartition topic has the size that the application demands, or else that of the subtopology that writes it.
  * - Topics that are joined must be of one size. Repartition topics without a demanded size adapt.
  */
 
+import { limitReached } from "../../../base/client.ts";
 import { topologyStruct } from "../../../protocol/streams_structs.ts";
 import type { TopicView } from "../membership/topic_view.ts";
 
@@ -73,6 +74,7 @@ export function sameTopology(a: Topology, b: Topology): boolean {
 export function topologyProblem(topology: Topology): string | null {
   const { subtopologies } = topology;
   if (subtopologies.length > MAX_SUBTOPOLOGIES || topicsOfTopology(topology).length > MAX_TOPICS) {
+    limitReached("the bound on topologies");
     return `A topology may have ${MAX_SUBTOPOLOGIES} subtopologies and ${MAX_TOPICS} topics.`;
   }
   const ids = subtopologies.map(({ subtopologyId }) => subtopologyId);
