@@ -4,11 +4,12 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { ReportLimit } from "./observability/limit_hits.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "./principal.ts";
 
 /** Stands for the process's own work, and for state that was loaded from the volume. */
 export const NO_CLIENT = "";
+
+type ReportLimit = (setting: string, client: string) => void;
 
 const acting = new AsyncLocalStorage<{ readonly client: string; readonly reportLimit?: ReportLimit }>();
 

@@ -83,7 +83,8 @@ async function answer(
     return refusal(requested, ErrorCode.NOT_LEADER_OR_FOLLOWER);
   }
   const end = isolationLevel === READ_COMMITTED ? log.lastStableOffset : log.highWatermark;
-  const found = await find(log, requested.timestamp, end).catch((error) => {
+  const search = unlessQueueFull(find(log, requested.timestamp, end), () => ErrorCode.LEADER_NOT_AVAILABLE);
+  const found = await search.catch((error) => {
     if (!(error instanceof DiskError)) throw error;
     if (partition.state === "closed" || error.kind === "closed") {
       return notLeaderError(broker, topic, requested.partitionIndex);

@@ -70,6 +70,7 @@ export interface MembershipSettings {
 
 /** The epochs, members and claims of one group. */
 export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata> {
+  abstract readonly type: string;
   /** Starts with an empty assignment in epoch 1, because a member epoch of 0 means joining. */
   epoch = 1;
   targetEpoch = 1;

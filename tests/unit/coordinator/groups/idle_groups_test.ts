@@ -50,8 +50,7 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   world.memory = new MemoryPool(1 << 20);
   await world.crash();
   let count = 0;
-  do await world.commit(`idle-${++count}`, { 0: 1 });
-  while (world.committed(`idle-${count}`) !== null);
+  do await world.commit(`idle-${++count}`, { 0: 1 }); while (world.committed(`idle-${count}`) !== null);
   assert.ok(count > 500, `${count} groups`);
   for (const groupId of "abc") assert.equal((await join(world, "m", {}, groupId)).errorCode, ErrorCode.NONE);
   await world.commit("idle-1", { 0: 2 });

@@ -1,6 +1,7 @@
 /** Connections and the memory budget. */
 
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { memoryBudget } from "../../../../lib/base/memory_budget.ts";
 import {
   ConnectionMemory,
@@ -82,5 +83,19 @@ Deno.test("The progress that keeps a request's memory grows with that memory", (
     clock.advance(CONTENDED_TIMEOUT_MS);
     memory.received.add(bytes);
     assert.equal(memory.overdue(true) === null, bytes === 10 * MIB);
+  }
+});
+
+Deno.test("Far beyond its share, a client gets an error instead of a large response, and can retry", async () => {
+  const memory = memoryBudget(6 * MIB);
+  const fetch = ({ maxBytes }: { maxBytes: number }) => {
+    memory.responses.charge("127.0.0.1", maxBytes);
+    return { ...fetched(0), responses: new Array(3000).fill(fetched(0).responses[0]) };
+  };
+  await using broker = toyBroker({ fetch }, { memory });
+  const client = await broker.connect();
+  for (const [unreadBytes, errorCode] of [[3 * MIB, ErrorCode.FETCH_SESSION_ID_NOT_FOUND], [MIB, ErrorCode.NONE]]) {
+    assert.equal((await client.call(fetchRequest, fetchResponse, 12, fetchOf(unreadBytes))).errorCode, errorCode);
+    memory.responses.charge("127.0.0.1", -unreadBytes);
   }
 });

@@ -3,6 +3,7 @@
  * the requests mean does not matter. Time is simulated; what is logged is kept.
  */
 
+import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { MemoryBudget } from "../../../../lib/base/memory_budget.ts";
 import { LimitHits } from "../../../../lib/base/observability/limit_hits.ts";
 import { createLogger } from "../../../../lib/base/observability/logger.ts";
@@ -81,7 +82,13 @@ export function toyHandlers(toys: Toys, handled: RequestContext[] = []): AnyHand
   });
   const handlers = [
     { request: heartbeatRequest, response: heartbeatResponse, handle: toys.heartbeat ?? ((request) => beat(request)) },
-    { request: fetchRequest, response: fetchResponse, largeReplies: true, handle: toys.fetch ?? (() => fetched(0)) },
+    {
+      request: fetchRequest,
+      response: fetchResponse,
+      largeReplies: true,
+      overloadError: ErrorCode.FETCH_SESSION_ID_NOT_FOUND,
+      handle: toys.fetch ?? (() => fetched(0)),
+    },
     { request: produceRequest, response: produceResponse, hasRecords: true, handle: toys.produce ?? (() => null) },
   ] satisfies AnyHandler[];
   return [...handlers, apiVersionsHandler(handlers, new Map(), { clusterId: "c", nodeId: 1 })].map(noting);
