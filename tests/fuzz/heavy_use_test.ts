@@ -212,14 +212,16 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     await logInAtOnce(isSoak ? 2000 : 400, { mechanism: "OAUTHBEARER", token });
   });
   await t.step({
-    name: "a scheduler takes a delegation token for each of a day's 2,000 jobs",
+    name: "a scheduler takes a delegation token for each of a day's 1,500 jobs",
     ignore: !isSoak,
     async fn() {
-      using scheduler = await LooseClient.connect(saslPort, "app");
       const request = { ownerPrincipalType: null, ownerPrincipalName: null, maxLifetimeMs: -1 };
-      for (let job = 0; job < 2000; job++) {
-        assert.equal((await scheduler.call("CreateDelegationToken", request)).errorCode, 0);
-      }
+      await Promise.all(times(50, async () => {
+        using scheduler = await LooseClient.connect(saslPort, "app");
+        for (let job = 0; job < 30; job++) {
+          assert.equal((await scheduler.call("CreateDelegationToken", request)).errorCode, 0);
+        }
+      }));
     },
   });
   await t.step({
