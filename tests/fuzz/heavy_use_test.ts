@@ -289,7 +289,6 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
       }
       return next === 50_000;
     }, "all records");
-    await member.close();
   });
   await t.step("nine full share groups have a session for each member", async () => {
     const topicId = await idOf("jobs");
