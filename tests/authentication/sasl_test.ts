@@ -19,6 +19,7 @@ import {
 import { logIn, type SaslCredentials } from "../../lib/security/sasl/client.ts";
 import { saltPassword, scramMechanismNames } from "../../lib/security/sasl/scram.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
 import { startBroker, until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { getsIn, handshake, isServed, loggedIn, scram, step, tryLogIn } from "../support/security/sasl_steps.ts";
@@ -319,4 +320,19 @@ securityTest("A burst of connections waits for a busy broker instead of being dr
   stack.defer(() => Deno.kill(broker.process.pid(), "SIGCONT"));
   // Older kernels allow no more than 128.
   for (let count = 0; count < 120; count++) stack.use(await broker.connect(SASL));
+});
+
+securityTest("A large log-in message that finds no memory is answered once others have left", async (pki) => {
+  await using broker = await SecuredBroker.start(pki, [SASL], { "connection.authentication.timeout.ms": "3600000" });
+  using holders = new DisposableStack();
+  const sendLarge = async (client: RawClient) => {
+    await handshake(client, "SCRAM-SHA-256");
+    return (await step(client, `n,,n=alice,r=x,padding=${"x".repeat(300_000)}`)).errorCode;
+  };
+  for (let count = 0; count < 64; count++) assert.equal(await sendLarge(holders.use(await broker.connect(SASL))), 0);
+  using last = await broker.connect(SASL);
+  const answer = sendLarge(last);
+  await broker.logged(/reached a limit.*the bound on large log-in messages/);
+  holders.dispose();
+  assert.equal(await answer, 0);
 });
