@@ -154,7 +154,7 @@ Deno.test("The oldest deleted topic gives way before a producer is refused", asy
   await using wire = await WireBroker.start({}, { disk });
   for (const topic of ["t", "older", "newer"]) await wire.createTopic(topic);
   for (const topic of ["older", "newer"]) await wire.deleteTopic(topic).then(moment);
-  isShort = () => readdirSync(`${wire.folder}/.deleted`).length > 1;
+  isShort = () => readdirSync(`${wire.folder}/.deleted`).some((name) => name.startsWith("older"));
   await until(() => wire.append("t", batchOf(["accepted"])).then(() => !isShort()), "room");
   await ok(wire, "topics undelete newer");
 });
