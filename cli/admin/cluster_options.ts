@@ -10,6 +10,7 @@ import { parseDurationMs } from "../../lib/base/units.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import type { CommandContext } from "../command_context.ts";
 import { withProfile } from "../profiles/store.ts";
+import { secureFolder } from "../secure/settings.ts";
 import { type Column, textTable } from "../text_table.ts";
 import type { KubeSelection } from "./kube_bootstrap.ts";
 import { addLoginOptions, clientFileOf, loginOf, type LoginOptions, namesLogin } from "./login.ts";
@@ -102,7 +103,8 @@ async function localConnectionOf(context: CommandContext, options: ConnectedOpti
   for (const folder of given ?? USUAL_DATA_FOLDERS) {
     if (await Deno.stat(`${folder}/__cluster`).catch(() => null) === null) continue;
     const { localBroker } = await import("../../lib/admin/operations/local_broker.ts");
-    return await localBroker(folder);
+    const authorities = await Deno.readTextFile(`${secureFolder(folder)}/ca.crt`).then((pem) => [pem], () => []);
+    return await localBroker(folder, authorities);
   }
   return null;
 }

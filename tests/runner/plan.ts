@@ -123,6 +123,7 @@ function jobsOf(tier: Tier, files: readonly string[]): Job[] {
         KAAS_TEST_VERSIONS: "all",
         KAAS_TEST_NFS: "all",
         KAAS_TEST_NODES: ".",
+        KAAS_TEST_CONTAINERS: "all",
       };
       return [jobOf(CLUSTER_SWARM, rounds(first + 10, 40)), ...files.map((file) => jobOf(file, longer))];
     }

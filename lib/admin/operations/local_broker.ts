@@ -14,8 +14,14 @@ import { JsonFile } from "../../volume/disk/json_file.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 
-/** Returns how to connect if a broker of this machine serves the data folder, and the folder can be read; else null. */
-export async function localBroker(dataFolder: string): Promise<{ bootstrap: HostAndPort[]; connect?: Connect } | null> {
+/**
+ * Returns how to connect if a broker of this machine serves the data folder, and the folder can be read; else null.
+ * @param authorities the issuers of the brokers' certificates, in PEM. Only Deno 2.6 needs them
+ */
+export async function localBroker(
+  dataFolder: string,
+  authorities: readonly string[],
+): Promise<{ bootstrap: HostAndPort[]; connect?: Connect } | null> {
   const folder = brokersFolder(dataFolder);
   const entries = await realDisk.list(folder).catch(ignoreDiskError) ?? [];
   const files = await Array.fromAsync(
@@ -30,7 +36,7 @@ export async function localBroker(dataFolder: string): Promise<{ bootstrap: Host
   if (interBroker === "plain" && !own[0].security?.length) return { bootstrap };
   const logIn = await storedBrokerLogin(realDisk, dataFolder);
   const connect: Connect = async (address, signal) => {
-    const { socket, serverCertificate } = await connectInterBroker({ ...address, interBroker }, signal);
+    const { socket, serverCertificate } = await connectInterBroker({ ...address, interBroker, authorities }, signal);
     return {
       socket,
       hasTls: interBroker === "tls",
