@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { createHash, createHmac, pbkdf2Sync } from "node:crypto";
+import { systemClock } from "../../lib/base/clock.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
 import {
   alterClientQuotasRequest,
@@ -16,8 +17,11 @@ import {
   describeClientQuotasRequest,
   describeClientQuotasResponse,
 } from "../../lib/protocol/messages/describe_client_quotas.ts";
+import { UserStore } from "../../lib/security/authentication/user_store.ts";
 import { logIn, type SaslCredentials } from "../../lib/security/sasl/client.ts";
 import { saltPassword, scramMechanismNames } from "../../lib/security/sasl/scram.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { stateOptions } from "../support/brokers/cluster_state.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { startBroker, until } from "../support/processes/broker_process.ts";
@@ -335,4 +339,24 @@ securityTest("A large log-in message that finds no memory is answered once other
   await broker.logged(/reached a limit.*the bound on large log-in messages/);
   holders.dispose();
   assert.equal(await answer, 0);
+});
+
+securityTest("The certificate of a deleted KafkaUser is refused, also beside a valid password", async (pki) => {
+  pki.issue("deleted");
+  await using broker = await SecuredBroker.start(pki, ["SASL_SSL"], {
+    "listener.name.sasl_ssl.ssl.client.auth": "required",
+  });
+  const { dataFolder } = broker.process;
+  const users = new UserStore(stateOptions({ disk: realDisk, clock: systemClock, dataFolder, nodeId: 99 }));
+  const isAdmitted = () => getsIn(broker.connectTls("SASL_SSL", "deleted"), scram()).catch(() => false);
+  using deleted = await loggedIn(broker.connectTls("SASL_SSL", "deleted"));
+  using spared = await loggedIn(broker.connectTls("SASL_SSL", "alice"));
+
+  await users.setRevoked("CN=deleted", true);
+  await deleted.closedByBroker();
+  assert.ok(!await isAdmitted());
+  assert.ok(await isServed(spared));
+
+  await users.setRevoked("CN=deleted", false);
+  await until(isAdmitted, "the recreated user to be admitted");
 });
