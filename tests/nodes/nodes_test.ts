@@ -51,6 +51,9 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
     await lab.run("cut", nodes[alone]);
     await lab.untilLed("orders", [6, 6, 6].with(alone, 0));
     await progress();
+    // This asks every broker that the metadata names.
+    const listsGroups = () => lab.kaas("groups list", (alone + 1) % 3).then(() => true, () => false);
+    await until(listsGroups, "the metadata to leave the broker out", PATIENCE_MS);
     await lab.run("heal", nodes[alone]);
     await lab.untilLed("orders", EVEN);
   });

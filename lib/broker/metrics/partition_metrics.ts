@@ -112,7 +112,7 @@ export class PartitionMetrics {
     const { nodeId, cluster } = this.options;
     const leadership = cluster.leadershipOf(partition.topic, partition.index);
     const ids = leadership === null ? [nodeId] : replicasOf(leadership);
-    const live = ids.filter((id) => cluster.isAlive(id)).length;
+    const live = ids.filter((id) => cluster.isListed(id)).length;
     return { partition, replicas: ids.length, live, isFirst: ids[0] === nodeId };
   }
 

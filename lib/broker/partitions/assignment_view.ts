@@ -40,6 +40,7 @@ export class AssignmentView {
   #shards = indexOf([]);
   /** By name in lower case. */
   #topics = new Map<string, AssignedTopic[]>();
+  #cutOff: readonly number[] = [];
   #change = Promise.withResolvers<void>();
 
   /** `broker` is this broker's name; `initial` is the assignment found at start. */
@@ -61,6 +62,8 @@ export class AssignmentView {
     this.#topics = Map.groupBy(assignment.topics ?? [], ({ name }) => name.toLowerCase());
     this.#entries = indexOf(assignment.partitions);
     this.#shards = indexOf(assignment.coordinators ?? []);
+    this.#cutOff = assignment.brokers.filter(({ id, unreachable }) => unreachable && this.#dutyCountOf(id) === 0)
+      .map(({ id }) => nodeIdOf(id));
   }
 
   /** Returns the entry of a topic. */
@@ -113,6 +116,11 @@ export class AssignmentView {
       brokers.some(({ health }) => health === "alive");
   }
 
+  /** Returns whether a broker has given up all its duties because it cannot be reached. */
+  isCutOff(nodeId: number): boolean {
+    return this.#cutOff.includes(nodeId);
+  }
+
   /** Returns the partitions and shards assigned to this broker. */
   duties(): PartitionAssignment[] {
     return [...this.#entries.entries, ...this.#shards.entries].filter(({ broker }) => broker === this.broker);
@@ -120,7 +128,7 @@ export class AssignmentView {
 
   /** The number of {@link duties}. */
   get dutyCount(): number {
-    return this.#entries.countOf(this.broker) + this.#shards.countOf(this.broker);
+    return this.#dutyCountOf(this.broker);
   }
 
   /** Resolves when the next assignment has been applied, the session is lost, or the broker stops. */
@@ -132,6 +140,10 @@ export class AssignmentView {
   notify(): void {
     this.#change.resolve();
     this.#change = Promise.withResolvers();
+  }
+
+  #dutyCountOf(broker: string): number {
+    return this.#entries.countOf(broker) + this.#shards.countOf(broker);
   }
 
   #isAliveByName(name: string): boolean {

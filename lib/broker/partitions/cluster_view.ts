@@ -33,6 +33,8 @@ export interface Cluster {
   /** Returns the node ids of the live brokers, ascending. */
   nodeIds(): number[];
   isAlive(nodeId: number): boolean;
+  /** Returns whether clients are told of a broker. They would wait in vain for a broker that is dead or cut off. */
+  isListed(nodeId: number): boolean;
   /** Returns whether a broker is given no partitions because of a drain. */
   isDrained(nodeId: number): boolean;
   /** Returns a partition's leader; null if unknown. */
@@ -92,6 +94,10 @@ export class ClusterView implements Cluster {
     return nodeId === this.nodeId || this.#aliveIds.has(nodeId);
   }
 
+  isListed(nodeId: number): boolean {
+    return nodeId === this.nodeId || (this.isAlive(nodeId) && !this.assignment.isCutOff(nodeId));
+  }
+
   isDrained(nodeId: number): boolean {
     return this.assignment.isDrained(nodeId);
   }
@@ -148,8 +154,10 @@ export class ClusterView implements Cluster {
 
   get controllerId(): number {
     const { controllerId } = this.assignment;
-    if (controllerId >= 0 && this.isAlive(controllerId)) return controllerId;
-    return this.nodeIds()[0] ?? this.nodeId;
+    // A broker that is cut off passes over itself too: the result also says who runs the backups.
+    const isEligible = (nodeId: number) => this.isAlive(nodeId) && !this.assignment.isCutOff(nodeId);
+    if (controllerId >= 0 && isEligible(controllerId)) return controllerId;
+    return this.nodeIds().find(isEligible) ?? this.nodeId;
   }
 
   /** Returns the live brokers. This broker counts as alive regardless of its observed lease. */

@@ -33,6 +33,12 @@ class Network {
     return this.world.processes.get(nodeId)!.node!.assignment;
   }
 
+  /** Returns the brokers that a broker names to its clients. */
+  listedAt(nodeId: number): number[] {
+    const { cluster } = this.world.processes.get(nodeId)!.node!;
+    return cluster.nodeIds().filter((id) => cluster.isListed(id));
+  }
+
   /** The partitions and shards of each broker. */
   get duties(): number[] {
     return [...this.world.processes.keys()].map((nodeId) => this.assignmentAt(nodeId).dutyCount);
@@ -69,9 +75,12 @@ for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
     await network.pass(SESSION_MS + 5000);
     assert.deepEqual(network.duties, [9, 9, 9].with(nodeId, 0));
     assert.notEqual(network.assignmentAt(1).controllerId, nodeId);
+    assert.deepEqual(network.listedAt(1), [0, 1, 2].toSpliced(nodeId, 1));
+    assert.deepEqual(network.listedAt(nodeId), [0, 1, 2]);
     network.cutOff();
     await network.pass(4 * SESSION_MS);
     assert.deepEqual(network.duties, [6, 6, 6]);
+    assert.deepEqual(network.listedAt(1), [0, 1, 2]);
   });
 }
 

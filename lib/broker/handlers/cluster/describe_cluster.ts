@@ -34,7 +34,7 @@ export function describeClusterHandler(
         ? authorizedOperations(access, "cluster")
         : AUTHORIZED_OPERATIONS_OMITTED;
       const down = (request.includeFencedBrokers ? broker.cluster.registered() : []).filter(({ record }) =>
-        !broker.cluster.isAlive(record.nodeId)
+        !broker.cluster.isListed(record.nodeId)
       );
       const fenced = down.flatMap(({ record: { nodeId: brokerId, rack, listeners } }) =>
         listeners.flatMap(({ name, host, port }) =>

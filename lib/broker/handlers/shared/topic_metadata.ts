@@ -10,12 +10,12 @@ import { replicasOf } from "../../partitions/assignment_view.ts";
 import type { BrokerAddress } from "../../partitions/cluster_view.ts";
 import type { Broker } from "./served_broker.ts";
 
-/** Returns the live brokers, with their addresses for the request's listener. */
+/** Returns the listed brokers, with their addresses for the request's listener. */
 export function brokerAddresses(
   { cluster }: Pick<Broker, "cluster">,
   { listener }: Pick<RequestContext, "listener">,
 ): BrokerAddress[] {
-  return cluster.addresses(listener.name);
+  return cluster.addresses(listener.name).filter(({ nodeId }) => cluster.isListed(nodeId));
 }
 
 /** A partition's leader and replicas. `leaderId` is -1 only together with an error. */
@@ -29,7 +29,7 @@ export interface PartitionLeadership {
   readonly offlineReplicas: number[];
 }
 
-/** Returns the leader and replicas of a partition. Every live replica is in sync: there is one copy. */
+/** Returns the leader and replicas of a partition. Every listed replica is in sync: there is one copy. */
 export function partitionMetadata(
   { cluster, nodeId }: Pick<Broker, "cluster" | "nodeId">,
   topic: Pick<Topic, "name">,
@@ -37,7 +37,7 @@ export function partitionMetadata(
 ): PartitionLeadership {
   const leadership = cluster.leadershipOf(topic.name, index);
   const replicaNodes = leadership === null ? [nodeId] : replicasOf(leadership);
-  const isrNodes = leadership === null ? [] : replicaNodes.filter((id) => cluster.isAlive(id));
+  const isrNodes = leadership === null ? [] : replicaNodes.filter((id) => cluster.isListed(id));
   const isLed = leadership !== null && cluster.isAlive(leadership.nodeId);
   return {
     partitionIndex: index,
