@@ -11,6 +11,7 @@ import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 import { keyed, keyedNfs, keyedRate } from "./keyed.ts";
 import { busyFailover, large, restart } from "./many_partitions.ts";
+import { nodes } from "./nodes.ts";
 import { labelOf, resultFiles, type Results } from "./page.ts";
 import type { Measure } from "./rows.ts";
 import { failover, local, nfs, queues, start, sync } from "./sections.ts";
@@ -25,6 +26,7 @@ const sections: Record<string, Measure> = {
   "keyed-nfs": keyedNfs,
   failover,
   "busy-failover": busyFailover,
+  nodes,
   sync,
   start,
   restart,

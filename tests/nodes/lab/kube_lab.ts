@@ -10,8 +10,8 @@ const script = new URL("kube-lab", import.meta.url).pathname;
 /** How long to wait for what must happen. The lab shares the cores with other tests. */
 export const PATIENCE_MS = 600_000;
 export const BOOTSTRAP = "kaas-bootstrap.kaas.svc:9092";
-/** Runs no pods, so that clients outlive all faults. */
-const CLIENT_NODE = "n4";
+/** Cordoned and never made to fail, so that clients outlive all faults. */
+export const CLIENT_NODE = "n4";
 
 export function canRunLab(): boolean {
   const hasTools = succeeds(
@@ -77,12 +77,12 @@ export class KubeLab implements AsyncDisposable {
   }
 
   /** Installs or upgrades the chart, and waits for three brokers. */
-  async install(values: object, checkout = "."): Promise<void> {
+  async install(values: { broker?: object; [name: string]: unknown }, checkout = "."): Promise<void> {
     const path = `${this.folder}/values.json`;
     const resources = { requests: { cpu: "100m" } };
     Deno.writeTextFileSync(
       path,
-      JSON.stringify({ image: { tag: "new" }, broker: { checkVolume: false, resources }, ...values }),
+      JSON.stringify({ image: { tag: "new" }, ...values, broker: { checkVolume: false, resources, ...values.broker } }),
     );
     const chart = `${checkout}/deploy/helm/kaas`;
     await this.run(
