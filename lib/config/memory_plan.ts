@@ -18,6 +18,8 @@ const FULL_BUFFER_BYTES = 1536 * MIB;
 const GARBAGE_PART = 1 / 3;
 /** A request may exceed its pool, and is then in memory twice: as a frame, and as records that wait for the volume. */
 const REQUEST_PART = 3 / 8;
+/** The budgets allow a connection for each so many bytes. An idle connection takes about a quarter of that. */
+const CONNECTION_BYTES = 96 << 10;
 /** `num.workers=auto` starts a worker for each so many bytes at most. */
 export const AUTO_WORKER_BYTES = 1024 * MIB;
 
@@ -46,6 +48,7 @@ export function fitToMemory(config: BrokerConfig, limitBytes: number, diskThread
   return config.with({
     ...scale < 1 && Object.fromEntries(shrinking.map((name) => [name, Math.floor(scale * config.get(name))])),
     ...requestBytes < config.get("socket.request.max.bytes") && { "socket.request.max.bytes": requestBytes },
+    "max.connections": Math.floor(workers * budgetsBytes / CONNECTION_BYTES),
     "buffer.memory.max.bytes": Math.floor(scale * FULL_BUFFER_BYTES),
     ...config.given(),
   });

@@ -11,6 +11,7 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { askAny } from "../support/brokers/cluster_load.ts";
+import { overload } from "../support/brokers/overload.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { run } from "../unit/cli/support.ts";
@@ -221,4 +222,17 @@ export async function queuesMove(cluster: LabCluster): Promise<void> {
   await admin(cluster.brokers[0], `groups delete workers --timeout=${PATIENCE_MS / 1000}`);
   assert.doesNotMatch(await cluster.lab.server.sh(`ls -A ${DATA}/jobs/0`), /\.nfs/);
   await deleteTopic(cluster.brokers[0], "jobs");
+}
+
+/** A guest has a kernel of its own, and so cgroup v2, whichever version this machine has. */
+export async function fitsCgroup({ brokers: [broker] }: LabCluster): Promise<void> {
+  const root = "/sys/fs/cgroup";
+  const startWith = (limit: string) =>
+    broker.start(["sh", "-ec", `echo ${limit} >$0/memory.max; echo $$ >$0/cgroup.procs; exec "$@"`, `${root}/kaas`]);
+  await broker.stop("TERM");
+  await broker.guest.sh(`mount -t cgroup2 none ${root}; cd ${root}; echo +memory >cgroup.subtree_control; mkdir kaas`);
+  await assert.rejects(startWith("415M"), /limit is 415 MiB, and this broker needs at least 416 MiB/);
+  await startWith("416M");
+  await overload(broker);
+  assert.equal(await broker.stop("TERM"), 0);
 }

@@ -17,6 +17,7 @@ import {
   backupsRestore,
   changesReachAllBrokers,
   checkAsPair,
+  fitsCgroup,
   noDelegationIsKept,
   onlyLeadersHoldFiles,
   queuesMove,
@@ -78,6 +79,9 @@ if (Deno.env.get("KAAS_TEST_NFS") === "all") {
     "backup.url": `file://${MOUNT}`,
     "backup.interval.ms": "10000",
     "remote.log.manager.task.interval.ms": "2000",
+  });
+  labTest("cgroup v2", { clients: 1 }, { "a broker fits its memory limit, or refuses it": fitsCgroup }, {
+    "broker.session.timeout.ms": "60000",
   });
   labTest("NFS with actimeo=0", { mount: "nfsvers=4.1,actimeo=0", leaseSeconds: LONG_LEASE_SECONDS }, version4);
   labTest("NFS 3", { mount: "nfsvers=3" }, everyMount);

@@ -2,13 +2,16 @@
 
 import assert from "node:assert/strict";
 import process from "node:process";
-import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
-import { RawClient, requestFrame } from "../support/clients/raw_client.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { overload } from "../support/brokers/overload.ts";
+import { WireClient } from "../support/brokers/wire_broker.ts";
+import { RawClient } from "../support/clients/raw_client.ts";
 import { brokerIsKaas, brokersAreOwned, startBroker } from "../support/processes/broker_process.ts";
 
-const CLIENTS = 24;
+const MIB = 1 << 20;
 
 /** Deno itself uses /proc and /sys only with all rights. Returns the output, or null after a failure. */
 function shell(script: string): string | null {
@@ -47,19 +50,36 @@ Deno.test("A broker slows down clients that send more at once than its memory li
   using cgroup = cgroupOf("416M")!;
   const broker = await startBroker({ wrapper: cgroup.wrapper });
   await using _ = { [Symbol.asyncDispose]: broker.stop };
-  using admin = await RawClient.connect(broker.port);
-  const wire = new WireClient(admin);
-  await wire.createTopic("t", {}, CLIENTS);
-  const records = batchOf(["x".repeat(1_000_000)]);
-  const partitionData = Array.from({ length: CLIENTS }, (_, index) => ({ index, records }));
-  const topicData = [{ name: "t", topicId: ZERO_UUID, partitionData }];
-  const produce = { transactionalId: null, acks: -1, timeoutMs: 120_000, topicData };
-  const frame = requestFrame(produceRequest, 9, produce, { correlationId: 0 });
-  await Promise.all(partitionData.map(async ({ index: partition }) => {
-    using client = await RawClient.connect(broker.port);
-    await client.sendBytes(frame);
-    await client.receive(produceResponse, 9);
-    await wire.fetch("t", 0, { client, partition, partitionMaxBytes: 16_000_000 });
-  }));
-  assert.equal((await wire.fetch("t", 0)).highWatermark, CLIENTS);
+  await overload(broker);
+});
+
+Deno.test("The smallest broker refuses the connections and batches that it has no memory for", { ignore }, async () => {
+  using cgroup = cgroupOf("256M")!;
+  const broker = await startBroker({ wrapper: cgroup.wrapper });
+  await using stack = new AsyncDisposableStack();
+  stack.defer(broker.stop);
+  const wire = new WireClient(stack.use(await RawClient.connect(broker.port)));
+  await wire.createTopic("t", { "compression.type": "lz4" });
+
+  let connections = 0;
+  await assert.rejects(async () => {
+    for (; connections < 1024; connections++) {
+      const client = stack.use(await RawClient.connect(broker.port));
+      await client.call(apiVersionsRequest, apiVersionsResponse, 0, {
+        clientSoftwareName: "",
+        clientSoftwareVersion: "",
+      });
+    }
+  });
+  assert.ok(connections > 1000, `only ${connections} connections`);
+
+  for (const compression of [Compression.gzip, Compression.zstd, Compression.lz4]) {
+    const produce = async (bytes: number) => {
+      const batch = buildBatch({ timestamp: Date.now(), compression, records: [{ value: new Uint8Array(bytes) }] });
+      return (await wire.produce("t", batch)).errorCode;
+    };
+    assert.equal(await produce(127 * MIB), ErrorCode.INVALID_RECORD);
+    assert.equal(await produce(4 * MIB), ErrorCode.INVALID_RECORD);
+    for (let round = 0; round < 5; round++) assert.equal(await produce(4 * MIB - 100), ErrorCode.NONE);
+  }
 });

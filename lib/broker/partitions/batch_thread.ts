@@ -25,6 +25,8 @@ import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
 const USUAL_BYTES = 1024 * 1024 + 64 * 1024;
+/** A broker that accepts no larger batches handles them inline, because it cannot spare the thread's 40 MiB. */
+const THREADLESS_BYTES = 6 * 1024 * 1024;
 /** The thread is terminated after being idle this long. */
 const IDLE_MS = 60_000;
 
@@ -49,6 +51,8 @@ export interface BatchCall {
   readonly id: number;
   readonly kind: Kind;
   readonly parameters: readonly unknown[];
+  /** See {@link BatchThread.maxProducedBytes}. */
+  readonly maxProducedBytes: number;
 }
 
 /** A serialized result. A fault would otherwise lose its class between threads. */
@@ -59,6 +63,8 @@ export interface BatchThreadOptions {
   readonly module: string | null;
   readonly clock: Clock;
   readonly memory?: MemoryPool;
+  /** The part of its full size that {@link BatchThread.maxProducedBytes} has. */
+  readonly scale?: number;
 }
 
 /** The client has no room for another waiting batch. */
@@ -75,6 +81,9 @@ export function unlessQueueFull<T, R>(work: Promise<T>, refuse: (error: KafkaErr
 
 /** Runs batch operations inline, or on the helper thread for large batches. */
 export class BatchThread {
+  /** The size to which a new batch may decompress. */
+  readonly maxProducedBytes: number;
+  readonly #inlineBytes: number;
   readonly #thread: Thread<BatchCall, string> | null;
   readonly #clock: Clock;
   readonly #memory: MemoryPool;
@@ -84,7 +93,11 @@ export class BatchThread {
   #endings = 0;
   #idle: Timer | null = null;
 
-  constructor({ module, clock, memory = memoryBudget().decompression }: BatchThreadOptions) {
+  constructor(
+    { module, clock, memory = memoryBudget().decompression, scale = 1 }: BatchThreadOptions,
+  ) {
+    this.maxProducedBytes = Math.floor(scale * MAX_UNPACKED_BYTES);
+    this.#inlineBytes = this.maxProducedBytes <= THREADLESS_BYTES ? this.maxProducedBytes : USUAL_BYTES;
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
     this.#thread = module === null ? null : new Thread({ name: "batches", module, requireDescriptors, errorOf });
     this.#clock = clock;
@@ -103,8 +116,9 @@ export class BatchThread {
     isWanted: () => boolean = () => true,
   ): OutcomeOf<K> | Promise<OutcomeOf<K>> {
     const thread = this.#thread;
-    if (thread === null) return runInline(kind, MAX_UNPACKED_BYTES, parameters);
-    const outcome = runInline(kind, USUAL_BYTES, parameters);
+    const maxBytes = limitOf(kind, this.maxProducedBytes);
+    if (thread === null || maxBytes <= this.#inlineBytes) return runInline(kind, maxBytes, parameters);
+    const outcome = runInline(kind, this.#inlineBytes, parameters);
     return isTooLarge(outcome) ? this.#runOnThread(thread, kind, parameters, isWanted) : outcome;
   }
 
@@ -135,7 +149,8 @@ export class BatchThread {
       if (!isWanted()) throw new CloseConnection("request cancelled before its large batch was decompressed");
       // Posting a view would copy its whole buffer, which holds an entire frame.
       const compact = parameters.map((one) => one instanceof Uint8Array ? one.slice() : one);
-      const sent = await thread.call((id) => ({ id, kind, parameters: compact })) as Sent;
+      const { maxProducedBytes } = this;
+      const sent = await thread.call((id) => ({ id, kind, parameters: compact, maxProducedBytes })) as Sent;
       if ("outcome" in sent) return sent.outcome as OutcomeOf<K>;
       return new RecordsFault(sent.fault.errorCode, sent.fault.message) as OutcomeOf<K>;
     }).finally(() => {
@@ -143,6 +158,11 @@ export class BatchThread {
       if (--this.#waiting === 0) this.#idle = this.#clock.schedule(IDLE_MS, () => thread.end());
     });
   }
+}
+
+/** A stored batch keeps the full limit, so that what a larger broker has accepted does not count as damaged. */
+function limitOf(kind: Kind, maxProducedBytes: number): number {
+  return kind === "prepare" ? maxProducedBytes : MAX_UNPACKED_BYTES;
 }
 
 function runInline<K extends Kind>(kind: K, maxBytes: number, parameters: ParametersOf<K>): OutcomeOf<K> {
@@ -155,8 +175,8 @@ function isTooLarge(outcome: object | null): boolean {
 }
 
 /** Executes a call in the thread. */
-export function answerBatchCall({ kind, parameters }: BatchCall): Sent {
-  const outcome = runInline(kind, MAX_UNPACKED_BYTES, parameters as ParametersOf<Kind>);
+export function answerBatchCall({ kind, parameters, maxProducedBytes }: BatchCall): Sent {
+  const outcome = runInline(kind, limitOf(kind, maxProducedBytes), parameters as ParametersOf<Kind>);
   if (!(outcome instanceof RecordsFault)) return { outcome };
   const { errorCode, message } = outcome;
   return { fault: { errorCode, message } };

@@ -13,7 +13,7 @@ declare const self: {
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveBatchWork(): void {
   self.onmessage = ({ data }) => {
-    collectGarbageIfGrown();
+    collectGarbageIfGrown(data.maxProducedBytes / 2);
     try {
       self.postMessage({ id: data.id, value: answerBatchCall(data) });
     } catch (error) {

@@ -51,10 +51,10 @@ export class LabBroker {
     this.port = 9090 + nodeId;
   }
 
-  /** Resolves when the broker serves. Its process ID is in the guest's `/run/kaas.pid`. */
-  async start(): Promise<void> {
+  /** Resolves when the broker serves. Its process ID is in the guest's `/run/kaas.pid`. `wrapper` must `exec` the broker. */
+  async start(wrapper: readonly string[] = []): Promise<void> {
     const child = this.guest.spawn(
-      ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...kaasInGuest(), "broker"],
+      ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...wrapper, ...kaasInGuest(), "broker"],
       ...[`--data=${DATA}`, `--node-id=${this.nodeId}`, `--listen=${this.host}:${this.port}`],
       ...[`--health-listen=${this.host}:${HEALTH_PORT}`, "--console-listen=none"],
       ...Object.entries(this.settings).map(([name, value]) => `--set=${name}=${value}`),

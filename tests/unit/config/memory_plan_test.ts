@@ -20,6 +20,7 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
   const small = fitToMemory(config, 256 * MIB, 0);
   assert.equal(small.get("log.cleaner.dedupe.buffer.size"), 100 * MIB);
   assert.equal(small.get("socket.request.max.bytes"), 36 * MIB);
+  assert.equal(small.get("max.connections"), 1024);
   assert.equal(maxGarbageBytes(small), 16 * MIB);
   assert.equal(new FolderResources({ scale: bufferScale(small) }).at("data/t/0").tails.maxPendingBytes, 8 * MIB);
   assert.equal(affordableSpareThreads(small), 0);

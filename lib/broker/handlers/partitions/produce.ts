@@ -63,8 +63,6 @@ type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"]
 const JOINS_SINCE = 12;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
 const STORAGE_ERROR_SINCE = 4;
-/** Limit of the bytes by which conversion may grow the batches of one request. Further batches must be retried. */
-const MAX_GROWTH_BYTES = 128 * 1024 * 1024;
 
 /** One partition of a request. Once its reply has an error, later steps skip it. */
 interface Write {
@@ -263,11 +261,12 @@ class Production {
   #prepare(write: Write, admission: VerificationResult | null): void | Promise<void> {
     const target = this.#target(write);
     if (target === undefined || !this.#isAdmitted(write, target.topic, admission)) return;
-    if (this.#growthBytes > MAX_GROWTH_BYTES) {
+    const { batchThread, clock } = this.broker;
+    // Conversion may grow a request by the size of the largest batch. Further batches must be retried.
+    if (this.#growthBytes > batchThread.maxProducedBytes) {
       limitReached("the bound on recompressed batches");
       return this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
     }
-    const { batchThread, clock } = this.broker;
     const { records, reply } = write;
     const prepareParams = prepareParamsFor(target.topic, reply.index, {
       apiVersion: this.context.apiVersion,

@@ -131,3 +131,21 @@ Deno.test("Batches wait for the thread in turn; what nobody waits for any more i
     assert.deepEqual(await work.run("findByTime", [large, query]), found, "there is room again");
   });
 });
+
+Deno.test("Less memory lowers the limit of new batches, and not that of stored batches", async () => {
+  for (const [scale, maxBytes, hasThread] of [[1 / 32, 4 << 20, false], [1 / 16, 8 << 20, true]] as const) {
+    const work = new BatchThread({ module: MODULE, clock: systemClock, scale });
+    using _ = { [Symbol.dispose]: () => work.close() };
+    const [fitting, excessive] = [maxBytes - 100, maxBytes].map((bytes) =>
+      buildBatch({
+        compression: Compression.lz4,
+        records: [{ key: "k", value: new Uint8Array(bytes), timestamp: nowMs }],
+      })
+    );
+    const preparing = work.run("prepare", [fitting, preparation]);
+    assert.equal(preparing instanceof Promise, hasThread);
+    assert.equal((await preparing).kind, "valid");
+    assert.equal((await work.run("prepare", [excessive, preparation])).kind, "refused");
+    assert.ok(!(await work.run("summarize", [excessive]) instanceof RecordsFault));
+  }
+});
