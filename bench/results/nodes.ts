@@ -33,10 +33,13 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
         running.push({ column, label, probe: new Probe([...lab.inside, ...command, bootstrap, name, ...settings]) });
       }
     }
-    await Promise.all(running.map(({ probe }) => probe.catchUp()));
-    await Promise.all(running.map(({ probe }) => probe.warmUp()));
+    const catchUp = () => Promise.all(running.map(({ probe }) => probe.catchUp()));
+    await catchUp();
+    // Once more, for the records that the start has delayed.
+    await catchUp();
+    for (const { probe } of running) probe.forgetWaits();
     await event();
-    await Promise.all(running.map(({ probe }) => probe.catchUp()));
+    await catchUp();
     for (const { column, label, probe } of running) {
       probe.stop();
       for (const [operation, ms] of Object.entries(probe.longestMs)) {

@@ -53,10 +53,7 @@ export class Probe {
     return until(hasCaughtUp, command, PATIENCE_MS);
   }
 
-  /** Waits until the records that the start has delayed are through, and forgets their waits. */
-  async warmUp(): Promise<void> {
-    await this.catchUp();
-    await this.catchUp();
+  forgetWaits(): void {
     this.longestMs = { write: 0, read: 0 };
   }
 

@@ -33,6 +33,14 @@ func main() {
 	created, err := admin.CreateTopics(ctx, 12, -1, nil, names...)
 	check(err)
 	check(created.Error())
+	// Kafka creates the logs later, and franz-go gives up on a partition that stays unknown.
+	for {
+		check(ctx.Err())
+		time.Sleep(time.Second)
+		if ends, err := admin.ListEndOffsets(ctx, names...); err == nil && ends.Error() == nil && len(ends) == len(names) {
+			break
+		}
+	}
 	fmt.Println(strings.Join(names, " "))
 }
 
