@@ -15,59 +15,66 @@ const WATCH_MS = 55_000;
 export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
   if (!canRunLab()) throw new Error("this machine cannot run the lab");
   const commands = await buildProbes(brokers.folder("probes"));
-  await using lab = new KubeLab();
-  await installKaas(lab);
   const clients = CLIENTS.flatMap((client) => [
     { label: `${client}, defaults`, command: commands[client], settings: [] },
     { label: `${client}, short timeouts`, command: commands[client], settings: documentedSettings(client) },
   ]);
   const rows = new Rows();
+  const watch = () => pause(isSmall ? 0 : WATCH_MS);
 
-  /** Runs new clients through an event. `bootstraps` has a cluster's addresses for each column. */
-  async function measure(bootstraps: Record<string, string>, event: () => Promise<void>): Promise<void> {
-    const running: { column: string; label: string; probe: Probe }[] = [];
-    for (const [column, bootstrap] of Object.entries(bootstraps)) {
-      const names = await output(...lab.inside, ...commands.prepare, bootstrap, `${VICTIM}`, `${clients.length}`);
-      for (const [at, name] of names.split(" ").entries()) {
-        const { label, command, settings } = clients[at];
-        running.push({ column, label, probe: new Probe([...lab.inside, ...command, bootstrap, name, ...settings]) });
-      }
-    }
-    const catchUp = () => Promise.all(running.map(({ probe }) => probe.catchUp()));
+  /** Runs new clients through an event. */
+  async function measure(column: string, lab: KubeLab, bootstrap: string, event: () => Promise<void>): Promise<void> {
+    const names = await output(...lab.inside, ...commands.prepare, bootstrap, `${VICTIM}`, `${clients.length}`);
+    const probes = clients.map(({ command, settings }, at) =>
+      new Probe([...lab.inside, ...command, bootstrap, names.split(" ")[at], ...settings])
+    );
+    const catchUp = () => Promise.all(probes.map((probe) => probe.catchUp()));
     await catchUp();
     // Once more, for the records that the start has delayed.
     await catchUp();
-    for (const { probe } of running) probe.forgetWaits();
+    for (const probe of probes) probe.forgetWaits();
     await event();
     await catchUp();
-    for (const { column, label, probe } of running) {
+    for (const [at, probe] of probes.entries()) {
       probe.stop();
       for (const [operation, ms] of Object.entries(probe.longestMs)) {
-        rows.add(column, { name: `${label}: ${operation}`, unit: "s" }, Math.round(ms / 100) / 10);
+        rows.add(column, { name: `${clients[at].label}: ${operation}`, unit: "s" }, Math.round(ms / 100) / 10);
       }
     }
   }
 
-  await lab.kaas("topics create spread --partitions 12");
-  const untilSpread = () => lab.untilLed("spread", [4, 4, 4]);
-  await measure({ "Rolling restart": BOOTSTRAP }, () => lab.restartBrokers().then(untilSpread));
+  async function measureKaas(): Promise<void> {
+    await using lab = new KubeLab();
+    await installKaas(lab);
+    await lab.kaas("topics create spread --partitions 12");
+    const untilSpread = () => lab.untilLed("spread", [4, 4, 4]);
+    await measure("Rolling restart", lab, BOOTSTRAP, () => lab.restartBrokers().then(untilSpread));
+    const node = await lab.nodeOf(VICTIM);
+    await measure("Node cut off", lab, BOOTSTRAP, () => lab.run("cut", node).then(watch));
+    await lab.run("heal", node);
+    await untilSpread();
+    await measure("Node dies", lab, BOOTSTRAP, () => lab.run("off", node).then(watch));
+  }
 
-  const brokerNodes = await Array.fromAsync([0, 1, 2], (broker) => lab.nodeOf(broker));
-  const fail = (how: "cut" | "off") => lab.run(how, brokerNodes[VICTIM]).then(() => pause(isSmall ? 0 : WATCH_MS));
-  await measure({ "Node cut off": BOOTSTRAP }, () => fail("cut"));
-  await lab.run("heal", brokerNodes[VICTIM]);
+  async function measureKafka(): Promise<void> {
+    await using lab = new KubeLab();
+    await lab.up();
+    const brokerNodes = ["n1", "n2", "n3"];
+    const bootstrap = await startKafka(lab, tools, brokerNodes);
+    await measure("Node dies, Apache Kafka", lab, bootstrap, () => lab.run("off", brokerNodes[VICTIM]).then(watch));
+  }
 
-  const kafka = await startKafka(lab, tools, brokerNodes);
-  await untilSpread();
-  await measure({ "Node dies": BOOTSTRAP, "Node dies, Apache Kafka": kafka }, () => fail("off"));
+  // Both at once would overload a small machine.
+  await measureKaas();
+  await measureKafka();
   return {
     title: "Real nodes",
     note:
       `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/nodes/lab/README.md),
 and \`cache 30\` in CoreDNS. Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
 [short timeouts](../docs/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
-group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, runs as plain processes on
-the same nodes, and loses its broker at the same moment. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
+group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, and runs as plain processes on
+such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
     figures: rows.all,
   };
 };

@@ -21,7 +21,11 @@ const addresses: BrokerAddress[] = [
 function brokerThatKnows(place: PartitionLeadership | null): Broker {
   return {
     nodeId: 1,
-    cluster: { leadershipOf: () => place, addresses: (listener: string) => listener === "INSIDE" ? addresses : [] },
+    cluster: {
+      leadershipOf: () => place,
+      isListed: () => true,
+      addresses: (listener: string) => listener === "INSIDE" ? addresses : [],
+    },
     topics: { readable: { get: (name: string) => name === "t" ? { partitionCount: 3 } : undefined } },
   } as unknown as Broker;
 }
