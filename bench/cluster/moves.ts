@@ -10,10 +10,6 @@
 
 import { parseArgs } from "node:util";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
-import {
-  alterPartitionReassignmentsRequest,
-  alterPartitionReassignmentsResponse,
-} from "../../lib/protocol/messages/alter_partition_reassignments.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
@@ -21,6 +17,7 @@ import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { bootstrapOf, Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
+import { moveTo } from "../support/move_to.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
 import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
 
@@ -145,16 +142,6 @@ async function idle(members: readonly ClusterMember[], partitions: number): Prom
   const seconds = (performance.now() - began) / 1000;
   const shares = members.map(({ pid }, at) => (cpuSeconds(pid) - before[at]) / seconds * 100);
   return `${shares.map((share) => share.toFixed(1)).join(", ")} % of a core`;
-}
-
-async function moveTo({ port }: ClusterMember, topic: string, nodeId: number): Promise<void> {
-  using client = await RawClient.connect(port);
-  const { responses } = await client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
-    timeoutMs: 5000,
-    topics: [{ name: topic, partitions: [{ partitionIndex: 0, replicas: [nodeId] }] }],
-  });
-  const { errorCode, errorMessage } = responses[0].partitions[0];
-  if (errorCode !== 0) throw new Error(`${topic} cannot be moved: ${errorMessage}`);
 }
 
 /** One record to each of a broker's partitions. */

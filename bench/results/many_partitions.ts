@@ -7,6 +7,7 @@ import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { bootstrapOf, type ClusterMember, withBrokers } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
+import { moveTo } from "../support/move_to.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { cpuSeconds, output, pause } from "../support/tools.ts";
 import { KEYED } from "./keyed.ts";
@@ -78,10 +79,23 @@ export const large: Measure = async ({ brokers, isSmall }) => {
     add(`Memory, ${state}`, "MB", total(residentMb));
     add(`Idle file operations, ${state}`, "a second", await fileOperationRate(members, seconds / 3));
   };
+  const moves = async (partitions: number) => {
+    for (const target of [...members, ...members, ...members]) {
+      const seconds = await secondsOf(async () => {
+        await moveTo(target, "moved", target.nodeId);
+        while ((await leadersOf(target, "moved")).get(0) !== target.nodeId) await pause(5);
+        await writeToAll([target], "moved");
+      });
+      rows.add(KAAS, { name: "One move, to the first record", unit: "ms", partitions }, Math.round(1000 * seconds));
+    }
+  };
   try {
+    await createLedBy(members[2], "moved", 1);
+    await moves(1);
     add("Create", "s", await eachTopic((topic) => createTopic(members[0], topic, 1000)));
     add("First record in each", "s", await eachTopic((topic) => writeToAll(members, topic)));
     await idle("all open");
+    await moves(partitions);
     const [victim, ...others] = members;
     const lost = new Map<string, number[]>();
     for (const topic of topics) {
