@@ -6,6 +6,7 @@ import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import type { Connection } from "../../lib/network/server/connection.ts";
 import { Accounts } from "../../lib/security/authentication/accounts.ts";
 import { ConnectionLogin, type ListenerLogins } from "../../lib/security/authentication/connection_login.ts";
+import { FailedLogins, TooManyFailures } from "../../lib/security/authentication/failed_logins.ts";
 import { PendingLogins } from "../../lib/security/authentication/pending_logins.ts";
 import { UserStore } from "../../lib/security/authentication/user_store.ts";
 import { saslPrep } from "../../lib/security/sasl/scram.ts";
@@ -42,6 +43,24 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   assert.deepEqual(outcomes, expected);
   leaving.abort();
   await Promise.all(flood);
+});
+
+Deno.test("A right password does not overtake the guesses before it, which would then cost nothing", async () => {
+  const accounts = noAccounts();
+  const clock = new SimulatedClock();
+  const failures = new FailedLogins(clock, 1);
+  const checks: Promise<unknown>[] = [];
+  const guess = (password: string) => {
+    const applicant = { clientHost: "a", user: "alice", claim: password };
+    const check = accounts.checkPassword("alice", password, ["30"], applicant);
+    checks.push(check);
+    return failures.attempt(applicant, () => check).catch((error) => error);
+  };
+  const outcomes = Array.from({ length: 31 }, (_, at) => guess(`${at}`));
+  await Promise.allSettled(checks);
+  await yieldToEventLoop();
+  clock.advance(5000);
+  assert.ok(await outcomes[30] instanceof TooManyFailures);
 });
 
 Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {

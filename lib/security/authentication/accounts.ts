@@ -117,6 +117,8 @@ export class Accounts {
     if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
     const hashed = (text: string) => digest("SCRAM-SHA-256", text);
     if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {
+      // Earlier guesses must count as failures first, or a burst of any size would get a verdict on its right guess.
+      if (this.#hashes.isBusy(applicant.clientHost)) await this.#hash(() => Promise.resolve(), applicant);
       return { principal: userPrincipal(name) };
     }
     const strong = this.user("SCRAM-SHA-512", name);
