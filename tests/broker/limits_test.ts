@@ -9,7 +9,7 @@ import { deleteGroupsRequest } from "../../lib/protocol/messages/delete_groups.t
 import { offsetFetchRequest, offsetFetchResponse } from "../../lib/protocol/messages/offset_fetch.ts";
 import { Compression } from "../../lib/protocol/records/batch.ts";
 import { steadyClock } from "../support/brokers/steady_clock.ts";
-import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
+import { batchOf, WireBroker, WireClient } from "../support/brokers/wire_broker.ts";
 import { LooseClient } from "../support/clients/loose_client.ts";
 import { Queue, Sharer } from "../support/groups/share_client.ts";
 import { JOINING_THREAD, topologyOf } from "../support/groups/streams_group_world.ts";
@@ -97,6 +97,21 @@ Deno.test("At a limit", async (t) => {
       return replies.some(({ errorCode }) => errorCode === ErrorCode.REQUEST_TIMED_OUT);
     }, "two batches at once");
     for (const client of clients) assert.equal((await wire.produce("t", batch, { client })).errorCode, 0);
+  });
+  await t.step("so are a search by time and the fetch of an old consumer", async () => {
+    await wire.createTopic("packed");
+    await wire.append("packed", batchOf(["x".repeat(20_000_000)], { compression: Compression.gzip }));
+    using _ = fill(decompression);
+    const clients = [wire, new WireClient(await wire.connect())];
+    const cases = [
+      [ErrorCode.LEADER_NOT_AVAILABLE, (one: WireClient) => one.listOffset("packed", 1)],
+      [ErrorCode.NOT_LEADER_OR_FOLLOWER, (one: WireClient) => one.fetch("packed", 0, { version: 3 })],
+    ] as const;
+    for (const [refusal, ask] of cases) {
+      const codeFor = async (one: WireClient) => (await ask(one)).errorCode;
+      await until(async () => (await Promise.all(clients.map(codeFor))).includes(refusal), "two requests at once");
+      for (const one of clients) assert.equal(await codeFor(one), ErrorCode.NONE);
+    }
   });
   await t.step("fixed bounds and quotas are reported", async () => {
     const topology = topologyOf(...new Array(1001).fill({}));

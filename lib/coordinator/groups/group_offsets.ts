@@ -234,8 +234,9 @@ export class GroupOffsets {
     const nowMs = this.#clock.monotonicMs();
     const retentionMs = this.#settings().offsetRetentionMs;
     const removals = [this.#save(this.#registry.producers.expire())];
-    const isDue = ({ visible, departures }: IdleGroup) =>
-      visible.isEmpty || visible.all().some((one) => departures.expiryOf(one, retentionMs, false) <= nowMs);
+    const isDue = ({ type, visible, departures }: IdleGroup) =>
+      type !== "share" &&
+      (visible.isEmpty || visible.all().some((one) => departures.expiryOf(one, retentionMs, false) <= nowMs));
     for (const entry of this.#registry.all(isDue)) {
       const { group, offsets, departures } = entry;
       // A share group has its progress at the partitions, and lasts until it is deleted.

@@ -405,6 +405,7 @@ export class GroupRegistry {
       else Object.assign(entry.group, stored.group);
       entry.isSaved = true;
     }
+    if (entry.group.type !== "classic") entry.group.restored();
     this.#shrinkLater(entry);
     return entry;
   }

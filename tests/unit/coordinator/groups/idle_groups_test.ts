@@ -5,6 +5,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
 import { beat, described, join } from "../../../support/groups/consumer_group_world.ts";
 import { GroupWorld } from "../../../support/groups/group_world.ts";
+import { ToyThread } from "../../../support/groups/streams_group_world.ts";
 
 async function useOtherGroups(world: GroupWorld): Promise<void> {
   for (let at = 0; at < 40; at++) await world.commit(`other-${at}`, { 0: 1 });
@@ -57,4 +58,21 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   assert.equal(world.committed("idle-1"), 2);
   await world.stop();
   assert.equal(world.memory.usedBytes, 0);
+});
+
+Deno.test("An idle streams group keeps its epoch and its subtopologies", async () => {
+  const world = await GroupWorld.start();
+  for (const topic of ["t", "log"]) world.topics.set(topic, 2);
+  const thread = new ToyThread(world, "a");
+  await thread.beat();
+  await thread.beat({ memberEpoch: -1 });
+  const view = () => {
+    const group = world.groups.find("streams", "g");
+    assert.ok("configured" in group);
+    return [group.epoch, group.configured];
+  };
+  const before = view();
+  await useOtherGroups(world);
+  assert.deepEqual(view(), before);
+  await world.stop();
 });
