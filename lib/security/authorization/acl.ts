@@ -61,6 +61,7 @@ export function operationBits(...operations: AclOperation[]): number {
 
 /** Returns the name in a table of codes that `text` spells, ignoring case, `_` and `-`. */
 export function parseCodeName<Name extends string>(codes: Record<Name, number>, text: string): Name | undefined {
+  if (Object.hasOwn(codes, text)) return text as Name;
   const plain = text.replace(/[_-]/g, "").toLowerCase();
   return (Object.keys(codes) as Name[]).find((name) => name.toLowerCase() === plain);
 }

@@ -86,7 +86,7 @@ export class AclStore {
   alter(alter: (present: readonly Acl[]) => readonly Acl[]): Promise<Refusal | null> {
     return this.#file.alter((file) => ({
       ...file,
-      acls: [...entriesOf(distinct(alter(this.#acls))), ...(file.acls ?? []).flatMap(foreignPart)],
+      acls: [...entriesOf(alter(this.#acls)), ...(file.acls ?? []).flatMap(foreignPart)],
     }));
   }
 
@@ -107,12 +107,13 @@ function distinct(acls: readonly Acl[]): Acl[] {
 function entriesOf(acls: readonly Acl[]): StoredAcl[] {
   return Array.from(Map.groupBy(acls, (acl) => aclKey({ ...acl, operation: "All" })).values(), (same) => {
     const { principal, host, type, name, patternType, permission } = same[0];
-    const operations = same.map(({ operation }) => operation);
+    const operations = [...new Set(same.map(({ operation }) => operation))];
     return { principal, host, resource: { type, name, patternType }, operations, permission };
   });
 }
 
-function aclOf({ resource, ...entry }: StoredAcl, operationName: string): Acl | null {
+function aclOf(entry: StoredAcl, operationName: string): Acl | null {
+  const { resource } = entry;
   const type = parseCodeName(resourceCodes, resource.type);
   const patternType = parseCodeName(patternCodes, (resource.patternType || "literal").replace(/^prefixed$/i, "prefix"));
   const operation = parseCodeName(operationCodes, operationName);

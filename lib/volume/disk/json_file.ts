@@ -106,9 +106,11 @@ export class JsonFile<T> {
     return content.value ?? null;
   }
 
-  /** Replaces the content; durable when it resolves. Reading that content back returns `value` itself. */
-  async write(fence: FileReplacer, value: T): Promise<void> {
-    const files = this.replacements(value);
+  /**
+   * Replaces the content; durable when it resolves. Reading that content back returns `value` itself.
+   * @param files the {@link replacements} of `value`, if the caller has encoded them already
+   */
+  async write(fence: FileReplacer, value: T, files = this.replacements(value)): Promise<void> {
     const version = this.#writing = { bytes: files[0].bytes, value };
     await fence.replace(files).finally(() => this.#writing = null);
     this.#last = version;

@@ -139,14 +139,14 @@ export class StateFile<T extends object> {
         const present = await this.#read();
         const value = alter(present);
         if (isRefusal(value)) return value;
-        const sizeOf = (content: T) => this.#file.replacements(content)[0].bytes.length;
-        const size = sizeOf(value);
+        const files = this.#file.replacements(value);
+        const size = files[0].bytes.length;
         const maxBytes = this.format.isLarge ? MAX_LARGE_BYTES : MAX_BYTES;
-        if (size > maxBytes && size > sizeOf(present)) {
+        if (size > maxBytes && size > this.#file.replacements(present)[0].bytes.length) {
           limitReached(`the bound on ${this.format.name}`);
           return refuse(ErrorCode.POLICY_VIOLATION, `${this.format.name} would be larger than ${maxBytes >> 20} MiB`);
         }
-        await this.#file.write(fence, value);
+        await this.#file.write(fence, value, files);
         this.#setLost(false);
         this.#use(value, true);
         this.options.notifier?.announceStateChange();
