@@ -24,6 +24,13 @@ export function placeholdersIn(value: string, isSecret: boolean): string[] {
   return (value.match(PLACEHOLDER) ?? []).filter((one) => isSecret || one.includes(":"));
 }
 
+/** Returns whether a whole value is `${NAME}`, or a placeholder for a provider with a usual name. */
+export function isUsualPlaceholder(value: string): boolean {
+  const [, name, rest] = /^\$\{([^:]*)(:.*)?\}$/s.exec(value) ?? [];
+  // `${NAME:-default}` and its like are left by a shell that did not run.
+  return name !== undefined && (rest === undefined || USUAL_NAME.test(name) || /^:[-=?+]/.test(rest));
+}
+
 export interface ProviderSources {
   readonly environment: Readonly<Record<string, string>>;
   readonly readTextFile: (path: string) => Promise<string>;

@@ -1,6 +1,7 @@
 /** What passwords can cost before they are known to be right. */
 
 import assert from "node:assert/strict";
+import { storePassword, type Users } from "../../lib/admin/operations/users.ts";
 import { yieldToEventLoop } from "../../lib/base/clock.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import type { Connection } from "../../lib/network/server/connection.ts";
@@ -178,4 +179,12 @@ Deno.test("A large token that finds no memory waits, and that is reported", () =
   assert.deepEqual(events.splice(0), ["the bound on large log-in messages"]);
   pending.delete(clients[0]);
   assert.deepEqual(events, ["granted"]);
+});
+
+Deno.test("A user's password may look like a placeholder, but not like a usual placeholder", async () => {
+  const users = { alter: () => Promise.resolve() } as unknown as Users;
+  await storePassword(users, "alice", "${a:b}");
+  for (const password of ["${PASSWORD}", "${PASSWORD:-x}", "${env:PASSWORD}"]) {
+    await assert.rejects(storePassword(users, "alice", password), /placeholder/);
+  }
 });

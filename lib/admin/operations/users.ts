@@ -2,6 +2,7 @@
 
 import { CommandFailure, UsageError } from "../../base/command_errors.ts";
 import { ErrorCode } from "../../base/errors.ts";
+import { isUsualPlaceholder } from "../../config/config_providers.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import {
@@ -36,7 +37,7 @@ export interface Users {
 /** Sets a password for all SCRAM mechanisms. @throws {UsageError | CommandFailure} */
 export async function storePassword(users: Users, user: string, password: string): Promise<void> {
   if (password === "") throw new UsageError(["the password is empty"]);
-  if (/^\$\{.*\}$/.test(password)) throw new UsageError(["the password is a placeholder that was not filled in"]);
+  if (isUsualPlaceholder(password)) throw new UsageError(["the password is a placeholder that was not filled in"]);
   if (saslPrep(password) !== password) {
     throw new UsageError(["the password has characters that only some clients normalize (SASLprep); choose another"]);
   }
