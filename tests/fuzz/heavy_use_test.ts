@@ -309,8 +309,8 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
   await t.step("test runs leave their groups behind", async () => {
     await spread(isSoak ? 200_000 : 40_000, 200, (client, at) => commit(client, `test-${at}`, 1));
   });
-  await t.step("a mirror copies 300,000 offsets", async () => {
-    await spread(3000, 20, (client, at) => commit(client, `mirrored-${at}`, PARTITIONS));
+  await t.step("a week of jobs leaves up to two million offsets", async () => {
+    await spread(isSoak ? 20_000 : 3000, 20, (client, at) => commit(client, `job-${at}`, PARTITIONS));
   });
   await t.step("a monitor asks for the offsets of 30,000 groups at once", async () => {
     await admin.grant({ principal: "User:app", type: "group", name: "*", operation: "Describe" });

@@ -156,6 +156,7 @@ export class GroupLag {
     let room = config.get("metrics.max.group.offsets");
     for (const { groupId, type } of all) {
       if (room === 0) break;
+      if ((this.#offsetsOf(groupId)?.size ?? 0) > room) continue;
       const positions: readonly Position[] = type === "share"
         ? await this.#startOffsets(groupId)
         : this.#offsetsOf(groupId)?.all() ?? [];

@@ -96,11 +96,12 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
   #batchFor({ offset, maxBytes, minOneBatch }: ReadRequest): Uint8Array {
     const { feed } = this.journal;
     const first = feed.indexOf(offset);
-    const baseOffset = feed.records[first]?.offset;
+    if (first === feed.records.length) return new Uint8Array(0);
+    const baseOffset = feed.records.at(first).offset;
     const records: RecordInput[] = [];
     let room = maxBytes - HEADER_BYTES;
     for (let at = first; at < feed.records.length && this.#bytesSinceYield < SLICE_BYTES; at++) {
-      const entry = feed.records[at];
+      const entry = feed.records.at(at);
       const offsetDelta = entry.offset - baseOffset;
       if (offsetDelta > MAX_OFFSET_DELTA) break;
       const { key, value } = offsetsTopicRecord(entry);
@@ -115,13 +116,20 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
   }
 
   offsetForTimestamp(timestampMs: Int64): Promise<FoundRecord | null> {
-    const found = this.journal.feed.records.find(({ timestamp }) => timestamp >= timestampMs);
-    if (found === undefined) return Promise.resolve(null);
-    return Promise.resolve({ offset: found.offset, timestamp: found.timestamp, leaderEpoch: this.leaderEpoch });
+    const { records } = this.journal.feed;
+    for (let at = 0; at < records.length; at++) {
+      if (records.timestampAt(at) < timestampMs) continue;
+      const { offset, timestamp } = records.at(at);
+      return Promise.resolve({ offset, timestamp, leaderEpoch: this.leaderEpoch });
+    }
+    return Promise.resolve(null);
   }
 
   maxTimestamp(): Promise<FoundRecord | null> {
-    return this.offsetForTimestamp(this.journal.feed.records.reduce((max, one) => Math.max(max, one.timestamp), 0));
+    const { records } = this.journal.feed;
+    let newestMs = 0;
+    for (let at = 0; at < records.length; at++) newestMs = Math.max(newestMs, records.timestampAt(at));
+    return this.offsetForTimestamp(newestMs);
   }
 
   /** A takeover never truncates the feed, so every epoch ends at the high watermark. */

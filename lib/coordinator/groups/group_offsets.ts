@@ -196,9 +196,12 @@ export class GroupOffsets {
       ? topicsIn(group.protocolType, group.elected)
       : subscriptionsOf(group);
     const isInUse = (topic: string) => subscribed === "all" || subscribed.has(topic);
-    const unused = partitions.filter(({ topic }) => !isInUse(topic));
+    const unused = Map.groupBy(partitions.filter(({ topic }) => !isInUse(topic)), ({ topic }) => topic);
     const select: OffsetSelector = (offsets) =>
-      Array.from(new Set(unused.flatMap(({ topic, partition }) => offsets.get(topic, partition) ?? [])));
+      [...unused].flatMap(([topic, named]) => {
+        const indexes = new Set(named.map(({ partition }) => partition));
+        return [...indexes].flatMap((index) => offsets.get(topic, index) ?? []);
+      });
     const code = await this.#delete(entry, select, partitions.length * OFFSET_BYTES);
     if (code !== ErrorCode.NONE) return code;
     return partitions.map(({ topic }) => isInUse(topic) ? ErrorCode.GROUP_SUBSCRIBED_TO_TOPIC : ErrorCode.NONE);

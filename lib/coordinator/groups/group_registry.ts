@@ -14,7 +14,7 @@
  */
 
 import { limitReached, NO_CLIENT, runAsClient } from "../../base/client.ts";
-import type { Clock, Random, Timer } from "../../base/clock.ts";
+import { type Clock, type Random, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
 import { MalformedFrame } from "../../protocol/malformed_frame.ts";
@@ -93,6 +93,8 @@ const IDLE_GROUP_BYTES = 1024;
 const WHOLE_IDLE_GROUPS = 32;
 /** A larger group, such as one with a large topology, would take long to restore. */
 const MAX_RESTORED_BYTES = 16 * 1024;
+/** The event loop runs whenever so many entries have been loaded. */
+const LOADED_AT_ONCE = 4096;
 
 /** The in-memory groups of one shard, backed by its journal. */
 export class GroupRegistry {
@@ -176,10 +178,12 @@ export class GroupRegistry {
       const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, wallMs });
       this.#journal = journal;
       const memberships = new Map<string, StoredMembership>();
-      const nowMs = this.#options.clock.monotonicMs();
+      const classicGroups = new Map<string, StoredGroup>();
+      let count = 0;
       for (const entry of journal.entries()) {
+        if (++count % LOADED_AT_ONCE === 0) await yieldToEventLoop();
         const stored = this.#read(entry);
-        if (stored?.kind === "group") this.#restoreClassic(stored.groupId, stored.group, nowMs);
+        if (stored?.kind === "group") classicGroups.set(stored.groupId, stored.group);
         else if (stored?.kind === "offset" || stored?.kind === "pending-offset") this.#restoreOffset(stored);
         else if (stored?.kind === "departures") this.getOrCreate(stored.groupId).departures.restore(stored.leftAtMs);
         else if (stored !== null) {
@@ -188,6 +192,9 @@ export class GroupRegistry {
           memberships.get(key)!.add(stored);
         }
       }
+      // The sessions of members begin when their heartbeats can be served.
+      const nowMs = this.#options.clock.monotonicMs();
+      for (const [groupId, stored] of classicGroups) this.#restoreClassic(groupId, stored, nowMs);
       for (const stored of memberships.values()) this.#restoreMembership(stored, nowMs);
       this.#refusal = ErrorCode.NONE;
       for (const entry of this.all()) {

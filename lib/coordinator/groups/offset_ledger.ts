@@ -6,6 +6,7 @@
  * - a change is decided against all earlier changes, durable or not, but readers see it only once it is durable.
  */
 
+import { Buffer } from "node:buffer";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
 import { CommittedOffsets, isOlder, memoryOfOffset, type PartitionOffset } from "./offsets.ts";
@@ -36,7 +37,7 @@ export class OffsetLedger {
   constructor(
     readonly groupId: string,
     private readonly resized: () => void = () => {},
-    readonly visible = new CommittedOffsets(),
+    readonly visible = new CommittedOffsets({ isPacked: true }),
   ) {}
 
   get isEmpty(): boolean {
@@ -50,7 +51,8 @@ export class OffsetLedger {
 
   /** The approximate memory of all stages. */
   get bytes(): number {
-    return this.#stages().reduce((sum, { bytes, size }) => sum + bytes + 2 * size * this.groupId.length, 0);
+    const idBytes = Buffer.byteLength(this.groupId);
+    return this.#stages().reduce((sum, { bytes, size }) => sum + bytes + size * idBytes, 0);
   }
 
   /** Returns by how much these offsets would raise {@link bytes} for good, or until their transaction ends. */
@@ -80,7 +82,7 @@ export class OffsetLedger {
 
   /** Returns the topics that have offsets in any stage. */
   topics(): Set<string> {
-    return new Set(this.#stages().flatMap((offsets) => Array.from(offsets.topics(), ([topic]) => topic)));
+    return new Set(this.#stages().flatMap((offsets) => offsets.topics()));
   }
 
   hasTopic(topic: string): boolean {

@@ -6,21 +6,9 @@
  * all earlier values of its key.
  */
 
-/** A journal entry as it was written. */
-export interface JournalRecord {
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | null;
-  /** The record's position in the feed. Meaningless for entries that are not part of it. */
-  readonly offset: number;
-  /** Wall-clock ms; −1 if unknown. */
-  readonly timestamp: number;
-  /** Whether a later entry has the same key. */
-  isReplaced: boolean;
-  /** The length of key and value, if reading those makes copies. Never set for a tombstone. */
-  readonly packedBytes?: number;
-}
+import { type JournalRecord, PackedRecords } from "./packed_records.ts";
 
-/** Approximate memory of a record, excluding key and value. */
+/** What a record counts towards the bounds below, excluding key and value. */
 const RECORD_BYTES = 256;
 /** Replaced values are kept within this distance from the end, so that a reader that keeps up sees every change. */
 const RECENT_BYTES = 512 * 1024;
@@ -29,29 +17,45 @@ const TOMBSTONE_BYTES = 8 * 1024 * 1024;
 
 /** The feed of one journal. */
 export class ChangeFeed {
-  #records: JournalRecord[] = [];
+  #records = new PackedRecords();
   #compactAtBytes = 2 * RECENT_BYTES;
   /** The size of all keys and values that were ever added, for measuring growth. */
   addedBytes = 0;
   #heldBytes = 0;
 
-  /** Oldest first. */
-  get records(): readonly JournalRecord[] {
+  /** Oldest first. Indexes change with the next {@link add}. */
+  get records(): Pick<PackedRecords, "length" | "at" | "timestampAt"> {
     return this.#records;
   }
 
   /** The offset after the last record. */
   get endOffset(): number {
-    return (this.#records.at(-1)?.offset ?? -1) + 1;
+    const { length } = this.#records;
+    return length === 0 ? 0 : this.#records.offsetAt(length - 1) + 1;
   }
 
-  /** Adds a record whose offset is at least {@link endOffset}. */
-  add(record: JournalRecord): void {
-    const bytes = memoryOf(record);
-    this.#records.push(record);
-    this.addedBytes += bytes - RECORD_BYTES;
-    this.#heldBytes += bytes;
-    if (this.#heldBytes > this.#compactAtBytes) this.compact();
+  /** Adds a record whose offset is at least {@link endOffset}. Returns the length of the live record that it replaces. */
+  add(record: JournalRecord): number | undefined {
+    const records = this.#records;
+    const replaced = records.push(record);
+    this.addedBytes += lengthOf(record);
+    this.#heldBytes += RECORD_BYTES + lengthOf(record);
+    if (this.#heldBytes > this.#compactAtBytes) this.#compact();
+    return replaced < 0 || records.isTombstone(replaced) ? undefined : records.bytesAt(replaced);
+  }
+
+  /** Returns the live record of a key. */
+  get(key: Uint8Array): JournalRecord | undefined {
+    const index = this.#records.lastIndexOf(key);
+    return index < 0 || this.#records.isTombstone(index) ? undefined : this.#records.at(index);
+  }
+
+  /** Returns the live records. */
+  *values(): Iterable<JournalRecord> {
+    const records = this.#records;
+    for (let index = 0; index < records.length; index++) {
+      if (!records.isReplaced(index) && !records.isTombstone(index)) yield records.at(index);
+    }
   }
 
   /** Returns the index in {@link records} of the first record at or after `offset`. */
@@ -60,33 +64,48 @@ export class ChangeFeed {
     let high = this.#records.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if (this.#records[middle].offset < offset) low = middle + 1;
+      if (this.#records.offsetAt(middle) < offset) low = middle + 1;
       else high = middle;
     }
     return low;
   }
 
-  /** Drops the replaced values and tombstones that exceed their bounds. */
-  compact(): void {
-    let heldBytes = 0;
-    let tombstoneBytes = 0;
-    this.#records = this.#records.toReversed().filter((record) => {
-      const isTombstone = record.packedBytes === undefined && record.value === null;
-      const isKept = isTombstone ? tombstoneBytes < TOMBSTONE_BYTES : !record.isReplaced || heldBytes < RECENT_BYTES;
-      if (isKept) heldBytes += memoryOf(record);
-      if (isTombstone) tombstoneBytes += memoryOf(record);
-      return isKept;
-    }).reverse();
+  /** Returns the records that a compaction would keep now. Later changes do not show in the result. */
+  snapshot(): Iterable<JournalRecord> {
+    const records = this.#records;
+    const { indexes } = this.#retained();
+    return { [Symbol.iterator]: () => indexes.values().map((index) => records.at(index)) };
+  }
+
+  #compact(): void {
+    const { indexes, heldBytes } = this.#retained();
+    if (indexes.length < this.#records.length) this.#records = this.#records.select(indexes);
     this.#heldBytes = heldBytes;
     this.#compactAtBytes = 1.5 * heldBytes + RECENT_BYTES;
+  }
+
+  /** Selects all but the replaced values and tombstones that exceed their bounds. */
+  #retained(): { indexes: number[]; heldBytes: number } {
+    const records = this.#records;
+    const indexes: number[] = [];
+    let heldBytes = 0;
+    let tombstoneBytes = 0;
+    for (let index = records.length - 1; index >= 0; index--) {
+      const isTombstone = records.isTombstone(index);
+      const isKept = isTombstone
+        ? tombstoneBytes < TOMBSTONE_BYTES
+        : !records.isReplaced(index) || heldBytes < RECENT_BYTES;
+      if (!isKept) continue;
+      const bytes = RECORD_BYTES + records.bytesAt(index);
+      indexes.push(index);
+      heldBytes += bytes;
+      if (isTombstone) tombstoneBytes += bytes;
+    }
+    return { indexes: indexes.reverse(), heldBytes };
   }
 }
 
 /** Returns the bytes of key and value. */
-export function lengthOf(record: JournalRecord): number {
-  return record.packedBytes ?? record.key.length + (record.value?.length ?? 0);
-}
-
-function memoryOf(record: JournalRecord): number {
-  return RECORD_BYTES + lengthOf(record);
+export function lengthOf({ key, value }: JournalRecord): number {
+  return key.length + (value?.length ?? 0);
 }

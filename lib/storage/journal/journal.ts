@@ -22,7 +22,7 @@ import { concatenate } from "../../protocol/records/concatenate.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { Witness } from "../../volume/state/witness.ts";
-import type { ChangeFeed, JournalRecord } from "./change_feed.ts";
+import type { ChangeFeed } from "./change_feed.ts";
 import {
   batchesOf,
   createJournalFiles,
@@ -40,6 +40,7 @@ import {
   writeJournal,
 } from "./journal_files.ts";
 import type { FeedFilter, JournalState } from "./journal_state.ts";
+import type { JournalRecord } from "./packed_records.ts";
 
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
@@ -158,7 +159,7 @@ export class Journal {
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: ${repairAdviceAt(folder)}`);
       }
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
-      const log = await createJournalFiles(writer, options, sequence, snapshotOf(live.snapshot(), epoch));
+      const log = await createJournalFiles(writer, options, sequence, await snapshotOf(live.snapshot(), epoch));
       await removeObsoleteFiles(writer, options, sequence);
       for (const path of damaged) options.onRepaired?.(path);
       return new Journal(writer, options, live, sequence, log);
@@ -213,10 +214,11 @@ export class Journal {
     this.#gate.hold(released);
     const { epoch } = this.#options;
     const records = this.#live.snapshot();
+    const isEmpty = this.#live.size === 0 && this.feed.endOffset === 0;
     return {
       version: `${epoch} ${this.#appliedCount}`,
       async save(disk, folder) {
-        if (records.length === 0) return;
+        if (isEmpty) return;
         await disk.makeFolder(folder, { parents: false });
         await writeJournal({ disk, folder, epoch }, records);
       },
@@ -291,7 +293,7 @@ export class Journal {
       const limit = entries.length + ROUND_ENTRIES;
       for (let next = source.next(); !next.done; next = source.next()) {
         const { key, value } = next.value;
-        entries.push({ key, value, offset: endOffset + entries.length, timestamp, isReplaced: false });
+        entries.push({ key, value, offset: endOffset + entries.length, timestamp });
         if (entries.length === limit) return { entries, finished };
       }
     }
@@ -306,7 +308,7 @@ export class Journal {
   /** Switches to a new snapshot and log. If disk space is short, retries once the log has doubled. */
   async #compact(): Promise<void> {
     const { disk, folder, epoch } = this.#options;
-    const bytes = snapshotOf(this.#live.snapshot(), epoch);
+    const bytes = await snapshotOf(this.#live.snapshot(), epoch);
     const { freeBytes } = await disk.space(folder);
     if (freeBytes < 3 * bytes.length) {
       this.#nextTryBytes = 2 * this.#logBytes;

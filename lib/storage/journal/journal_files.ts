@@ -16,6 +16,7 @@
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
+import { yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { isTemporaryName } from "../../partition_state.ts";
 import {
@@ -35,8 +36,8 @@ import { readIfExists, replaceFiles, type Replacement } from "../../volume/disk/
 import { type Disk, type FileHandle, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import type { JournalRecord } from "./change_feed.ts";
 import { bytesOf, type FeedFilter, JournalState } from "./journal_state.ts";
+import type { JournalRecord } from "./packed_records.ts";
 
 /** A key and its value, or null for a tombstone. */
 export interface KeyValue {
@@ -95,7 +96,7 @@ export interface JournalLocation {
 
 /** Offsets have no checksum. An offset above this limit is damaged. */
 const MAX_OFFSET = 2 ** 52;
-/** A batch is closed once it reaches this size. */
+/** A batch is closed once it reaches this size. The event loop runs whenever so much has been encoded or replayed. */
 const MAX_BATCH_BYTES = 512 * 1024;
 
 interface FileName {
@@ -171,10 +172,10 @@ export function createJournalFiles(
 /** Writes a whole journal into a folder that nobody serves yet; durable when it resolves. @throws {DiskError} */
 export async function writeJournal(
   location: JournalLocation & { readonly disk: Disk },
-  records: readonly JournalRecord[],
+  records: Iterable<JournalRecord>,
 ): Promise<void> {
   const { disk, folder, epoch } = location;
-  await (await createJournalFiles(directWriter(disk, folder), location, 1, snapshotOf(records, epoch))).close();
+  await (await createJournalFiles(directWriter(disk, folder), location, 1, await snapshotOf(records, epoch))).close();
 }
 
 /** Removes the files made obsolete by this snapshot. Failed removals are retried next time. */
@@ -192,24 +193,28 @@ export async function removeObsoleteFiles(
 }
 
 /** Encodes a snapshot. A final empty batch marks it as complete. */
-export function snapshotOf(records: readonly JournalRecord[], epoch: number): Uint8Array {
-  const end = buildBatch({ records: [], baseOffset: records.length, leaderEpoch: epoch });
-  return concatenate([...batchesOf(records, epoch), end]);
+export async function snapshotOf(records: Iterable<JournalRecord>, epoch: number): Promise<Uint8Array> {
+  const batches: Uint8Array[] = [];
+  for (const batch of batchesOf(records, epoch)) if (batches.push(batch) > 1) await yieldToEventLoop();
+  const count = batches.reduce((sum, batch) => sum + recordsCount(batch), 0);
+  return concatenate([...batches, buildBatch({ records: [], baseOffset: count, leaderEpoch: epoch })]);
 }
 
 /** Encodes records with increasing offsets as batches. The first one gets `mark`. */
 export function* batchesOf(
-  all: readonly JournalRecord[],
+  all: Iterable<JournalRecord>,
   leaderEpoch: number,
   mark = NO_PRODUCER_ID,
 ): Generator<Uint8Array> {
-  for (let at = 0; at < all.length; mark = NO_PRODUCER_ID) {
-    const baseOffset = all[at].offset;
+  const source = all[Symbol.iterator]();
+  for (let next = source.next(); !next.done; mark = NO_PRODUCER_ID) {
+    const baseOffset = next.value.offset;
     const records: RecordInput[] = [];
-    for (let bytes = 0; at < all.length && bytes < MAX_BATCH_BYTES; bytes += bytesOf(all[at++])) {
-      const { key, value, timestamp, offset } = all[at];
+    for (let bytes = 0; !next.done && bytes < MAX_BATCH_BYTES; next = source.next()) {
+      const { key, value, timestamp, offset } = next.value;
       if (offset - baseOffset > MAX_OFFSET_DELTA) break;
       records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
+      bytes += bytesOf(next.value);
     }
     yield buildBatch({ records, baseOffset, leaderEpoch, producerId: mark });
   }
@@ -235,31 +240,31 @@ export async function readState(
   const path = `${folder}/${newest}`;
   const read = (kind: string) => readIfExists(disk, `${path}.${kind}`);
   const damaged: string[] = [];
-  let snapshot = decodeSnapshot(await read("snapshot"), isInFeed);
+  let snapshot = await decodeSnapshot(await read("snapshot"), isInFeed);
   if (!snapshot?.isWhole) {
-    const copy = decodeSnapshot(await read("copy"), isInFeed);
+    const copy = await decodeSnapshot(await read("copy"), isInFeed);
     if (snapshot !== null || copy === null) damaged.push(`${path}.snapshot`);
     if (copy?.isWhole === false) damaged.push(`${path}.copy`);
     if (copy !== null && copy.live.size >= (snapshot?.live.size ?? 0)) snapshot = copy;
   }
   const live = snapshot?.live ?? new JournalState(isInFeed);
   const log = await read("log");
-  const isLogDamaged = log === null || replayLog(log, live, syncedBytes) === "damaged";
+  const isLogDamaged = log === null || await replayLog(log, live, syncedBytes) === "damaged";
   if (isLogDamaged) damaged.push(`${path}.log`);
   if (snapshot?.isWhole && !isLogDamaged) return { live, damaged, consent: null };
   return { live, damaged, consent: { path: `${path}.salvage`, isGiven: await read("salvage") !== null } };
 }
 
-function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
+async function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   if (bytes === null) return null;
   const live = new JournalState(isInFeed);
   const last = bytes.length - HEADER_BYTES;
-  return { live, isWhole: replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
+  return { live, isWhole: await replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
 }
 
 /** Applies what is readable of a log. An unfinished last write is not damage. */
-function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): "whole" | "damaged" {
-  const end = replay(bytes, live);
+async function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): Promise<"whole" | "damaged"> {
+  const end = await replay(bytes, live);
   // If the empty batch is damaged, the first write behind that batch shows the mark.
   if (end === 0 && bytes.length < 2 * HEADER_BYTES) return "damaged";
   const mark = producerId(bytes, end === 0 ? HEADER_BYTES : 0);
@@ -267,13 +272,13 @@ function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): 
   for (let at = end + 1; at + HEADER_BYTES <= bytes.length; at++) {
     if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
     outcome = "damaged";
-    at = replay(bytes, live, at);
+    at = await replay(bytes, live, at);
   }
   return outcome;
 }
 
 /** Applies the intact batches from position `at` on. Returns the position after them. */
-function replay(bytes: Uint8Array, live: JournalState, at = 0): number {
+async function replay(bytes: Uint8Array, live: JournalState, at = 0): Promise<number> {
   while (at < bytes.length && checkBatch(bytes, at) === "whole") {
     const end = at + sizeInBytes(bytes, at);
     const records = recordsOf(bytes.subarray(at, end));
@@ -281,14 +286,14 @@ function replay(bytes: Uint8Array, live: JournalState, at = 0): number {
     for (const { key, value, offset, timestamp } of records) {
       if (key === null) continue;
       live.apply({
-        key: key.slice(),
-        value: value?.slice() ?? null,
+        key,
+        value,
         // Offsets must increase, even if a base offset is damaged.
         offset: Math.max(offset < MAX_OFFSET ? offset : 0, live.feed.endOffset),
         timestamp: Number(timestamp),
-        isReplaced: false,
       });
     }
+    if (Math.floor(end / MAX_BATCH_BYTES) > Math.floor(at / MAX_BATCH_BYTES)) await yieldToEventLoop();
     at = end;
   }
   return at;

@@ -2,106 +2,74 @@
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
-import { ChangeFeed, type JournalRecord, lengthOf } from "./change_feed.ts";
+import { ChangeFeed, lengthOf } from "./change_feed.ts";
+import type { JournalRecord } from "./packed_records.ts";
 
 /** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
 /** V8 hashes longer strings by their length alone. */
 const MAX_PLAIN_KEY_BYTES = 16_000;
-/** Packing would save a larger record little. */
-const MAX_PACKED_BYTES = 512;
 
 /** Selects the keys whose changes go to the feed. */
 export type FeedFilter = (key: Uint8Array) => boolean;
-
-/** Keeps key and value as Latin-1 strings, because each typed array costs about 200 bytes. */
-class PackedRecord implements JournalRecord {
-  readonly #key: string;
-  readonly #value: string;
-  readonly offset: number;
-  readonly timestamp: number;
-  isReplaced = false;
-
-  constructor(key: string, { value, offset, timestamp }: JournalRecord) {
-    this.#key = key;
-    this.#value = latin1Of(value!);
-    this.offset = offset;
-    this.timestamp = timestamp;
-  }
-
-  get key(): Uint8Array {
-    return bytesIn(this.#key);
-  }
-
-  get value(): Uint8Array {
-    return bytesIn(this.#value);
-  }
-
-  get packedBytes(): number {
-    return this.#key.length + this.#value.length;
-  }
-}
 
 /** Built by applying records in the order of the files. */
 export class JournalState {
   readonly feed = new ChangeFeed();
   /** Approximate on-disk size of the live entries. */
   bytes = 0;
-  /** A record that has nothing but key and value is kept as two Latin-1 strings, in a quarter of the memory. */
-  readonly #live = new Map<string, JournalRecord | string>();
+  /** The number of live entries. */
+  size = 0;
+  /** The live entries outside the feed. As Latin-1 strings, key and value take a quarter of the memory of typed arrays. */
+  readonly #others = new Map<string, JournalRecord | string>();
 
   constructor(private readonly isInFeed: FeedFilter = () => false) {}
 
-  /** The number of live entries. */
-  get size(): number {
-    return this.#live.size;
-  }
-
   /** Returns the live entries. */
-  values(): Iterable<JournalRecord> {
-    return this.#live.entries().map(([key, kept]) => typeof kept === "string" ? unpack(bytesIn(key), kept) : kept);
+  *values(): Iterable<JournalRecord> {
+    yield* this.feed.values();
+    yield* this.#others.entries().map(unpack);
   }
 
   get(key: Uint8Array): JournalRecord | undefined {
-    const kept = this.#live.get(mapKey(key));
-    return typeof kept === "string" ? unpack(key, kept) : kept;
+    if (this.isInFeed(key)) return this.feed.get(key);
+    const name = mapKey(key);
+    return this.#others.has(name) ? unpack([name, this.#others.get(name)!]) : undefined;
   }
 
   apply(record: JournalRecord): void {
-    const key = mapKey(record.key);
-    const before = this.#live.get(key);
-    const isInFeed = this.isInFeed(record.key);
-    if (typeof before === "string") this.bytes -= key.length + before.length + ENTRY_OVERHEAD_BYTES;
-    else if (before !== undefined) {
-      before.isReplaced = true;
-      this.bytes -= bytesOf(before);
+    const replacedLength = this.isInFeed(record.key) ? this.feed.add(record) : this.#applyOther(record);
+    if (replacedLength !== undefined) {
+      this.size--;
+      this.bytes -= replacedLength + ENTRY_OVERHEAD_BYTES;
     }
-    const isPlain = record.key.length <= MAX_PLAIN_KEY_BYTES;
-    const isSmall = record.value !== null && bytesOf(record) <= MAX_PACKED_BYTES;
-    const kept = isSmall && (isInFeed || record.timestamp !== NO_TIMESTAMP) ? new PackedRecord(key, record) : record;
-    if (record.value === null) this.#live.delete(key);
-    else {
-      const isBare = !isInFeed && record.timestamp === NO_TIMESTAMP && isPlain;
-      this.#live.set(key, isBare ? latin1Of(record.value) : kept);
-      this.bytes += bytesOf(record);
-    }
-    if (isInFeed) this.feed.add(kept);
+    if (record.value === null) return;
+    this.size++;
+    this.bytes += bytesOf(record);
   }
 
-  /** Returns records that rebuild this state, with the offsets of the feed. */
-  snapshot(): JournalRecord[] {
-    this.feed.compact();
-    const others = [...this.values()].filter(({ key }) => !this.isInFeed(key));
-    const { endOffset, records } = this.feed;
-    return records.concat(
-      others.map(({ key, value, timestamp }, at) => ({
-        key,
-        value,
-        timestamp,
-        isReplaced: false,
-        offset: endOffset + at,
-      })),
-    );
+  /** Returns records that rebuild the state of this moment, with the offsets of the feed. */
+  snapshot(): Iterable<JournalRecord> {
+    const { endOffset } = this.feed;
+    const inFeed = this.feed.snapshot();
+    const others = [...this.#others];
+    return {
+      *[Symbol.iterator]() {
+        yield* inFeed;
+        yield* others.values().map((kept, at) => ({ ...unpack(kept), offset: endOffset + at }));
+      },
+    };
+  }
+
+  /** Returns the length of the replaced record. */
+  #applyOther(record: JournalRecord): number | undefined {
+    const { key, value } = record;
+    const name = mapKey(key);
+    const before = this.#others.get(name);
+    if (value === null) this.#others.delete(name);
+    else if (key.length <= MAX_PLAIN_KEY_BYTES) this.#others.set(name, latin1Of(value));
+    else this.#others.set(name, { ...record, key: key.slice(), value: value.slice() });
+    return typeof before === "string" ? key.length + before.length : before && lengthOf(before);
   }
 }
 
@@ -110,8 +78,10 @@ export function bytesOf(record: JournalRecord): number {
   return lengthOf(record) + ENTRY_OVERHEAD_BYTES;
 }
 
-function unpack(key: Uint8Array, value: string): JournalRecord {
-  return { key, value: bytesIn(value), offset: 0, timestamp: NO_TIMESTAMP, isReplaced: false };
+function unpack([name, kept]: [string, JournalRecord | string]): JournalRecord {
+  return typeof kept === "string"
+    ? { key: bytesIn(name), value: bytesIn(kept), offset: 0, timestamp: NO_TIMESTAMP }
+    : kept;
 }
 
 /** Converts a key to a string. Distinct keys give distinct strings. */

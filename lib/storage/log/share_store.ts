@@ -164,7 +164,7 @@ export async function writeShares(
 ): Promise<void> {
   const records = shares.map((share, offset) => {
     const entry = shareEntry.encode(share, { ...below(endOffset, share), leaderEpoch: location.epoch });
-    return { ...entry, offset, timestamp: NO_TIMESTAMP, isReplaced: false };
+    return { ...entry, offset, timestamp: NO_TIMESTAMP };
   });
   if (records.length > 0) await writeJournal({ ...location, prefix: SHARE_PREFIX }, records);
 }

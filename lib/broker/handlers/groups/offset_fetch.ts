@@ -120,11 +120,11 @@ function fetchOffsets(
   const hasIds = apiVersion >= TOPIC_IDS_SINCE;
   if (wanted === null) {
     return answers.of(groupId, () => {
-      const all = Array.from(offsets?.topics() ?? [], ([name, partitions]) => ({
+      const all = (offsets?.topics() ?? []).map((name) => ({
         name,
         topicId: topics.readable.get(name)?.topicId ?? ZERO_UUID,
-        partitions: [...partitions.keys()].filter((index) => committedIn(name, index)).map((index) =>
-          resultIn(name, index)
+        partitions: offsets!.ofTopic(name).flatMap(({ partition }) =>
+          committedIn(name, partition) ? resultIn(name, partition) : []
         ),
       })).filter(({ name, partitions }) => partitions.length > 0 && access.sees("topic", name));
       return { topics: hasIds ? all.filter(({ topicId }) => topicId !== ZERO_UUID) : all, errorCode };

@@ -60,6 +60,16 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   assert.equal(world.memory.usedBytes, 0);
 });
 
+Deno.test("A MiB holds the offsets of forty jobs with a hundred partitions each", async () => {
+  const world = await GroupWorld.start();
+  world.memory = new MemoryPool(1 << 20);
+  await world.crash();
+  for (let job = 1; job <= 40; job++) await world.commit(`job-${job}`, { ...new Array(100).fill(job) });
+  await world.crash();
+  assert.equal(world.committed("job-40", 99), 40);
+  await world.stop();
+});
+
 Deno.test("An idle streams group keeps its epoch and its subtopologies", async () => {
   const world = await GroupWorld.start();
   for (const topic of ["t", "log"]) world.topics.set(topic, 2);

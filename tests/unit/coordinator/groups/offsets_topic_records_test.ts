@@ -10,7 +10,6 @@ function recordOf(groupId: string, expiresAtMs: number, valueBytes = Infinity) {
     value: entry.value!.slice(0, valueBytes),
     offset: 0,
     timestamp: 0,
-    isReplaced: false,
   });
   return [key, value].map((bytes) => bytes && Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(""));
 }

@@ -23,7 +23,8 @@ async function opener(random: SeededRandom): Promise<() => Promise<Journal>> {
 
 /** Applies the records from `offset` on, as a reader does. */
 function follow({ feed }: Journal, offset: number, values = new Map<number, number>()): Map<number, number> {
-  for (const record of feed.records.slice(feed.indexOf(offset))) {
+  for (let at = feed.indexOf(offset); at < feed.records.length; at++) {
+    const record = feed.records.at(at);
     assert.ok(record.offset >= offset);
     offset = record.offset + 1;
     if (record.value === null) values.delete(record.key[0]);
@@ -62,10 +63,39 @@ Deno.test("The feed takes bounded memory, and a dropped tombstone brings no valu
   const state = new JournalState(() => true);
   for (let offset = 0; offset < 200_000; offset++) {
     const key = new TextEncoder().encode(`${offset >> 1}`);
-    state.apply({ key, value: offset % 2 === 0 ? key : null, offset, timestamp: 0, isReplaced: false });
+    state.apply({ key, value: offset % 2 === 0 ? key : null, offset, timestamp: 0 });
   }
-  const { records, endOffset } = state.feed;
+  const { endOffset } = state.feed;
+  const records = Array.from({ length: state.feed.records.length }, (_, at) => state.feed.records.at(at));
   assert.equal(endOffset, 200_000);
   assert.ok(records.length < 60_000);
   assert.ok(records.every(({ value, offset }, at) => value === null || records[at + 1].offset === offset + 1));
+});
+
+Deno.test("The state finds each key through compactions, and a snapshot ignores later changes", () => {
+  const random = new SeededRandom(1);
+  const keyOf = (number: number) => Uint8Array.of(number % 256, number >> 8);
+  const contentOf = (state: JournalState) =>
+    new Map(Array.from(state.values(), ({ key, value }) => [key[0] + 256 * key[1], value!]));
+  const [state, rebuilt] = [0, 1].map(() => new JournalState(([first]) => first > 20));
+  const expected = new Map<number, Uint8Array>();
+  const change = (count: number) => {
+    for (let step = 0; step < count; step++) {
+      const number = random.below(2000);
+      assert.deepEqual(state.get(keyOf(number))?.value, expected.get(number));
+      const value = random.chance(0.2)
+        ? null
+        : new Uint8Array(random.below(random.chance(0.01) ? 50_000 : 60)).fill(step);
+      state.apply({ key: keyOf(number), value, offset: state.feed.endOffset, timestamp: step });
+      if (value === null) expected.delete(number);
+      else expected.set(number, value);
+    }
+  };
+  change(8000);
+  const snapshot = state.snapshot();
+  const before = [new Map(expected), expected.size, state.bytes];
+  change(8000);
+  for (const record of snapshot) rebuilt.apply(record);
+  assert.deepEqual([contentOf(rebuilt), rebuilt.size, rebuilt.bytes], before);
+  assert.deepEqual([contentOf(state), state.size], [expected, expected.size]);
 });
