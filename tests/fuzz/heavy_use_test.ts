@@ -306,11 +306,15 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     assert.equal((await init(admin, 0)).producerEpoch, 1);
     assert.equal((await admin.call("ListTransactions", {})).transactionStates.length, 150_400);
   });
+  await t.step("a week of jobs leaves two million offsets, and an operator deletes most", async () => {
+    const jobs = isSoak ? 20_000 : 3000;
+    await spread(jobs, 20, (client, at) => commit(client, `job-${at}`, PARTITIONS));
+    await spread(jobs - 2500, 20, async (client, at) => {
+      assert.equal((await client.call("DeleteGroups", { groupsNames: [`job-${at}`] })).results[0].errorCode, 0);
+    });
+  });
   await t.step("test runs leave their groups behind", async () => {
     await spread(isSoak ? 200_000 : 40_000, 200, (client, at) => commit(client, `test-${at}`, 1));
-  });
-  await t.step("a week of jobs leaves up to two million offsets", async () => {
-    await spread(isSoak ? 20_000 : 3000, 20, (client, at) => commit(client, `job-${at}`, PARTITIONS));
   });
   await t.step("a monitor asks for the offsets of 30,000 groups at once", async () => {
     await admin.grant({ principal: "User:app", type: "group", name: "*", operation: "Describe" });

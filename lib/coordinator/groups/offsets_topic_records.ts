@@ -11,8 +11,8 @@ import {
   RecordType,
   targetAssignmentValue,
 } from "../../protocol/offsets_topic_schemas.ts";
-import type { JournalRecord } from "../../storage/journal/packed_records.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
+import type { JournalRecord } from "../../storage/journal/packed_records.ts";
 import { classicGroupType, consumerTypes, offsetType } from "./entry_types.ts";
 import type { StoredGroup } from "./group_store.ts";
 
