@@ -73,3 +73,19 @@ Deno.test("A snapshot has whole transactions with their offsets, and all that we
   });
   assert.ok(isReplay || count > 2 * seeds(SEEDS).length, `only ${count} snapshots were taken`);
 });
+
+Deno.test("A snapshot does without a broker that is cut off and drained", async () => {
+  const cluster = new TransactionCluster(new SeededRandom(1), clients, NODES);
+  await cluster.start();
+  cluster.makeUnreachable(0);
+  await cluster.work(3, () => Promise.resolve());
+  await cluster.finish();
+  const taking = cluster.onAnyBroker(({ snapshots }) =>
+    snapshots.take({ kind: "manual", topics: null }).catch(refusalOfFailure)
+  );
+  // The retries end within this time.
+  for (let round = 0; round < 3; round++) await cluster.finish();
+  const snapshot = (await taking)!;
+  assert.ok(!isRefusal(snapshot), JSON.stringify(snapshot));
+  await check(cluster, snapshot, new Set(cluster.attempts.filter(({ acknowledged }) => acknowledged)));
+});

@@ -73,7 +73,7 @@ export class Snapshots {
 
   /** Resolves when the leaders have tried to heal these partitions. The next snapshot shows whether they could. */
   heal(suspects: readonly Suspect[], acceptsLosses = false): Promise<void> {
-    const { clock, random, cluster } = this.context;
+    const { clock, random } = this.context;
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
     const request = {
       id,
@@ -85,7 +85,7 @@ export class Snapshots {
       acceptsLosses,
     };
     return this.#taking.run(async () => {
-      await Promise.allSettled(cluster.nodeIds().map((nodeId) => this.#ask(nodeId, request)));
+      await Promise.allSettled(this.#memberIds().map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -113,7 +113,7 @@ export class Snapshots {
     unlessDigest: string | undefined,
     needsAll: boolean,
   ) {
-    const { disk, clock, random, cluster } = this.context;
+    const { disk, clock, random } = this.context;
     const selected = () => [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
     // A schedule must go on when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
@@ -121,7 +121,7 @@ export class Snapshots {
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const nodeIds = cluster.nodeIds();
+    const nodeIds = this.#memberIds();
     const isBackup = kind === "backup";
     const request = {
       id,
@@ -172,13 +172,19 @@ export class Snapshots {
     }
   }
 
+  /** Leaves out the brokers that are cut off, which lead nothing and would never answer. */
+  #memberIds(): number[] {
+    const { cluster } = this.context;
+    return cluster.nodeIds().filter((nodeId) => cluster.isListed(nodeId));
+  }
+
   async #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
     const { clock, cluster } = this.context;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.context.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
       : this.links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
-    const reply = await unlessHung(clock, () => !cluster.isAlive(nodeId), asking) ? await asking : null;
+    const reply = await unlessHung(clock, () => !cluster.isListed(nodeId), asking) ? await asking : null;
     if (reply === null) throw unavailable(`broker ${nodeId} does not respond`);
     if (reply.errorCode === ErrorCode.NONE) return reply;
     throw new KafkaError(reply.errorCode as ErrorCode, `broker ${nodeId}: ${reply.errorMessage}`);
