@@ -293,8 +293,11 @@ export class Controller {
   async #verified(known: Assignment | null | undefined, lease: HeldLease): Promise<Assignment | null> {
     if (!known) {
       const { value: found } = await this.#file.read();
+      const remembered = this.options.remembered?.();
+      // A base whose delta is lost looks valid.
+      if (!found || (remembered && isNewerAssignment(remembered, found))) return this.#remembered();
       // After a failed write, the file may have a version that is neither durable nor delivered.
-      return found?.controllerEpoch === lease.epoch ? await this.#write(found, lease) : found ?? this.#remembered();
+      return found.controllerEpoch === lease.epoch ? await this.#write(found, lease) : found;
     }
     let verified = known;
     await this.#watch.ifChanged(async () => {
@@ -304,7 +307,9 @@ export class Controller {
       } else if (isNewerAssignment(found, known)) verified = found;
     });
     // Opening for writing recalls the NFS delegation of a program that has read the file, while its machine still lives.
-    await this.options.disk.open(this.#file.path, "write").then((file) => file.close(), ignoreDiskError);
+    for (const path of this.#file.paths) {
+      await this.options.disk.open(path, "write").then((file) => file.close(), ignoreDiskError);
+    }
     return verified;
   }
 

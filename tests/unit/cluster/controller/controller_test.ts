@@ -52,7 +52,7 @@ class World {
 
   controller(
     name: string,
-    at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests" | "shouldYield"> = this,
+    at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests" | "shouldYield" | "remembered"> = this,
   ): Controller {
     let incarnations = 0;
     return new Controller({
@@ -61,6 +61,7 @@ class World {
       folder: FOLDER,
       coordinators: [],
       ...at.operatorRequests && { operatorRequests: at.operatorRequests },
+      ...at.remembered && { remembered: at.remembered },
       ...at.shouldYield && { shouldYield: at.shouldYield, shouldCampaign: () => true },
       lease: {
         holder: name,
@@ -232,6 +233,33 @@ for (const step of ["open-create", "rename"]) {
     );
   });
 }
+
+Deno.test("A new controller keeps the moves that it knows of, although their delta is lost", async () => {
+  const world = await World.make([0, 1]);
+  const { disk, clock } = world;
+  const first = world.controller("a");
+  first.start();
+  await world.pass(1000);
+  await Promise.all([first.stop(), world.pass(500)]);
+  const base = await world.assignment();
+  const partitions = base.partitions.map((one) => ({ ...one, epoch: one.epoch + 2 }));
+  const moved = { ...base, assignmentVersion: base.assignmentVersion + 4, partitions };
+  world.controller("b", { disk, clock, remembered: () => moved }).start();
+  await world.pass(1000);
+  const next = await world.assignment();
+  assert.deepEqual(next.partitions, partitions);
+  assert.ok(next.assignmentVersion > moved.assignmentVersion);
+});
+
+Deno.test("The controller recalls the NFS delegations of the assignment and its delta", async () => {
+  const world = await World.make([0]);
+  const disk = new HookedDisk(world.disk);
+  const opened = new Set<string>();
+  disk.hook = (operation, path) => void (operation === "open-write" && opened.add(path));
+  world.controller("a", { disk, clock: world.clock }).start();
+  await world.pass(2500);
+  assert.deepEqual([opened.has(PATH), opened.has(`${FOLDER}/assignment-delta.json`)], [true, true]);
+});
 
 Deno.test("An assignment that is damaged or lost is written again by who knows it; who does not makes no other", async () => {
   const world = await World.make([0, 1]);
