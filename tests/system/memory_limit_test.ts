@@ -82,4 +82,6 @@ Deno.test("The smallest broker refuses the connections and batches that it has n
     assert.equal(await produce(4 * MIB), ErrorCode.INVALID_RECORD);
     for (let round = 0; round < 5; round++) assert.equal(await produce(4 * MIB - 100), ErrorCode.NONE);
   }
+  assert.match(broker.logs(), /reached a limit.*max\.connections/);
+  assert.match(broker.logs(), /reached a limit.*buffer\.memory\.max\.bytes/);
 });

@@ -83,6 +83,8 @@ export function unlessQueueFull<T, R>(work: Promise<T>, refuse: (error: KafkaErr
 export class BatchThread {
   /** The size to which a new batch may decompress. */
   readonly maxProducedBytes: number;
+  /** What reports call {@link maxProducedBytes}: the setting that raises the limit, if there is any. */
+  readonly limitName: string;
   readonly #inlineBytes: number;
   readonly #thread: Thread<BatchCall, string> | null;
   readonly #clock: Clock;
@@ -97,6 +99,7 @@ export class BatchThread {
     { module, clock, memory = memoryBudget().decompression, scale = 1 }: BatchThreadOptions,
   ) {
     this.maxProducedBytes = Math.floor(scale * MAX_UNPACKED_BYTES);
+    this.limitName = scale < 1 ? "buffer.memory.max.bytes" : "the bound on decompressed batches";
     this.#inlineBytes = this.maxProducedBytes <= THREADLESS_BYTES ? this.maxProducedBytes : USUAL_BYTES;
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
     this.#thread = module === null ? null : new Thread({ name: "batches", module, requireDescriptors, errorOf });

@@ -284,7 +284,7 @@ class Production {
   #prepared(write: Write, log: PartitionLog, outcome: ProducedOutcome): void {
     if (write.reply.errorCode !== ErrorCode.NONE) return;
     if (outcome.kind === "refused") {
-      if (outcome.isTooLarge) limitReached("the bound on decompressed batches");
+      if (outcome.isTooLarge) limitReached(this.broker.batchThread.limitName);
       else if (outcome.errorCode === ErrorCode.MESSAGE_TOO_LARGE) limitReached("max.message.bytes");
       return this.#refuseBatch(write, log, outcome);
     }
