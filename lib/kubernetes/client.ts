@@ -215,6 +215,8 @@ class KubeClient implements KubeApi {
     for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) url.searchParams.set(name, value);
     const { ca, cert, key, headers } = await this.server.signed();
     this.#http ??= Deno.createHttpClient({
+      // With HTTP/2, all requests would keep using a connection that has gone silent, until TCP gives up.
+      http2: false,
       caCerts: ca === undefined ? [] : [pem(ca)],
       ...(cert === undefined || key === undefined ? {} : { cert: pem(cert), key: pem(key) }),
     });

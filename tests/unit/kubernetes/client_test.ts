@@ -1,6 +1,16 @@
 import assert from "node:assert/strict";
 import { connectToKubernetes } from "../../../lib/kubernetes/client.ts";
 import { kafkaTopics, parseTopic, settingTexts } from "../../../lib/kubernetes/operator/shared/kinds.ts";
+import { hasOpenssl, Pki } from "../../support/security/pki.ts";
+
+function kubeconfigOf(cluster: object): string {
+  return JSON.stringify({
+    clusters: [{ name: "c", cluster }],
+    users: [{ name: "u", user: {} }],
+    contexts: [{ name: "x", context: { cluster: "c", user: "u" } }],
+    "current-context": "x",
+  });
+}
 
 Deno.test("A 64-bit number in a resource is read and written back exactly", async () => {
   const stored =
@@ -8,15 +18,7 @@ Deno.test("A 64-bit number in a resource is read and written back exactly", asyn
   let written = "";
   const realFetch = globalThis.fetch;
   const kubeconfig = await Deno.makeTempFile();
-  await Deno.writeTextFile(
-    kubeconfig,
-    JSON.stringify({
-      clusters: [{ name: "c", cluster: { server: "https://kube.invalid" } }],
-      users: [{ name: "u", user: {} }],
-      contexts: [{ name: "x", context: { cluster: "c", user: "u" } }],
-      "current-context": "x",
-    }),
-  );
+  await Deno.writeTextFile(kubeconfig, kubeconfigOf({ server: "https://kube.invalid" }));
   const api = await connectToKubernetes({ kubeconfig });
   globalThis.fetch = (_, init) => {
     written = String(init?.body);
@@ -33,4 +35,26 @@ Deno.test("A 64-bit number in a resource is read and written back exactly", asyn
     globalThis.fetch = realFetch;
     await Deno.remove(kubeconfig);
   }
+});
+
+Deno.test("A connection that has gone silent is not used again", { ignore: !hasOpenssl() }, async () => {
+  using pki = new Pki();
+  pki.issue("api");
+  const ended = Promise.withResolvers<void>();
+  let silentPort: number | undefined;
+  await using server = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, cert: pki.read("api.crt"), key: pki.read("api.key"), onListen() {} },
+    async (_, { remoteAddr: { port } }) => {
+      silentPort ??= port;
+      if (port === silentPort) await ended.promise;
+      return Response.json({ metadata: { name: "t", resourceVersion: "1" } });
+    },
+  );
+  const cluster = { server: `https://127.0.0.1:${server.addr.port}`, "certificate-authority": pki.path("ca.crt") };
+  const api = await connectToKubernetes({ kubeconfig: pki.write("kubeconfig", kubeconfigOf(cluster)), timeoutMs: 300 });
+  let resource = null;
+  // On a busy machine, a healthy connection can time out too.
+  for (let attempt = 0; attempt < 50; attempt++) resource ??= await api.get(kafkaTopics, "t").catch(() => null);
+  ended.resolve();
+  assert.equal(resource?.metadata.name, "t");
 });
