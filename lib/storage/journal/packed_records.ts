@@ -11,6 +11,7 @@
  *     29        key, value
  */
 
+import { systemRandom } from "../../base/clock.ts";
 import { readInt32, readInt64, writeInt32, writeInt64 } from "../../protocol/records/batch.ts";
 
 /** A journal entry as it was written. */
@@ -29,7 +30,7 @@ const CHUNK_BYTES = 32 * 1024;
 const MAX_SHARED_BYTES = CHUNK_BYTES / 8;
 const EMPTY_SLOT = -1;
 /** Keeps clients from choosing keys that collide. No order depends on the hashes. */
-const [SEED] = crypto.getRandomValues(new Int32Array(1));
+const SEED = Math.floor(systemRandom.next() * 2 ** 30);
 
 /** Only grows. The keys and values that it returns are views, which stay valid and must not be modified. */
 export class PackedRecords {
