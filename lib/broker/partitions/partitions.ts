@@ -437,7 +437,9 @@ export class Partition implements ReadablePartition {
         this.#wake();
       });
       this.#log = log;
-      if (defersCheckpoint) this.options.checkpoints.add(() => this.unlessHung(log.checkpoint()));
+      if (defersCheckpoint && log.logEndOffset > 0) {
+        this.options.checkpoints.add(() => this.unlessHung(log.checkpoint()));
+      }
       // The settings may have changed during the takeover.
       log.applyConfig(this.options.logConfigOf(this.topic));
       this.space = this.options.guardedDisk?.spaceAt(directory) ?? null;
