@@ -107,7 +107,7 @@ class TopicOffsets {
     for (const page of this.#pages?.values() ?? []) {
       for (let row = 0; row < page.length; row += ROW_LENGTH) all.push(this.#unpack(page, row));
     }
-    return all;
+    return all.sort((a, b) => a.partition - b.partition);
   }
 
   #count(step: 1 | -1, bytes: number): void {
@@ -192,7 +192,7 @@ export class CommittedOffsets {
     return [...this.#topics.keys()];
   }
 
-  /** Returns the offsets of one topic. */
+  /** Returns the offsets of one topic, by partition. */
   ofTopic(topic: string): PartitionOffset[] {
     return this.#topics.get(topic)?.all() ?? [];
   }
