@@ -118,6 +118,8 @@ for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]
     using cleanup = new DisposableStack();
     cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
     WAL_LIMITS.fewLogs = 0;
+    // A sweep may already have made the broker copy the limits.
+    await wire.restart();
     await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
     const removedMs = steadyClock.monotonicMs();
     Deno.removeSync(segmentsOf(wire)[0]);

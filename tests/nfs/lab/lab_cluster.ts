@@ -117,6 +117,9 @@ export class LabCluster extends Cluster<LabBroker> {
 
   /** Moves a partition, and waits until the metadata names the new leader. */
   async move(name: string, partitionIndex: number, to: LabBroker): Promise<void> {
+    // The creation of a topic waits only a second for the other brokers.
+    const isKnown = async () => (await this.metadata([name], to)).topics[0].partitions[partitionIndex]?.leaderId >= 0;
+    await until(isKnown, `${name} to be known`, PATIENCE_MS);
     const { responses } = await askAny(
       [to],
       alterPartitionReassignmentsRequest,
