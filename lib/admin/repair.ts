@@ -4,8 +4,9 @@ import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { proposeClusterId, readClusterId, uuidText } from "../cluster/membership/cluster_id.ts";
 import {
-  coordinatorKinds,
   GROUP_SHARDS,
+  journalKinds,
+  SCHEMA_SHARDS,
   shardWitness,
   TRANSACTION_SHARDS,
 } from "../cluster/membership/shard_layout.ts";
@@ -47,6 +48,7 @@ const SHARE_LOSS = "Share groups may get records again, or go to share.auto.offs
 const JOURNAL_LOSSES = {
   [GROUP_SHARDS]: "Groups of this shard may go back to older offsets, or to auto.offset.reset.",
   [TRANSACTION_SHARDS]: "Restart the transactional producers, and run kaas admin transactions find-hanging.",
+  [SCHEMA_SHARDS]: "Records whose schemas are lost cannot be decoded until those are imported with their IDs.",
 };
 
 /** Changes nothing. @throws {DiskError} also if the folder is not a data folder */
@@ -114,7 +116,7 @@ async function lostSettings<T>(disk: Disk, file: JsonFile<T>, substitute: T): Pr
 
 async function damagedJournals({ disk, dataFolder }: Search): Promise<Damage[]> {
   const damages: Damage[] = [];
-  for (const { name: kind, partitionCount } of coordinatorKinds) {
+  for (const { name: kind, partitionCount } of journalKinds) {
     for (let shard = 0; shard < partitionCount; shard++) {
       const folder = `${dataFolder}/${kind}/${shard}`;
       const loss = JOURNAL_LOSSES[kind];

@@ -9,6 +9,7 @@
  *    recognized, and a gap is an error.
  * 4. Leader epochs begin above those of all earlier generations, also in partitions that are created later. Clients ignore
  *    a leader with a lower epoch. A higher epoch makes a consumer check whether its position still exists (KIP-320).
+ * 5. Schema IDs jump by an amount that follows from `generation.json`: see `skippedSchemaIds`.
  *
  * A backup does not know the generations that came after it. So each restore leaves an empty object
  * `generations/<origin>.<number>.<first leader epoch>` beside the repositories, in every store that the ancestors were

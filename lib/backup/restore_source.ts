@@ -13,7 +13,7 @@ import type { Verification } from "./repository/verification.ts";
 import type { Stores } from "./store_work.ts";
 
 /** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
-const JOURNAL = /^__cluster\/(groups|transactions)(\/\d+)?/;
+const JOURNAL = /^__cluster\/(groups|transactions|schemas)(\/\d+)?/;
 const NAMED_LOSSES = 100;
 
 interface SourceOptions {
@@ -38,7 +38,11 @@ export interface RestoreOmissions {
 /** Returns one line for each thing that is lacking. */
 export function omissionLines({ gaps, lostJournals }: RestoreOmissions): string[] {
   const contentOf = (path: string) =>
-    path.includes("groups") ? "committed offsets" : "the outcomes of the last transactions";
+    path.includes("groups")
+      ? "committed offsets"
+      : path.includes("schemas")
+      ? "all schemas"
+      : "the outcomes of the last transactions";
   return [...gaps.map(gapText), ...lostJournals.map((path) => `${path} is lost, with ${contentOf(path)}`)];
 }
 

@@ -13,7 +13,7 @@ import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
-import { coordinatorKinds } from "../../cluster/membership/shard_layout.ts";
+import { journalKinds } from "../../cluster/membership/shard_layout.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { topicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import type { LogImage } from "../../storage/image/log_image.ts";
@@ -83,7 +83,7 @@ export class SnapshotStore {
 
   /** Creates the folders into which brokers write. {@link commit} makes them durable. */
   async begin(id: string): Promise<void> {
-    for (const { name } of coordinatorKinds) await this.options.disk.makeFolder(`${this.folderOf(id)}/${name}`);
+    for (const { name } of journalKinds) await this.options.disk.makeFolder(`${this.folderOf(id)}/${name}`);
   }
 
   /** Creates the folder for a broker's links in a data folder, and returns its path. */
@@ -103,7 +103,7 @@ export class SnapshotStore {
   async commit(snapshot: Snapshot): Promise<void> {
     const { disk, dataFolder } = this.options;
     const folder = this.folderOf(snapshot.id);
-    const inner = ["__cluster", ...coordinatorKinds.map(({ name }) => name)].map((name) => `${folder}/${name}`);
+    const inner = ["__cluster", ...journalKinds.map(({ name }) => name)].map((name) => `${folder}/${name}`);
     await settleAll(
       [dataFolder, `${dataFolder}/${SNAPSHOTS_FOLDER}`, folder, ...inner].map((one) => disk.syncFolder(one)),
     );

@@ -2,7 +2,13 @@
 
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { GROUP_SHARDS, shardWitness, TRANSACTION_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import {
+  GROUP_SHARDS,
+  SCHEMA_HOST,
+  SCHEMA_SHARDS,
+  shardWitness,
+  TRANSACTION_SHARDS,
+} from "../../cluster/membership/shard_layout.ts";
 import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -15,6 +21,7 @@ import type { Partitions } from "../partitions/partitions.ts";
 import { GroupCoordinators } from "./group_coordinators.ts";
 import type { OwnedShardsOptions } from "./owned_shards.ts";
 import { ProducerIds } from "./producer_ids.ts";
+import { SchemaShards } from "./schema_shard.ts";
 import { TransactionCoordinators } from "./transaction_coordinators.ts";
 import { writeMarkers } from "./transaction_markers.ts";
 import { VerificationGuards } from "./verification_guards.ts";
@@ -39,6 +46,7 @@ export interface CreateCoordinatorsOptions {
 export interface Coordinators {
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
+  readonly schemaShards: SchemaShards;
   readonly producerIds: ProducerIds;
   readonly verificationGuards: VerificationGuards;
 }
@@ -86,5 +94,9 @@ export function createCoordinators(
         marker,
       ),
   });
-  return { groups, transactions, producerIds, verificationGuards };
+  const schemaShards = new SchemaShards({
+    ...shardOptions(SCHEMA_SHARDS),
+    onStalled: (_, epoch) => void session.release([{ ...SCHEMA_HOST, epoch }], "stalled"),
+  }, dataFolder);
+  return { groups, transactions, schemaShards, producerIds, verificationGuards };
 }

@@ -26,3 +26,14 @@ export function generationFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile
 export async function readGeneration(disk: ReadOnlyDisk, dataFolder: string): Promise<Generation> {
   return (await generationFile(disk, dataFolder).read()).value ?? NEVER_RESTORED;
 }
+
+/** More schema IDs than a cluster hands out after any of its backups. */
+export const SCHEMA_ID_JUMP = 1_000_000;
+
+/**
+ * Returns how many schema IDs all restores up to a generation leave out. The first leader epoch follows the clock, which
+ * keeps apart two restores that cannot know of each other.
+ */
+export function skippedSchemaIds({ number, firstLeaderEpoch }: Generation): number {
+  return number * SCHEMA_ID_JUMP + firstLeaderEpoch;
+}

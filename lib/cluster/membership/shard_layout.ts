@@ -22,6 +22,27 @@ export const coordinatorKinds = [
   { name: TRANSACTION_SHARDS, partitionCount: TRANSACTION_SHARD_COUNT },
 ] as const;
 
+/** The folder of the schema registry's only shard. */
+export const SCHEMA_SHARDS = "__cluster/schemas";
+
+/**
+ * The registry has the owner and the epoch of this shard. It has no entry of its own in the assignment, because a broker
+ * of 0.1.0 would take a new kind of shard for groups.
+ */
+export const SCHEMA_HOST = { topic: TRANSACTION_SHARDS, partition: 0 } as const;
+
+/** The kinds of journal in `__cluster`. */
+export const journalKinds = [...coordinatorKinds, { name: SCHEMA_SHARDS, partitionCount: 1 }] as const;
+
+/** Returns whether the registry has, or has had, a journal. Lists folders, since NFS caches a missing name. @throws {DiskError} */
+export async function hasSchemaJournal(disk: Disk, dataFolder: string): Promise<boolean> {
+  const hasFolder = (await disk.list(`${dataFolder}/__cluster`)).some(({ name }) =>
+    `__cluster/${name}` === SCHEMA_SHARDS
+  );
+  if (hasFolder && (await disk.list(`${dataFolder}/${SCHEMA_SHARDS}`)).length > 0) return true;
+  return await shardWitness(disk, dataFolder, SCHEMA_SHARDS, 0).exists();
+}
+
 /** Returns the witness of a shard's journal. */
 export function shardWitness(disk: Disk, dataFolder: string, kind: string, shard: number): Witness {
   return new Witness(disk, dataFolder, `${kind.replace("__cluster/", "")}/${shard}`);

@@ -220,7 +220,7 @@ export class GuardedDisk implements Disk {
     const [top, second = "", third = ""] = path.slice(space.folder.length + 1).split("/", 3);
     if (top !== "__cluster") return { threads, space, scope: `${top}/${second}`, isClusterState: false };
     // Journals are written as often as partitions are, so they need as many threads.
-    const isJournal = second === "groups" || second === "transactions";
+    const isJournal = second === "groups" || second === "transactions" || second === "schemas";
     // A renewal of the controller's lease also lists and syncs `__cluster` itself.
     const isLease = second === "" || LEASE_NAME.test(second);
     const queue = isJournal ? threads : isLease ? this.#leases : this.#control;

@@ -17,6 +17,7 @@ import { refusalOfChange } from "../../../volume/state/change_lock.ts";
 import type { Cluster } from "../../partitions/cluster_view.ts";
 import { type Partition, Partitions } from "../../partitions/partitions.ts";
 import { GroupCoordinators } from "../../shards/group_coordinators.ts";
+import type { SchemaShards } from "../../shards/schema_shard.ts";
 import { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
 
 export interface SnapshotContext extends SnapshotStoreOptions {
@@ -33,6 +34,7 @@ export interface SnapshotContext extends SnapshotStoreOptions {
   readonly resources?: FolderResources;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
+  readonly schemaShards: SchemaShards;
   readonly links: Pick<BrokerConnections, "call">;
 }
 

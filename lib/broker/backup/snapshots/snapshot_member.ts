@@ -1,7 +1,7 @@
 /**
  * One broker's part in a snapshot. Every broker finishes a step before any begins the next:
  *
- * 1. `prepare`: open the partitions.
+ * 1. `prepare`: open the partitions and the registry's journal.
  * 2. `hold`: cut all logs and journals at one moment, in memory. Nothing later is acknowledged or read.
  * 3. `release`: go on, and confirm that the hold has lasted until now.
  * 4. `save`: link the files, and write the images and journals. Or `discard`.
@@ -23,7 +23,7 @@ import { mapLimited } from "../../../base/async/map_limited.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Timer } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
-import { GROUP_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import { GROUP_SHARDS, SCHEMA_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
@@ -80,6 +80,7 @@ export class SnapshotMember {
     const { id, step } = request;
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
+        await this.context.schemaShards.ofShard(0).open({ creates: false });
         return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
       case "hold":
         return this.#hold(request);
@@ -112,7 +113,7 @@ export class SnapshotMember {
   }
 
   #hold(request: StepRequest): void {
-    const { clock, topics, groups, transactions } = this.context;
+    const { clock, topics, groups, transactions, schemaShards } = this.context;
     this.#discard(request.id);
     const heldAtMs = clock.monotonicMs();
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
@@ -125,7 +126,8 @@ export class SnapshotMember {
       .filter((one) => request.skipsOffline && (one.failedToOpen || one.isHung))
       .map(({ topicId, index }) => `${topicId}/${index}`);
     const journals = new Map<string, JournalCut>();
-    for (const [kind, { owned }] of [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions]] as const) {
+    const kinds = [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions], [SCHEMA_SHARDS, schemaShards]] as const;
+    for (const [kind, { owned }] of kinds) {
       for (const [shard, { journal }] of owned) if (journal) journals.set(`${kind}/${shard}`, journal.cut(released));
     }
     const expiry = clock.schedule(MAX_HOLD_MS, () => this.#discard(request.id));

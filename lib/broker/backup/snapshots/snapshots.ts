@@ -17,7 +17,7 @@ import { unlessHung } from "../../../base/async/unless_hung.ts";
 import { within } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
-import { coordinatorKinds } from "../../../cluster/membership/shard_layout.ts";
+import { coordinatorKinds, hasSchemaJournal, journalKinds } from "../../../cluster/membership/shard_layout.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
@@ -140,7 +140,10 @@ export class Snapshots {
       await everywhere("hold");
       const released = await everywhere("release");
       const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
-      const hash = createHash("sha256").update(exactJson([topics, versionsOf(topics, released, needsAll)]));
+      const hasSchemas = await hasSchemaJournal(disk, this.context.dataFolder);
+      const hash = createHash("sha256").update(
+        exactJson([topics, versionsOf(topics, released, { needsAll, hasSchemas })]),
+      );
       const files = patterns === null ? await readClusterFiles(this.context) : [];
       for (const { path, bytes } of files) hash.update(path).update(bytes);
       const digest = hash.digest("hex");
@@ -195,10 +198,14 @@ export class Snapshots {
  * Returns the version of each partition and shard.
  * @throws {KafkaError} if any was cut twice, or a shard was not cut; with `needsAll`, also if a partition was not
  */
-function versionsOf(topics: readonly TopicDefinition[], replies: readonly StepReply[], needsAll: boolean): string[] {
+function versionsOf(
+  topics: readonly TopicDefinition[],
+  replies: readonly StepReply[],
+  { needsAll, hasSchemas }: { readonly needsAll: boolean; readonly hasSchemas: boolean },
+): string[] {
   const cuts = replies.flatMap(({ cuts }) => cuts);
   const byKey = new Map(cuts.map(({ key, version }) => [key, version]));
-  const kinds = coordinatorKinds.map((kind) => ({ ...kind, topicId: kind.name }));
+  const kinds = (hasSchemas ? journalKinds : coordinatorKinds).map((kind) => ({ ...kind, topicId: kind.name }));
   const versions = [...topics, ...kinds].flatMap(({ name, topicId, partitionCount }) =>
     Array.from({ length: partitionCount }, (_, index) => {
       const version = byKey.get(`${topicId}/${index}`);
