@@ -18,6 +18,7 @@ import { groupsCommand } from "./admin/groups.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import { quotasCommand } from "./admin/quotas.ts";
 import { snapshotsCommand } from "./admin/snapshots.ts";
+import { divergedCommand, promoteCommand, standbyCommand } from "./admin/standby.ts";
 import { topicsCommand } from "./admin/topics.ts";
 import { transactionsCommand } from "./admin/transactions.ts";
 import { usersCommand } from "./admin/users.ts";
@@ -63,6 +64,7 @@ export function addCommands(
       rebalanceCommand,
     ],
     "Copies and imports:": [snapshotsCommand, backupCommand, restoreCommand, importKafkaCommand, importStrimziCommand],
+    "A second site:": [standbyCommand, promoteCommand, divergedCommand],
     "The volume:": [
       checkVolumeCommand,
       repairCommand,

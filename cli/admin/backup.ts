@@ -6,9 +6,9 @@ import type { CommandContext } from "../command_context.ts";
 import { collect, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 const actions = () => import("./actions/backup_actions.ts");
-const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
+export const URL_HELP = "s3://BUCKET/PREFIX or file:///FOLDER";
 
-function url(text: string): string {
+export function parseStoreUrl(text: string): string {
   if (storeUrl.accepts(text)) return text;
   throw new InvalidArgumentError(`Expected ${storeUrl.wanted}.`);
 }
@@ -29,7 +29,7 @@ export function backupCommand(context: CommandContext) {
     )
     .addCommand(
       withClusterOptions(new Command("status").description("Show the backups, their age, and what has failed."))
-        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
+        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, parseStoreUrl)
         .addHelpText("after", "\nExits with 1 if there is no backup, or something has failed.")
         .action(async (from, options) => await (await actions()).status(context, from, options)),
     )
@@ -37,7 +37,7 @@ export function backupCommand(context: CommandContext) {
       withClusterOptions(
         new Command("verify").description("Read a backup, and name the records that cannot be read back."),
       )
-        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, url)
+        .argument("[URL]", `read this store without a cluster: ${URL_HELP}`, parseStoreUrl)
         .option("--backup <ID>", "the backup (default: the latest)")
         .addHelpText(
           "after",
@@ -49,7 +49,7 @@ export function backupCommand(context: CommandContext) {
 
 export function restoreCommand(context: CommandContext) {
   return withClusterOptions(new Command("restore").description("Bring a cluster, or one topic, back from a backup."))
-    .argument("[URL]", `${URL_HELP} (default with --topic: the cluster's own backups)`, url)
+    .argument("[URL]", `${URL_HELP} (default with --topic: the cluster's own backups)`, parseStoreUrl)
     .option("--data <DIR>", "restore the whole cluster into this new or empty data folder")
     .option(
       "--before-node <ID>",
@@ -60,7 +60,8 @@ export function restoreCommand(context: CommandContext) {
     .option("--as <NAME>", "give the topic another name")
     .option("--allow-incomplete", "read the whole backup, and restore what is left of it")
     .option("--config <NAME=VALUE>", "a setting of each restored topic (repeatable)", collect)
-    .option("--backup <ID>", "the backup (default: the latest, or the latest that has the topic)")
+    .option("--to-datetime <TIME>", 'as of 2026-01-31T12:00:00Z, or "10m ago" (default: as late as possible)')
+    .option("--backup <ID>", "exactly this backup, or this backup and the changes up to --to-datetime")
     .addHelpText(
       "after",
       `

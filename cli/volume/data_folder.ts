@@ -39,3 +39,13 @@ export async function checkFormat(dataFolder: string): Promise<void> {
     throw new CommandFailure(errorText(error, { forPeople: true }));
   }
 }
+
+/** Resolves to the volume's state, which may take a session timeout. @throws {CommandFailure} if a broker is running */
+export async function requireStopped(dataFolder: string) {
+  const { readVolume } = await import("../../lib/admin/operations/volume.ts");
+  const volume = await readVolume(dataFolder, { watch: true });
+  if (volume.brokers.some(({ state }) => state === "up")) {
+    throw new CommandFailure("a broker is running: stop all brokers first");
+  }
+  return volume;
+}

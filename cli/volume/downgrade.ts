@@ -13,7 +13,7 @@ import { listIfExists } from "../../lib/volume/disk/list_if_exists.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { FORMAT_VERSION } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
-import { usedDataFolderOf } from "./data_folder.ts";
+import { requireStopped, usedDataFolderOf } from "./data_folder.ts";
 
 export function downgradeCommand(context: CommandContext) {
   return new Command("downgrade")
@@ -21,11 +21,7 @@ export function downgradeCommand(context: CommandContext) {
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .action(async (options) => {
       const data = await usedDataFolderOf(context, options);
-      const { readVolume } = await import("../../lib/admin/operations/volume.ts");
-      const { brokers, assignment } = await readVolume(data, { watch: true });
-      if (brokers.some(({ state }) => state === "up")) {
-        throw new CommandFailure("a broker is running: stop all brokers first");
-      }
+      const { assignment } = await requireStopped(data);
       const folders = await DataFolders.known(realDisk, data, silentLogger);
       for (const path of folders.paths) {
         if (!await folders.isUsable(path)) throw new CommandFailure(`the data folder ${path} is not available`);

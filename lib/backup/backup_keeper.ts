@@ -30,18 +30,27 @@ import {
   backupStateFile,
   earlierKeys,
   type FencedBackupState,
+  foundBackup,
   latestBackup,
   type ListedBackup,
   neededRepositories,
   newBackupState,
   repositoryUrl,
 } from "./backup_state.ts";
-import { retainedBackups } from "./good_copy.ts";
+import { retainedBackups, windowStart } from "./good_copy.ts";
+import { INCREMENTS, numberOfIncrement } from "./increments/increment.ts";
 import { RepositoryOwnership } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
-import { gapText } from "./repository/layout.ts";
+import { gapText, isHole } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
-import { backupKey, type BackupSummary, type FoundBackup, summarySchema } from "./repository/repository.ts";
+import { timelineText } from "./repository/promotions.ts";
+import {
+  backupKey,
+  type BackupSummary,
+  type ChainPlace,
+  type FoundBackup,
+  summarySchema,
+} from "./repository/repository.ts";
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import { isListed, type Snapshot, SNAPSHOTS_FOLDER, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
@@ -51,6 +60,34 @@ import { emptyPlan, findingsFile } from "./sweep.ts";
 const HEALING_ROUNDS = 2;
 /** Without the right to delete, older backups are forgotten, and stay in the store. */
 const MAX_DISCARDED = 100;
+
+/** What a backup's snapshot need not repeat. */
+export interface SnapshotBasis {
+  readonly unlessDigest: string | undefined;
+  /** The `versions` of the latest backup's snapshot. */
+  readonly knownVersions: ReadonlyMap<string, string> | undefined;
+}
+
+export interface BackupSnapshot extends Snapshot {
+  readonly chain?: ChainPlace | undefined;
+  /** Of the cuts, by `<topic id>/<index>`. */
+  readonly versions?: ReadonlyMap<string, string>;
+  /** The keys of the partitions that have their known version, and are left out. */
+  readonly unchanged?: readonly string[];
+}
+
+/** The increments between the backups. */
+export interface BackupChain {
+  /** Whether to make a backup even if the cluster is as in the latest. */
+  readonly needsBackup: boolean;
+  /** The backup from which the chain is known to lead to its end. */
+  readonly firstBackupId: string | undefined;
+  /**
+   * Resolves when the chain has passed the new backup, or will begin again there. Never rejects.
+   * @param keepsOlder whether that backup may have less of a partition than the chain has
+   */
+  backedUp(backup: { readonly keepsOlder: boolean }): Promise<void>;
+}
 
 export interface BackupKeeperOptions extends Platform {
   readonly config: BrokerConfig;
@@ -63,9 +100,10 @@ export interface BackupKeeperOptions extends Platform {
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
   /** Whether this process is the one that should make backups. */
   isKeeper(): boolean;
+  readonly chain?: BackupChain;
   readonly snapshots: {
     readonly store: SnapshotStore;
-    take(params: { kind: "backup"; topics: null; unlessDigest: string | undefined }): Promise<Snapshot | null>;
+    take(params: { kind: "backup"; topics: null } & SnapshotBasis): Promise<BackupSnapshot | null>;
     /** Resolves when the leaders have tried to heal these partitions. */
     heal(suspects: readonly Suspect[], acceptsLosses?: boolean): Promise<void>;
   };
@@ -91,6 +129,8 @@ export class BackupKeeper {
   unsavedUptimeMs = 0;
   readonly #operations = new Mutex();
   readonly #ownership: RepositoryOwnership;
+  /** The snapshot of the last backup that this process has made. */
+  #lastSnapshot: BackupSnapshot | undefined;
 
   constructor(private readonly options: BackupKeeperOptions) {
     this.#ownership = new RepositoryOwnership(options);
@@ -177,6 +217,7 @@ export class BackupKeeper {
     if (url === null) return 0;
     // Nothing will refer to these bytes again, so backups need not wait.
     await stores.delete(url, deleted);
+    await this.#expireIncrements(url);
     if (trimmed.length === 0) return deleted.length;
     const lost = await stores.trim(url, trimmed, progress);
     for (const { key, ranges } of trimmed) if (!lost.includes(key)) findings.packs[key].left = ranges.length;
@@ -185,6 +226,22 @@ export class BackupKeeper {
       await noteLost(held, lost);
     });
     return deleted.length;
+  }
+
+  async #expireIncrements(url: string): Promise<void> {
+    const { stores } = this.options;
+    const state = this.state!;
+    if (state.url !== url) return;
+    const last = state.backups.at(windowStart(state.backups, state.uptimeMs, this.#windowMs))?.after ?? 0;
+    if (last === 0) return;
+    const expired = (await stores.names(url, INCREMENTS)).filter((name) => numberOfIncrement(name) <= last);
+    await this.#ownership.refuseIfPromoted(state, url);
+    await stores.delete(url, expired.map((name) => INCREMENTS + name));
+  }
+
+  /** For how long increments are kept; 0 if there has never been any. */
+  get #windowMs(): number {
+    return this.state!.backups.at(-1)?.after ? this.options.config.get("backup.increment.retention.ms") : 0;
   }
 
   async #planSweep(held: FencedBackupState, progress: SharedProgress) {
@@ -225,7 +282,7 @@ export class BackupKeeper {
 
   /** Makes one backup, unless nothing has changed. Resolves to the damage that has kept partitions as they were. */
   async #backUpOnce(held: FencedBackupState, url: string, params: Round, progress: SharedProgress): Promise<Suspect[]> {
-    const { stores, clock, snapshots } = this.options;
+    const { stores, clock, snapshots, chain } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
     if (params.checksObjects || !isLatest) {
@@ -237,7 +294,14 @@ export class BackupKeeper {
     const { lost, gaps, digest } = held.state;
     const isFinal = isLatest && lost.length === 0 && gaps.every(({ cause }) => cause === "damaged");
     const takenMs = clock.wallMs();
-    const snapshot = await snapshots.take({ kind: "backup", topics: null, unlessDigest: isFinal ? digest : undefined });
+    // A backup on request also looks for damage in the partitions that have not changed.
+    const isRoutine = isFinal && gaps.length === 0 && !params.checksObjects && digest === this.#lastSnapshot?.digest;
+    const snapshot = await snapshots.take({
+      kind: "backup",
+      topics: null,
+      unlessDigest: isFinal && !chain?.needsBackup ? digest : undefined,
+      knownVersions: isRoutine ? this.#lastSnapshot?.versions : undefined,
+    });
     if (snapshot === null) {
       await held.save({ currentMs: takenMs });
       return [];
@@ -247,14 +311,15 @@ export class BackupKeeper {
     const isKnownOffline = ({ topic, partition }: Suspect) =>
       gaps.some((gap) => gap.cause === "offline" && gap.topic === topic && gap.partition === partition);
     const isLastOfTopic = upload.dropsTopic || params.acceptsLosses;
-    await this.#commit(held, url, { upload, backups, isLastOfTopic, takenMs, digest: snapshot.digest });
+    await this.#commit(held, url, { upload, backups, isLastOfTopic, snapshot });
+    this.#lastSnapshot = snapshot;
     return upload.suspects.filter((suspect) => suspect.offset >= 0 || !isKnownOffline(suspect));
   }
 
   async #upload(
     { state: { backups, lost, sweptMs }, fence }: FencedBackupState,
     url: string,
-    { snapshot, previous, params }: { snapshot: Snapshot; previous: FoundBackup | undefined; params: Round },
+    { snapshot, previous, params }: { snapshot: BackupSnapshot; previous: FoundBackup | undefined; params: Round },
     progress: SharedProgress,
   ): Promise<UploadResult> {
     const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
@@ -267,6 +332,7 @@ export class BackupKeeper {
       takenMs: snapshot.takenMs,
       topics: snapshot.topics,
       partitions: await store.partitionsOf(snapshot),
+      unchanged: snapshot.unchanged,
       clusterFolder: `${store.folderOf(snapshot.id)}/__cluster`,
       // Version 0.1.0 kept tombstones for only an hour, and deleted topics for a day.
       deletedIds: [
@@ -291,32 +357,35 @@ export class BackupKeeper {
   async #commit(
     held: FencedBackupState,
     url: string,
-    { upload, backups, isLastOfTopic, takenMs, digest }: {
+    { upload, backups, isLastOfTopic, snapshot: { takenMs, digest, chain: place } }: {
       upload: UploadResult;
       backups: readonly ListedBackup[];
       isLastOfTopic: boolean | undefined;
-      takenMs: number;
-      digest: string;
+      snapshot: BackupSnapshot;
     },
   ): Promise<void> {
-    const { disk, stores, random, logger, dataFolders } = this.options;
+    const { disk, stores, random, logger, dataFolders, chain } = this.options;
     const before = held.state;
     const sequence = before.sequence + 1;
-    const summary = { id: backupIdOf(sequence, takenMs, random), takenMs, bytes: upload.bytes };
+    const summary = { id: backupIdOf(before.timeline, sequence, takenMs, random), takenMs, bytes: upload.bytes };
     const ancestors = [...new Set([...before.ancestors, before.url ?? url])].filter((other) => other !== url);
     await held.save({ sequence, discarded: [...before.discarded, summary.id].slice(-MAX_DISCARDED) });
-    const backup = { formatVersion: FORMAT_VERSION, ...summary, root: upload.root, ancestors };
+    const backup = { formatVersion: FORMAT_VERSION, ...summary, root: upload.root, chain: place, ancestors };
     await stores.publish(url, backupKey(summary.id), backup);
     if (url !== before.url || before.backups.at(-1)?.madeMs === undefined) await this.#ownership.recordRepository(url);
     const nowMs = held.state.uptimeMs;
     const unreadable = before.backups.map(({ id }) => id).filter((id) => !backups.some((one) => one.id === id));
+    const replaced = (one: ListedBackup) => {
+      const beginsChain = Boolean(place?.after) && one.id <= (chain?.firstBackupId ?? one.id);
+      return { ...one, replacedMs: nowMs, isLastOfTopic, beginsChain };
+    };
     await held.save({
       url,
       ancestors,
       origin: undefined,
       backups: [
-        ...backups.map((one) => one === backups.at(-1) ? { ...one, replacedMs: nowMs, isLastOfTopic } : one),
-        { ...summary, madeMs: nowMs, replacedMs: nowMs },
+        ...backups.map((one) => one === backups.at(-1) ? replaced(one) : one),
+        { ...summary, after: place?.after, madeMs: nowMs, replacedMs: nowMs },
       ],
       discarded: [...before.discarded, ...unreadable].slice(-MAX_DISCARDED),
       currentMs: takenMs,
@@ -324,6 +393,8 @@ export class BackupKeeper {
       lost: upload.lost,
       gaps: upload.gaps,
     });
+    // Comes first, since the offsets let compaction remove tombstones that the chain might not have yet.
+    await chain?.backedUp({ keepsOlder: ![...before.gaps, ...upload.gaps].every(isHole) });
     await backedUpOffsetsFile(disk, dataFolders[0]).write(held.fence, { topics: upload.offsets });
     const reported = new Set(before.gaps.map(gapText));
     for (const gap of upload.gaps.map(gapText)) {
@@ -349,7 +420,7 @@ export class BackupKeeper {
       if (found === undefined) continue;
       newest = found;
       backups.push(
-        state.backups.find((one) => one.id === id) ?? { ...summarySchema.parse(found), replacedMs: state.uptimeMs },
+        state.backups.find((one) => one.id === id) ?? foundBackup(found, state.uptimeMs),
       );
     }
     if (place === undefined || place.url === url) return { backups, previous: newest };
@@ -416,11 +487,12 @@ export class BackupKeeper {
   async #expire(held: FencedBackupState, url: string): Promise<void> {
     const { stores, config } = this.options;
     const { state } = held;
-    const backups = retainedBackups(state.backups, state.uptimeMs, config.get("backup.retention.ms"));
+    const backups = retainedBackups(state.backups, state.uptimeMs, config.get("backup.retention.ms"), this.#windowMs);
     const expired = state.backups.filter((one) => !backups.includes(one)).map(({ id }) => id);
     const discarded = [...state.discarded.slice(-MAX_DISCARDED), ...expired];
     if (discarded.length === 0) return;
     await held.save({ backups, discarded });
+    await this.#ownership.refuseIfPromoted(state, url);
     await stores.delete(url, discarded.map(backupKey));
     await held.save({ discarded: [] });
   }
@@ -468,9 +540,10 @@ export class BackupKeeper {
 }
 
 /** Returns an ID such as `b0000000042-20260131T120000Z-1a2b`. It sorts after the IDs of 0.1.0, which begin with a year. */
-function backupIdOf(sequence: number, takenMs: number, random: Random): string {
+function backupIdOf(timeline: number, sequence: number, takenMs: number, random: Random): string {
   const time = new Date(takenMs).toISOString().replace(/[-+:]|\.\d+/g, "");
-  return `b${String(sequence).padStart(10, "0")}-${time}-${random.uuid().slice(0, 4)}`;
+  const prefix = timeline === 0 ? "" : `t${timelineText(timeline)}-`;
+  return `${prefix}b${String(sequence).padStart(10, "0")}-${time}-${random.uuid().slice(0, 4)}`;
 }
 
 async function noteLost(held: FencedBackupState, keys: readonly string[]): Promise<void> {

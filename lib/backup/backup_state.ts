@@ -8,7 +8,7 @@ import { JsonFile } from "../volume/disk/json_file.ts";
 import type { Fence } from "../volume/fence.ts";
 import { backupFolder } from "./paths.ts";
 import { gapSchema } from "./repository/layout.ts";
-import { backupKey, summarySchema } from "./repository/repository.ts";
+import { type Backup, backupKey, summarySchema } from "./repository/repository.ts";
 
 /** A backup as the cluster lists it. Times are the cluster's `uptimeMs`. */
 const listedSchema = summarySchema.extend({
@@ -18,6 +18,10 @@ const listedSchema = summarySchema.extend({
   replacedMs: z.number().default(0),
   /** Whether the next backup lacks one of its topics, or records whose loss was accepted. */
   isLastOfTopic: z.boolean().optional(),
+  /** See `ChainPlace`. */
+  after: z.int().optional(),
+  /** Whether the increments after this backup may not continue the backups before. */
+  beginsChain: z.boolean().optional(),
 });
 export type ListedBackup = z.infer<typeof listedSchema>;
 
@@ -47,6 +51,8 @@ const stateSchema = z.object({
   foreignPins: z.array(z.string()).default([]),
   /** For how long controllers have run. Backups age by this time. */
   uptimeMs: z.number().default(0),
+  /** See `repository/promotions.ts`. */
+  timeline: z.int().default(0),
   /** The number of the latest backup. */
   sequence: z.int().default(0),
   /** The URLs of the repositories that the cluster has come from, oldest first. */
@@ -82,8 +88,17 @@ export function newBackupState({ clock, random }: { clock: Clock; random: Random
   return stateSchema.parse({ name, backups: [], discarded: [], currentMs: nowMs, sweptMs: nowMs, lost: [], pins: [] });
 }
 
+export function isRepositoryName(name: string): boolean {
+  return /^[\w-]+\.[0-9a-f]{12}$/.test(name);
+}
+
+/** Returns a backup that the cluster has not made itself, as listed from `uptimeMs` on. */
+export function foundBackup(backup: Backup, uptimeMs: number): ListedBackup {
+  return { ...summarySchema.parse(backup), after: backup.chain?.after, replacedMs: uptimeMs };
+}
+
 /** Returns the URL of a cluster's repository; null without `backup.url`. */
-export function repositoryUrl(config: BrokerConfig, { name }: BackupState): string | null {
+export function repositoryUrl(config: BrokerConfig, { name }: Pick<BackupState, "name">): string | null {
   return config.get("backup.url")?.replace(/\/?$/, `/${name}`) ?? null;
 }
 

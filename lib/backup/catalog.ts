@@ -3,6 +3,7 @@
 import { CommandFailure } from "../base/command_errors.ts";
 import { counted } from "../base/counted.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
+import { isRepositoryName } from "./backup_state.ts";
 import { backupKey } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -22,7 +23,7 @@ export interface FoundRepository {
 export async function findBackups(stores: Stores, url: string, id?: string): Promise<FoundRepository> {
   const base = url.replace(/\/$/, "");
   const names = await stores.names(base);
-  const below = names.filter((name) => /^[\w-]+\.[0-9a-f]{12}$/.test(name)).map((name) => `${base}/${name}`);
+  const below = names.filter(isRepositoryName).map((name) => `${base}/${name}`);
   const found = await withBackups(stores, below.length > 0 ? below : [base], id);
   if (found.length === 1) return found[0];
   if (found.length === 0) throw new CommandFailure(`${base} has no backup${id === undefined ? "" : ` ${id}`}`);

@@ -70,19 +70,29 @@ export class GoodCopy {
  * minutes of an hour, one for every hour of a day, and then one a day. A backup ages from when the next was made, so
  * that a mistake in a cluster that was idle for long can be undone too.
  * @param uptimeMs see `BackupState`
+ * @param windowMs within this time, the backups stay without which an increment could not be restored
  */
 export function retainedBackups(
   backups: readonly ListedBackup[],
   uptimeMs: number,
   retentionMs: number,
+  windowMs = 0,
 ): ListedBackup[] {
-  return backups.filter(({ madeMs, replacedMs, isLastOfTopic }, at) => {
+  const first = windowStart(backups, uptimeMs, windowMs);
+  return backups.filter(({ madeMs, replacedMs, isLastOfTopic, beginsChain }, at) => {
     if (at === backups.length - 1) return true;
     const ageMs = uptimeMs - replacedMs;
     const periodMs = ageMs < HOUR_MS ? HOUR_MS / 12 : ageMs < DAY_MS ? HOUR_MS : DAY_MS;
     const endsPeriod = madeMs === undefined || Math.floor(madeMs / periodMs) !== Math.floor(replacedMs / periodMs);
-    return ageMs < retentionMs && (endsPeriod || isLastOfTopic || at >= backups.length - NEWEST_KEPT);
+    const carriesIncrements = at === first || (at > first && beginsChain);
+    return ageMs < retentionMs &&
+      (endsPeriod || carriesIncrements || isLastOfTopic || at >= backups.length - NEWEST_KEPT);
   });
+}
+
+/** Returns the index of the backup whose increments lead into the last `windowMs`. Earlier increments have expired. */
+export function windowStart(backups: readonly ListedBackup[], uptimeMs: number, windowMs: number): number {
+  return Math.max(0, backups.findLastIndex(({ madeMs, replacedMs }) => uptimeMs - (madeMs ?? replacedMs) >= windowMs));
 }
 
 function onlyIn(segments: readonly BoundedSegment[], others: readonly BoundedSegment[]): BoundedSegment[] {

@@ -4,19 +4,29 @@
  *
  * - In a copy of the files, the mark `__cluster/backup/mark` has another inode than the state has recorded.
  * - A clone of the whole volume, or a volume that was rolled back, keeps its inodes. Of such twins, the first to change
- *   the repository keeps it. The other finds a backup or a *claim* that it has not made.
+ *   the repository keeps it. The other finds a backup, an increment or a *claim* that it has not made.
  *
  * Each sweep makes a new claim before it deletes. A claim is written first and checked then, so of two twins at least one
  * sees the other. The store needs no conditional writes.
+ *
+ * A promotion passes the repository on; see `repository/promotions.ts`. The former owner then changes nothing any more.
  */
 
 import type { BrokerConfig } from "../config/broker_config.ts";
 import { readIfExists } from "../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../volume/disk/disk.ts";
-import type { Fence } from "../volume/fence.ts";
+import { type Fence, FencedError } from "../volume/fence.ts";
 import type { Platform } from "../volume/platform.ts";
 import { Witness } from "../volume/state/witness.ts";
-import { type FencedBackupState, latestBackup, newBackupState, repositoryUrl } from "./backup_state.ts";
+import {
+  type BackupState,
+  type FencedBackupState,
+  latestBackup,
+  newBackupState,
+  repositoryUrl,
+} from "./backup_state.ts";
+import { isOwnIncrement } from "./increments/attempts.ts";
+import { promotionKey } from "./repository/promotions.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -69,12 +79,27 @@ export class RepositoryOwnership {
     const { backups, discarded, claim, nextClaim, inode } = held.state;
     const url = repositoryUrl(config, held.state);
     if (url === null) return true;
+    await this.refuseIfPromoted(held.state, url);
     const isForeignBackup = (id: string) => id > (backups.at(-1)?.id ?? "") && !discarded.includes(id);
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
     const isShared = (await stores.ids(url)).some(isForeignBackup) ||
-      (await stores.names(url, "claims/")).some(isForeignClaim);
+      (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
+    // A site that has been promoted meanwhile is no twin.
+    if (isShared) await this.refuseIfPromoted(held.state, url);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
+  }
+
+  /** To be called between the decision to delete and the deletion. */
+  async refuseIfPromoted({ timeline }: BackupState, url: string): Promise<void> {
+    if (await this.options.stores.text(url, promotionKey(timeline + 1, "begun")) === undefined) return;
+    throw new FencedError(url, "another site has been promoted");
+  }
+
+  async #hasForeignIncrement({ name: origin, timeline, backups }: BackupState, url: string): Promise<boolean> {
+    const { disk, stores, dataFolders: [dataFolder] } = this.options;
+    const last = await stores.lastIncrement(url, timeline, backups.at(-1)?.after ?? 0);
+    return Boolean(last?.id) && !await isOwnIncrement({ disk, dataFolder }, { origin, ...last! });
   }
 
   /** Resolves to whether this folder may delete in the repository at `url`. If not, it has left that repository. */
@@ -130,6 +155,11 @@ async function inodeOfMark(fence: Fence): Promise<string> {
   if (!fence.entries.some(({ name }) => name === "mark")) await fence.replace([{ path, bytes: new Uint8Array(0) }]);
   const file = await fence.open(path, "read");
   return (await file.identity().finally(() => file.close())).split(" ")[0];
+}
+
+/** Returns a claim that outranks all that the sites of earlier timelines may still make. */
+export function firstClaimOf(timeline: number): string {
+  return `${timeline * 1e9}-promotion`;
 }
 
 function numberOf(claim: string): number {

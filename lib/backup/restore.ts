@@ -1,5 +1,6 @@
 /**
- * Makes a new data folder from a backup. Segments become stubs, so the time does not depend on their size.
+ * Makes a new data folder from a backup and its increments. The backup's segments become stubs, so the time does not depend
+ * on their size.
  *
  * No broker starts on the folder while it has the marker {@link UNFINISHED_RESTORE}. The marker is a folder with one file,
  * named after the attempt. A new attempt removes that file first, so an earlier one that still runs cannot finish.
@@ -10,7 +11,7 @@ import type { Clock, Random } from "../base/clock.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
-import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
+import { STANDBY_FOLDER, UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
 import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
@@ -18,6 +19,7 @@ import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
+import { folderOf } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
@@ -31,27 +33,28 @@ import { backupFolder } from "./paths.ts";
 import { partitionsOf } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary } from "./repository/repository.ts";
+import { findPoint, type PointChoice } from "./restore_point.ts";
 import { type RestoreOmissions, RestoreSource } from "./restore_source.ts";
 import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
 import type { Stores } from "./store_work.ts";
 
-const PARTITIONS_AT_ONCE = 8;
+const PARTITIONS_AT_ONCE = 16;
 
-export interface RestoreOptions {
+export interface RestoreOptions extends PointChoice {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
   readonly stores: Stores;
   readonly url: string;
-  /** Default: the latest backup. */
-  readonly id?: string | undefined;
   /** Must be missing or empty, or hold an unfinished restore. */
   readonly dataFolder: string;
   /** Settings for every topic. */
   readonly configs?: GivenSettings;
-  /** See `RestoreSource`. */
-  readonly allowsIncomplete?: boolean;
+  /** See `VerificationScope`. */
+  readonly suspects?: readonly string[] | undefined;
+  /** Set for the promotion of a standby, which takes the repository over. Called last; resolves to the state of its owner. */
+  takeOver?(source: RestoreSource): Promise<Partial<BackupState>>;
   /** Counts partitions. */
   readonly progress: SharedProgress;
 }
@@ -77,22 +80,20 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
  * Restores a cluster, durably. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError}
  */
 export async function restoreCluster(options: RestoreOptions): Promise<RestoreReport> {
-  const { disk, stores, random, dataFolder, progress, allowsIncomplete = false } = options;
+  const { disk, random, dataFolder, progress, takeOver } = options;
   const given = parseGiven(options.configs);
-  await requireEmpty(options);
-  const { url, ids: [id] } = await findBackups(stores, options.url, options.id);
-  const source = await RestoreSource.open({ disk, stores, url, id, allowsIncomplete });
-  const { backup, lacks } = source;
-  const topics = await stores.topics(backup);
+  const source = await openSource(options);
+  const { backup: { url, id }, point: { takenMs }, topics } = source;
   const marker = `${dataFolder}/${UNFINISHED_RESTORE}`;
   const attempt = `${random.uuid()}.json`;
   await begin(options, url, marker, attempt);
   const pin = { url, key: `pins/${attempt}` };
-  const pinProblem = await source.pin(pin.key);
+  const pinProblem = takeOver ? null : await source.pin(pin.key);
 
   const clusterFolder = `${dataFolder}/__cluster`;
   await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
+  const { lacks } = source;
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
   for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
   const partitions = partitionsOf(topics);
@@ -103,16 +104,25 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
     await source.writePartition(topic, index, folder, detachment);
     progress.advance(1);
   });
+  await source.tidy();
   const restored = await finishTopics(options, topics, given);
   const clusterId = await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder });
   await writeBackupState(options, source, clusterId, pinProblem === null ? [pin] : []);
 
-  await recordInheritance(disk, dataFolder, url);
+  await recordInheritance(disk, dataFolder, url, takeOver && { "backup.url": folderOf(url) });
   await disk.syncFolder(dataFolder);
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);
   await disk.syncFolder(dataFolder);
-  return { url, id, takenMs: backup.takenMs, clusterId, topics: restored, lacks, pinProblem, generationProblem };
+  return { url, id, takenMs, clusterId, topics: restored, lacks, pinProblem, generationProblem };
+}
+
+/** Makes all checks that need no change of the folder. @throws {CommandFailure} @throws {DiskError} */
+export async function openSource(options: RestoreOptions): Promise<RestoreSource> {
+  const { disk, stores, suspects, allowsIncomplete = false } = options;
+  await requireEmpty(options);
+  const found = await findPoint(stores, await findBackups(stores, options.url, options.id), options);
+  return await RestoreSource.open({ disk, stores, ...found, suspects, allowsIncomplete });
 }
 
 /** Durably records what the folder depends on. Until its own first backup, the cluster heals from `source`. */
@@ -132,6 +142,7 @@ async function writeBackupState(
     stubs: { urls: [url], unreadable: [] },
     // Salvaged segments differ from their copies.
     origin: source.isWhole ? pins.at(0) ?? { url, key: backupKey(id) } : undefined,
+    ...await options.takeOver?.(source),
   });
   if (source.isWhole) await backedUpOffsetsFile(disk, dataFolder).write(unfenced(disk), { topics: source.offsets });
 }
@@ -156,8 +167,10 @@ async function finishTopics(
 }
 
 /** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if there is anything else */
-async function requireEmpty({ disk, dataFolder }: RestoreOptions): Promise<string[]> {
-  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name);
+async function requireEmpty({ disk, dataFolder, takeOver }: RestoreOptions): Promise<string[]> {
+  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
+    !takeOver || name !== STANDBY_FOLDER
+  );
   // A broker may have started just before the marker appeared.
   const isUnfinished = names.includes(UNFINISHED_RESTORE) && !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);

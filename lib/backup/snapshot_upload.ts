@@ -23,6 +23,7 @@ import {
   partitionsOf,
   readLog,
   readTopics,
+  renamedAsLost,
   type StoredLog,
   TOPICS_NAME,
 } from "./repository/layout.ts";
@@ -44,8 +45,10 @@ const MIN_SHARED_BYTES = 256 << 10;
 export interface UploadedSnapshot {
   readonly takenMs: number;
   readonly topics: readonly TopicDefinition[];
-  /** All but those that were offline. */
+  /** All but those that were offline or unchanged. */
   readonly partitions: readonly SnapshotPartition[];
+  /** The partitions that are as in the previous backup, as `<topic id>/<index>`. */
+  readonly unchanged?: readonly string[] | undefined;
   /** The path of the snapshot's `__cluster`. */
   readonly clusterFolder: string;
   /** The IDs of the topics whose deletion is on record. */
@@ -140,13 +143,14 @@ export class SnapshotUpload {
     const vanished = this.#vanished(absent);
     const topics = [...snapshot.topics, ...vanished];
     const saved = new Map(snapshot.partitions.map((one) => [partitionPath(one.topicId, one.index), one]));
+    const unchanged = new Set(snapshot.unchanged);
     const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
       const path = partitionPath(topic.topicId, index);
       const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
       // The cache may still have a lost tree, but nobody has been able to verify what lies below that tree.
       const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
       const place = { topic, index, path, former, shared: isShared ? former : undefined };
-      const log = await this.#partition(
+      const log = unchanged.has(`${topic.topicId}/${index}`) && place.shared || await this.#partition(
         place,
         saved.get(path) ?? (presentIds.has(topic.topicId) ? "offline" : "vanished"),
       );
@@ -184,7 +188,7 @@ export class SnapshotUpload {
     if (acceptsLosses) return [];
     return absent.filter(({ topicId }) => !deletedIds.includes(topicId)).map((topic) => {
       const hasNamesake = topics.some(({ name }) => name === topic.name);
-      return hasNamesake ? { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` } : topic;
+      return hasNamesake ? renamedAsLost(topic) : topic;
     });
   }
 

@@ -3,8 +3,8 @@
 import { dirname } from "node:path";
 import { mapLimited } from "../base/async/map_limited.ts";
 import type { Clock, Random } from "../base/clock.ts";
-import type { OffsetRange } from "../base/offset_range.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
 import { fileStore } from "../storage/remote/file_store.ts";
@@ -12,10 +12,25 @@ import { ignoreLost, type ObjectStore } from "../storage/remote/object_store.ts"
 import type { Stub } from "../storage/remote/stub.ts";
 import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
-import { downloadLog, downloadTree } from "./repository/download.ts";
-import { inventoryOf } from "./repository/inventory.ts";
+import { Chain, type Point, type PointQuery } from "./increments/chain.ts";
+import { type ChainEnd, readChainEnd } from "./increments/chain_end.ts";
+import {
+  type Changes,
+  decodeIncrement,
+  encodeIncrement,
+  type Increment,
+  incrementKey,
+  INCREMENTS,
+  numberOfIncrement,
+} from "./increments/increment.ts";
+import { Replay, type Replayed, type ReplayOrder } from "./increments/replay.ts";
+import { downloadLog, downloadTree, type LogSelection } from "./repository/download.ts";
+import { Inventory } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
+import { Mirror } from "./repository/mirror.ts";
+import { withObjectCache } from "./repository/object_cache.ts";
 import { SharedProgress } from "./repository/progress.ts";
+import type { Promotion } from "./repository/promotions.ts";
 import {
   type Backup,
   backupKey,
@@ -74,7 +89,12 @@ export class StoreWork {
   readonly #suspects = new Set<string>();
   #lastRoot = "";
 
-  constructor(private readonly machine: Machine, private readonly access: StoreAccess) {}
+  /** @param mirror a standby's copies, which are read in place of the store's objects */
+  constructor(
+    private readonly machine: Machine,
+    private readonly access: StoreAccess,
+    private readonly mirror?: Mirror,
+  ) {}
 
   async extent(url: string, extent: Extent): Promise<Uint8Array> {
     return await readExtent((await this.#open(url)).store, extent);
@@ -117,6 +137,63 @@ export class StoreWork {
     await (await this.#open(url)).store.put(key, new Uint8Array(0));
   }
 
+  /** See `ObjectStore.create`. */
+  async create(url: string, key: string, bytes: Uint8Array): Promise<boolean> {
+    return await (await this.#store(url)).create(key, bytes);
+  }
+
+  /** Returns a small object, or undefined if the object is missing. */
+  async text(url: string, key: string): Promise<string | undefined> {
+    return await (await this.#store(url)).get(key).then((bytes) => new TextDecoder().decode(bytes), ignoreLost);
+  }
+
+  async promotions(url: string): Promise<Promotion[]> {
+    return await (await this.#open(url)).promotions();
+  }
+
+  /** Durably writes an increment, unless its number is taken. Resolves to the size of the object, or to null. */
+  async append(
+    url: string,
+    increment: Increment,
+    changes: Changes,
+    entries: readonly Uint8Array[],
+  ): Promise<number | null> {
+    const bytes = encodeIncrement(increment, changes, concatenate(entries));
+    return await this.create(url, incrementKey(increment), bytes) ? bytes.length : null;
+  }
+
+  /** See {@link readChainEnd}. */
+  async chainEnd(backup: FoundBackup): Promise<ChainEnd> {
+    return await readChainEnd(await this.#chain(backup));
+  }
+
+  /** Returns the last increment of a timeline, if its number is above `after`. The ID of a lost increment is null. */
+  async lastIncrement(
+    url: string,
+    timeline: number,
+    after: number,
+  ): Promise<{ number: number; id: string | null } | undefined> {
+    const store = await this.#store(url);
+    const names = await store.list(INCREMENTS, incrementKey({ timeline, number: after }).slice(INCREMENTS.length));
+    const name = names.findLast((name) =>
+      INCREMENTS + name === incrementKey({ timeline, number: numberOfIncrement(name) })
+    );
+    if (name === undefined) return undefined;
+    const bytes = await store.get(INCREMENTS + name).catch(ignoreLost);
+    const id = bytes ? await Promise.try(decodeIncrement, bytes).then(({ id }) => id, () => null) : null;
+    return { number: numberOfIncrement(name), id };
+  }
+
+  /** See {@link Chain.point}. */
+  async point(backup: FoundBackup, query: PointQuery): Promise<Point> {
+    return await (await this.#chain(backup)).point(query);
+  }
+
+  /** See {@link Replay}. */
+  async replay(backup: FoundBackup, order: ReplayOrder): Promise<Replayed> {
+    return await new Replay(this.machine.disk, await this.#chain(backup), order).run();
+  }
+
   async delete(url: string, keys: readonly string[]): Promise<void> {
     const { store } = await this.#open(url);
     await mapLimited(keys, REQUESTS_AT_ONCE, (key) => store.delete(key));
@@ -150,16 +227,29 @@ export class StoreWork {
   }
 
   /** See {@link Verifier}. */
-  async verify(url: string, id: string, scope: VerificationScope, { cells }: SharedProgress): Promise<Verification> {
+  async verify(
+    url: string,
+    id: string,
+    scope: VerificationScope & { readonly readsIncrements?: boolean },
+    { cells }: SharedProgress,
+  ): Promise<Verification> {
     // A restore goes on to read the same trees, so it fills the cache.
-    const repository = await (scope.readsAll ? this.#openUncached(url) : this.#open(url));
-    return await new Verifier(repository, new SharedProgress(cells)).run(id, scope);
+    const repository = await (scope.readsAll ? this.#openForWalk(url) : this.#open(url));
+    const found = await new Verifier(repository, new SharedProgress(cells)).run(id, scope);
+    if (!scope.readsIncrements || found.losses.some(({ paths }) => paths.includes("/"))) return found;
+    const chain = await Chain.open(repository, await repository.backup(backupKey(id)));
+    const { takenMs, loss } = await chain.point({ readsAll: true });
+    if (loss === undefined) return found;
+    const paths = [`the changes after ${new Date(takenMs).toISOString()}`];
+    return { ...found, losses: [...found.losses, { key: loss.key, problem: loss.problem, paths }] };
   }
 
   /** Returns the keys of a backup's objects that the store does not list, and of its trees that cannot be read. */
   async lostObjects(url: string, id: string, { cells }: SharedProgress): Promise<string[]> {
-    const repository = await this.#openUncached(url);
-    const { extents, unreadable } = await inventoryOf(repository, [backupKey(id)], new SharedProgress(cells));
+    const repository = await this.#openForWalk(url);
+    const { extents, unreadable } = await new Inventory(repository, new SharedProgress(cells)).addBackups([
+      backupKey(id),
+    ]);
     return [...unreadable, ...new Set(extents.map(({ key }) => key)).difference(await repository.objects())];
   }
 
@@ -177,7 +267,7 @@ export class StoreWork {
     { cells }: SharedProgress,
   ): Promise<SweepPlan> {
     const stubs = await findStubs(this.machine.disk, dataFolders);
-    return await planSweep(await this.#openUncached(url), { ids, stubs, before }, new SharedProgress(cells));
+    return await planSweep(await this.#openForWalk(url), { ids, stubs, before }, new SharedProgress(cells));
   }
 
   /** See {@link trimPack}. Resolves to the keys of the packs that are lost. */
@@ -222,13 +312,12 @@ export class StoreWork {
   /** See {@link downloadLog}. Writes nothing, and resolves to undefined, if the backup does not have the partition. */
   async downloadLog(
     backup: FoundBackup,
-    path: string,
     folder: string,
-    holes: readonly OffsetRange[],
+    selection: LogSelection,
   ): Promise<LogImage | undefined> {
     const repository = await this.#open(backup.url);
-    const log = await readLog(repository, backup, path);
-    return log && await downloadLog({ disk: this.machine.disk, repository, folder }, log, holes);
+    const log = await readLog(repository, backup, selection.path);
+    return log && await downloadLog({ disk: this.machine.disk, repository, folder }, log, selection);
   }
 
   async #newUpload(url: string, progress: SharedProgress, lost: readonly string[]): Promise<Upload> {
@@ -251,24 +340,33 @@ export class StoreWork {
     return repository;
   }
 
+  async #chain(backup: FoundBackup): Promise<Chain> {
+    return await Chain.open(await this.#open(backup.url), backup);
+  }
+
   #open(url: string): Promise<Repository> {
-    if (!this.#repositories.has(url)) this.#repositories.set(url, this.#openUncached(url));
+    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror);
+    if (!this.#repositories.has(url)) this.#repositories.set(url, open());
     return this.#repositories.get(url)!;
   }
 
-  async #openUncached(url: string): Promise<Repository> {
-    return new Repository(withTrimmedPacks(await this.#store(url)));
+  /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
+  async #openForWalk(url: string): Promise<Repository> {
+    return new Repository(withObjectCache(withTrimmedPacks(await this.#store(url))));
   }
 
   #store(url: string): Promise<ObjectStore> {
-    if (!this.#stores.has(url)) this.#stores.set(url, this.#connect(url));
+    if (!this.#stores.has(url)) this.#stores.set(url, connectStore(url, this.machine, this.access));
     return this.#stores.get(url)!;
   }
+}
 
-  async #connect(url: string): Promise<ObjectStore> {
-    const { machine: { disk, clock }, access: { environment, timeoutMs } } = this;
-    if (url.startsWith("file:")) return fileStore(url, disk, { clock, timeoutMs });
-    const { s3Store } = await import("../storage/remote/s3_store.ts");
-    return await s3Store(url, environment, { clock, timeoutMs });
-  }
+export async function connectStore(
+  url: string,
+  { disk, clock }: Machine,
+  { environment, timeoutMs }: StoreAccess,
+): Promise<ObjectStore> {
+  if (url.startsWith("file:")) return fileStore(url, disk, { clock, timeoutMs });
+  const { s3Store } = await import("../storage/remote/s3_store.ts");
+  return await s3Store(url, environment, { clock, timeoutMs });
 }

@@ -8,7 +8,7 @@ import type { Extent } from "../storage/remote/extent.ts";
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { JsonFile } from "../volume/disk/json_file.ts";
 import { backupFolder } from "./paths.ts";
-import { inventoryOf } from "./repository/inventory.ts";
+import { Inventory } from "./repository/inventory.ts";
 import { PACK_BYTES } from "./repository/object_writer.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { backupKey, PINS_ALL, type Repository } from "./repository/repository.ts";
@@ -60,11 +60,10 @@ export async function planSweep(
   const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);
   // Listed second: a restore writes its pin before the backup expires.
   const pins = (await repository.store.list("pins/")).map((name) => `pins/${name}`);
-  const inventory = await inventoryOf(
-    repository,
-    [...backups, ...pins.filter((key) => key.endsWith(".json"))],
-    progress,
-  );
+  const inventory = await new Inventory(repository, progress).addBackups([
+    ...backups,
+    ...pins.filter((key) => key.endsWith(".json")),
+  ]);
   const present = await repository.objects();
   const missing = new Set(inventory.extents.map(({ key }) => key)).difference(present);
   const unreadable = inventory.unreadable.map((key) => `${repository.store.url}/${key}`).at(0) ??

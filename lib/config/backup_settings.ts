@@ -18,10 +18,28 @@ export const backupSettings = named({
     { importance: "high" },
   ),
   "backup.interval.ms": long(
-    300000,
+    1000,
     atLeast(0),
-    "Interval between backups. With 0, they are made only on request.",
+    "Interval at which changes go to the store. With 0, backups are made only on request.",
     dynamic,
+  ),
+  "backup.base.interval.ms": long(
+    300000,
+    atLeast(1),
+    "Least interval between the backups on which increments build. Tiering and healing use only those backups.",
+    dynamic,
+  ),
+  "backup.max.lag.ms": long(
+    0,
+    atLeast(0),
+    "A broker refuses producers with NOT_ENOUGH_REPLICAS while it has older records that are not in the store. " +
+      "With 0, there is no bound. Use several times backup.interval.ms.",
+    dynamic,
+  ),
+  "backup.increment.retention.ms": long(
+    86400000,
+    atLeast(0),
+    "For how much of the cluster's running time `restore --to-datetime` is exact. At most backup.retention.ms.",
   ),
   "backup.retention.ms": long(
     604800000,

@@ -5,9 +5,9 @@
 
 import assert from "node:assert/strict";
 import type { Snapshot } from "../../lib/backup/snapshots/snapshot_store.ts";
+import { readCoordinators } from "../../lib/backup/snapshots/stored_coordinators.ts";
 import { sleep } from "../../lib/base/clock.ts";
 import { isRefusal } from "../../lib/base/errors.ts";
-import { readCoordinators } from "../../lib/broker/backup/snapshots/group_offsets.ts";
 import { refusalOfFailure } from "../../lib/broker/backup/snapshots/snapshot_context.ts";
 import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../lib/storage/partition_log.ts";

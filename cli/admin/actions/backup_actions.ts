@@ -18,8 +18,9 @@ import {
 } from "../../../lib/backup/repository/repository.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
 import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
+import { findPoint } from "../../../lib/backup/restore_point.ts";
 import { omissionLines } from "../../../lib/backup/restore_source.ts";
-import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import { type StoreAccess, type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
@@ -30,9 +31,11 @@ import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
+import { parsePastTime } from "../../records/position.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { restoreAdvice } from "./restore_advice.ts";
@@ -41,7 +44,9 @@ import { configsOf } from "./topics_actions.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
-type Options = ConnectedOptions & { readonly [Name in "backup" | "data" | "topic" | "as"]?: string | undefined };
+type Options =
+  & ConnectedOptions
+  & { readonly [Name in "backup" | "data" | "topic" | "as" | "toDatetime"]?: string | undefined };
 
 export async function run(context: CommandContext, options: Options & { readonly acceptLosses?: true }): Promise<void> {
   const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptLosses, show));
@@ -63,9 +68,21 @@ export async function status(context: CommandContext, from: string | undefined, 
       const { url, ids } = await findBackups(stores, from);
       const read = async (id: string) =>
         await stores.backup(url, backupKey(id)).then(summarySchema.parse, ignoreLost) ?? [];
-      return { url, backups: (await mapLimited(ids.reverse(), REQUESTS_AT_ONCE, read)).flat() };
+      const { point } = await findPoint(stores, { url, ids }, {});
+      const backups = (await mapLimited(ids.toReversed(), REQUESTS_AT_ONCE, read)).flat();
+      return { url, backups, lastPointMs: point?.takenMs ?? null, problem: point?.loss?.message ?? null };
     });
-    return printResult(context, options, found, ({ url, backups }) => `${url}\n\n${backupTable(backups)}`);
+    printResult(
+      context,
+      options,
+      found,
+      ({ url, backups, lastPointMs }) =>
+        `${url}\n${lastPointMs === null ? "" : `has the changes up to ${timeText(lastPointMs)}\n`}\n${
+          backupTable(backups)
+        }`,
+    );
+    if (found.problem !== null) throw new CommandFailure(found.problem);
+    return;
   }
   const found = await withCluster(context, options, backupHealth);
   if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
@@ -96,7 +113,10 @@ export async function verify(context: CommandContext, from: string | undefined, 
     ? await withJob(context, options, (client, show) => verifyServedBackup(client, options.backup ?? null, show))
     : await withStores(context, options, async (stores, progress) => {
       const { url, ids: [id] } = await findBackups(stores, from, options.backup);
-      return { ...await stores.verify(url, id, { readsAll: true }, progress), unreadableStubs: [] };
+      return {
+        ...await stores.verify(url, id, { readsAll: true, readsIncrements: options.backup === undefined }, progress),
+        unreadableStubs: [],
+      };
     });
   const rows = found.losses.flatMap(({ key, problem, paths }) =>
     paths.map((path) => [`${found.url}/${key}`, problem, path])
@@ -117,6 +137,9 @@ export async function restore(
 ): Promise<void> {
   const { data, topic, backup: id, allowIncomplete: allowsIncomplete = false } = options;
   const configs = configsOf(options);
+  const timeMs = options.toDatetime === undefined
+    ? undefined
+    : parsePastTime("--to-datetime", options.toDatetime, Date.now());
   let report: RestoreReport | null;
   if (topic !== undefined && data === undefined) {
     const params = {
@@ -124,6 +147,7 @@ export async function restore(
       backup: id ?? null,
       topic,
       newName: options.as ?? topic,
+      timeMs: timeMs ?? -1,
       configs,
       allowsIncomplete,
     };
@@ -135,7 +159,7 @@ export async function restore(
       context,
       options,
       (stores, progress) => {
-        const order = { ...machine, stores, url, id, dataFolder, configs, allowsIncomplete, progress };
+        const order = { ...machine, stores, url, id, timeMs, dataFolder, configs, allowsIncomplete, progress };
         return options.beforeNode === undefined
           ? restoreCluster(order)
           : keepAlive(restoreAtStart(order, options.beforeNode));
@@ -144,21 +168,31 @@ export async function restore(
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
   if (report === null) return printResult(context, options, null, () => `${data} holds a cluster.\n`);
   const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
-  printResult(context, options, report, ({ topics, id, takenMs, url, lacks, pinProblem, generationProblem }) =>
-    [
-      table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
-      ...liftedRetentionLines(topics),
-      `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
-      ...(lacks ? omissionLines(lacks) : []).map((line) => `- ${line}`),
-      ...lacks?.gaps.length ? ["Transactions that wrote to these partitions may be incomplete."] : [],
-      `Brokers read from ${url} until they have copied the records.`,
-      ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
-      ...generationProblem
-        ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]
-        : [],
-      ...advice,
-      "",
-    ].join("\n"));
+  printResult(
+    context,
+    options,
+    report,
+    (report) => restoreText(report, [`Brokers read from ${report.url} until they have copied the records.`, ...advice]),
+  );
+}
+
+export function restoreText(
+  { topics, id, takenMs, lacks, pinProblem, generationProblem }: RestoreReport,
+  advice: readonly string[],
+): string {
+  return [
+    table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
+    ...liftedRetentionLines(topics),
+    `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
+    ...(lacks ? omissionLines(lacks) : []).map((line) => `- ${line}`),
+    ...lacks?.gaps.length ? ["Transactions that wrote to these partitions may be incomplete."] : [],
+    ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
+    ...generationProblem
+      ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]
+      : [],
+    ...advice,
+    "",
+  ].join("\n");
 }
 
 function withJob<T>(
@@ -172,10 +206,10 @@ function withJob<T>(
 const machine = { disk: realDisk, clock: systemClock, random: systemRandom };
 
 /** Runs `work` on the stores that the environment gives access to, and shows its progress. */
-async function withStores<T>(
+export async function withStores<T>(
   { terminal, environment, giveUp }: CommandContext,
-  { timeout = DEFAULT_REQUEST_TIMEOUT_S }: Options,
-  work: (stores: Stores, progress: SharedProgress) => Promise<T>,
+  { timeout = DEFAULT_REQUEST_TIMEOUT_S }: { readonly timeout?: number | undefined },
+  work: (stores: Stores, progress: SharedProgress, access: StoreAccess) => Promise<T>,
 ): Promise<T> {
   await giveUp("env");
   const progress = new SharedProgress();
@@ -187,10 +221,13 @@ async function withStores<T>(
     shown = fraction;
   });
   try {
-    return await keepAlive(work(new StoreWork(machine, { environment, timeoutMs: timeout * 1000 }), progress));
+    const access = { environment, timeoutMs: timeout * 1000 };
+    return await keepAlive(work(new StoreWork(machine, access), progress, access));
   } catch (error) {
     if (error instanceof KafkaError) throw new CommandFailure(error.message);
-    throw error instanceof DiskError ? new CommandFailure(errorText(error, { forPeople: true })) : error;
+    throw error instanceof DiskError || error instanceof DamagedFileError
+      ? new CommandFailure(errorText(error, { forPeople: true }))
+      : error;
   } finally {
     redraws.cancel();
     bar.end();

@@ -153,6 +153,9 @@ async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, 
     if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not tell its status" }];
     return [
       ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
+      ...status.ageMs === null
+        ? []
+        : [{ verdict: "healthy" as const, text: `backup: holds all but the last ${Math.ceil(status.ageMs / 1000)} s` }],
       ...status.neededUrls.map((url) => ({
         verdict: "healthy" as const,
         text: `backup: the cluster still needs ${url}`,

@@ -11,7 +11,7 @@ import { AbortedTransactions } from "../../storage/segment/aborted_transactions.
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
-import { gapInFront, IMAGE_NAME, type StoredLog } from "./layout.ts";
+import { gapInFront, type StoredLog } from "./layout.ts";
 import { type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
 
 interface Target {
@@ -36,14 +36,26 @@ export async function downloadTree({ disk, repository, folder }: Target, tree: T
   await mapLimited(folders, REQUESTS_AT_ONCE, (path) => disk.syncFolder(path));
 }
 
+/** What to take of a partition in a backup. */
+export interface LogSelection {
+  /** See `partitionPath`. */
+  readonly path: string;
+  /** The segments below this offset have been deleted since. */
+  readonly startOffset: number;
+  /** The offsets to do without. Their segments are downloaded now. */
+  readonly holes: readonly OffsetRange[];
+}
+
 /**
- * Writes the stubs and indexes of a partition, and returns the image of what it has written. The caller syncs the folder.
- * @param holes the offsets to do without. Their segments are downloaded now.
+ * Writes the stubs and indexes of a partition, and returns the image of what it has written. A segment that the mirror has
+ * takes the place of its stub. The caller syncs the folder.
  */
-export async function downloadLog(target: Target, log: StoredLog, holes: readonly OffsetRange[]): Promise<LogImage> {
-  const { disk, repository, folder } = target;
+export async function downloadLog(target: Target, log: StoredLog, selection: LogSelection): Promise<LogImage> {
+  const { disk, repository, repository: { mirror }, folder } = target;
+  const { holes, startOffset } = selection;
   const salvagedBytes = new Map<string, number>();
-  const segments = boundedSegments(log.image);
+  const segments = boundedSegments(log.image).filter(({ endOffset }) => endOffset > startOffset);
+  const byStem = new Map(segments.map((segment) => [segment.stem, segment]));
   for (const segment of segments) {
     const range = { firstOffset: segment.baseOffset, endOffset: segment.endOffset };
     if (intersection(holes, range).length > 0) {
@@ -52,13 +64,16 @@ export async function downloadLog(target: Target, log: StoredLog, holes: readonl
   }
   await mapLimited([...log.files.values()], REQUESTS_AT_ONCE, async (node) => {
     const { name } = node;
-    const isOutdated = salvagedBytes.has(name.split(".")[0]) && !name.endsWith(".txnindex");
-    if (name === IMAGE_NAME || isOutdated) return;
-    // The leader rebuilds a lost index.
-    const bytes = isStubName(name)
-      ? compactJson(await repository.stub(node))
-      : await repository.content(node).catch(ignoreLost);
+    const segment = byStem.get(name.split(".")[0]);
+    if (segment === undefined || (salvagedBytes.has(segment.stem) && !name.endsWith(".txnindex"))) return;
     const path = `${folder}/${name}`;
+    const stub = isStubName(name) && await repository.stub(node);
+    const isLinked = stub
+      ? await mirror?.linkSegment(selection.path, segment, stub, `${folder}/${segment.stem}.log`)
+      : node.inline === undefined && await mirror?.linkFile(node.hash, path);
+    if (isLinked) return;
+    // The leader rebuilds a lost index.
+    const bytes = stub ? compactJson(stub) : await repository.content(node).catch(ignoreLost);
     if (bytes) await writeSynced(disk, path, { path, bytes });
   });
   return {

@@ -4,46 +4,51 @@ import type { Extent } from "../../storage/remote/extent.ts";
 import { isLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import type { SharedProgress } from "./progress.ts";
-import { locationOf, type Repository } from "./repository.ts";
+import { locationOf, type Repository, type TreeNode } from "./repository.ts";
 
-export interface Inventory {
-  readonly extents: Extent[];
+/** Methods throw `StoreError` if the store is unavailable. */
+export class Inventory {
+  readonly extents: Extent[] = [];
   /** The keys of lost backups, trees and stubs. If there are any, more extents may be in use. */
-  readonly unreadable: string[];
-}
+  readonly unreadable: string[] = [];
+  /** The locations of nodes and extents. The versions of a growing segment share most of their extents. */
+  readonly #seen = new Set<string>();
 
-/**
- * @param repository a new one: its cache would hide losses
- * @param keys of backups and pins
- * @throws {StoreError} if the store is unavailable
- */
-export async function inventoryOf(
-  repository: Repository,
-  keys: readonly string[],
-  progress: SharedProgress,
-): Promise<Inventory> {
-  const inventory: Inventory = { extents: [], unreadable: [] };
-  const seen = new Set<string>();
-  const note = (error: unknown): false => {
-    if (!isLost(error)) throw error;
-    inventory.unreadable.push(repository.keyOf(error));
-    return false;
-  };
-  for (const key of keys) {
-    const backup = await repository.backup(key).catch(note);
-    if (backup === false) continue;
-    await repository.walk(backup.root, async (node) => {
+  /** @param repository a new one: its cache would hide losses */
+  constructor(private readonly repository: Repository, private readonly progress: SharedProgress) {}
+
+  /** @param keys of backups and pins */
+  async addBackups(keys: readonly string[]): Promise<this> {
+    for (const key of keys) {
+      const backup = await this.repository.backup(key).catch((error) => this.#note(error));
+      if (backup !== false) await this.add(backup.root);
+      this.repository.age();
+    }
+    return this;
+  }
+
+  async add(tree: TreeNode): Promise<void> {
+    const { repository, progress } = this;
+    await repository.walk(tree, async (node) => {
       progress.advance(0);
-      if (seen.has(locationOf(node))) return false;
-      seen.add(locationOf(node));
+      if (!this.#isNew(locationOf(node))) return false;
       try {
         if (node.isTree) await repository.tree(node);
-        inventory.extents.push(...node.extents, ...isStubName(node.name) ? (await repository.stub(node)).extents : []);
+        const extents = [...node.extents, ...isStubName(node.name) ? (await repository.stub(node)).extents : []];
+        this.extents.push(...extents.filter(({ key, position }) => this.#isNew(`${key} ${position}`)));
       } catch (error) {
-        return note(error);
+        return this.#note(error);
       }
     });
-    repository.age();
   }
-  return inventory;
+
+  #isNew(location: string): boolean {
+    return this.#seen.size < this.#seen.add(location).size;
+  }
+
+  #note(error: unknown): false {
+    if (!isLost(error)) throw error;
+    this.unreadable.push(this.repository.keyOf(error));
+    return false;
+  }
 }

@@ -24,7 +24,7 @@ export const TOPICS_NAME = "topics.json";
 export const COVERAGE_NAME = "coverage.json.gz";
 export const IMAGE_NAME = "image.json";
 
-const topicsSchema = z.array(topicDefinition.refine(({ name }) => topicNameProblem(name) === null));
+export const topicsSchema = z.array(topicDefinition.refine(({ name }) => topicNameProblem(name) === null));
 const decoder = new TextDecoder();
 
 /** Records that a backup lacks. */
@@ -37,8 +37,9 @@ export const gapSchema = z.object({
   /**
    * `damaged`: on the volume, before the upload. `lost`: in the store. For the other causes, the backup has the
    * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
+   * Only an increment says `uploading`.
    */
-  cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished"]),
+  cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading"]),
 });
 export type Gap = z.infer<typeof gapSchema>;
 
@@ -51,6 +52,7 @@ const CAUSES: Record<Gap["cause"], string> = {
   offline: "the partition was offline",
   unreadable: "its files could not be read, or had to make room for producers",
   unhealed: "the volume has lost earlier records, and is not healed yet",
+  uploading: "the topic had just been cloned or restored, and was still being uploaded",
   vanished: "the topic has vanished from the volume without being deleted",
 };
 
@@ -77,6 +79,11 @@ export interface StoredLog {
 
 export function partitionPath(topicId: string, index: number): string {
   return `topics/${topicId}/${index}`;
+}
+
+/** Returns a vanished topic under a name that does not collide with that of its namesake. */
+export function renamedAsLost(topic: TopicDefinition): TopicDefinition {
+  return { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` };
 }
 
 /** Lists the partitions of some topics. */

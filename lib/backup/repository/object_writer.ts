@@ -15,6 +15,9 @@ const UPLOADS_AT_ONCE = 6;
 /** Fills a buffer completely. */
 type Fill = (into: Uint8Array) => void | Promise<void>;
 
+/** A large upload keeps these apart, so that its trees and stubs can be read with few requests. */
+export type PackKind = "records" | "metadata";
+
 /** An extent is durable once {@link flush} has resolved. After a failed upload, every method throws its error. */
 export class ObjectWriter {
   /** The keys of the objects that are durable. */
@@ -22,7 +25,8 @@ export class ObjectWriter {
   readonly #writing = new Mutex();
   readonly #uploads = new Set<Promise<void>>();
   readonly #spare: Uint8Array[] = [];
-  #pack: { readonly key: string; readonly bytes: Uint8Array; length: number } | null = null;
+  readonly #packs = new Map<PackKind, { readonly key: string; readonly bytes: Uint8Array; length: number }>();
+  #isLarge = false;
   #failure: unknown = null;
 
   constructor(
@@ -32,15 +36,17 @@ export class ObjectWriter {
   ) {}
 
   /** Writes 1 to {@link OBJECT_BYTES} bytes. */
-  write(length: number, fill: Fill): Promise<Extent> {
+  write(length: number, fill: Fill, kind: PackKind = "records"): Promise<Extent> {
     return this.#writing.run(async () => {
       await this.#uploadsBelow(UPLOADS_AT_ONCE);
-      return await (length < PACK_BYTES ? this.#writePacked(length, fill) : this.#writeAlone(length, fill));
+      return await (length < PACK_BYTES
+        ? this.#writePacked(length, fill, this.#isLarge ? kind : "records")
+        : this.#writeAlone(length, fill));
     });
   }
 
   async flush(): Promise<void> {
-    this.#closePack();
+    for (const kind of this.#packs.keys()) this.#closePack(kind);
     await this.#uploadsBelow(1);
   }
 
@@ -53,9 +59,10 @@ export class ObjectWriter {
     return extent;
   }
 
-  async #writePacked(length: number, fill: Fill): Promise<Extent> {
-    if (this.#pack !== null && this.#pack.length + length > PACK_BYTES) this.#closePack();
-    const pack = this.#pack ??= { key: this.#newKey(), bytes: new Uint8Array(PACK_BYTES), length: 0 };
+  async #writePacked(length: number, fill: Fill, kind: PackKind): Promise<Extent> {
+    if ((this.#packs.get(kind)?.length ?? 0) + length > PACK_BYTES) this.#closePack(kind);
+    const pack = this.#packs.get(kind) ?? { key: this.#newKey(), bytes: new Uint8Array(PACK_BYTES), length: 0 };
+    this.#packs.set(kind, pack);
     const position = pack.length;
     const bytes = pack.bytes.subarray(position, position + length);
     await fill(bytes);
@@ -63,9 +70,11 @@ export class ObjectWriter {
     return { key: pack.key, position, length, crcs: checksumsOf(bytes) };
   }
 
-  #closePack(): void {
-    if (this.#pack?.length) this.#upload(this.#pack.key, this.#pack.bytes.subarray(0, this.#pack.length));
-    this.#pack = null;
+  #closePack(kind: PackKind): void {
+    const { key, bytes, length } = this.#packs.get(kind)!;
+    if (length > 0) this.#upload(key, bytes.subarray(0, length));
+    this.#packs.delete(kind);
+    this.#isLarge = true;
   }
 
   #newKey(): string {

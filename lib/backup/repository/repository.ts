@@ -2,6 +2,8 @@
  * A *repository* holds the backups of one cluster, and refers to nothing outside itself:
  *
  *     backups/<id>.json    a backup: its time and its root tree; written last
+ *     increments/…         what has changed since, see `../increments/increment.ts`
+ *     promotions/…         which site owns the repository, see `promotions.ts`
  *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
  *     pins/<name>.all      empty; keeps all objects alive for a cluster that has left the repository
  *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`
@@ -18,10 +20,12 @@ import { gunzipSync } from "node:zlib";
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
-import { type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
 import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
+import { fileKey, Mirror } from "./mirror.ts";
+import { type Promotion, readPromotion, timelineOf } from "./promotions.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
@@ -34,7 +38,7 @@ const nodeSchema = z.object({
   /** A tree's content is a gzipped JSON array of nodes. */
   isTree: z.literal(true).optional(),
   /** Of the content; see {@link hashOf}. */
-  hash: z.string(),
+  hash: z.string().regex(/^[\w-]+$/),
   /** A very small content, in base64. There are no extents then. */
   inline: z.string().optional(),
   extents: z.array(extentSchema),
@@ -56,9 +60,22 @@ export const summarySchema = z.object({
 });
 export type BackupSummary = z.infer<typeof summarySchema>;
 
+/** Where a backup's cut lies among the increments. */
+export const chainPlaceSchema = z.object({
+  /** The repository's first name, which all its increments repeat. */
+  origin: z.string(),
+  /** The number of the last increment before the cut. */
+  after: z.int(),
+  /** The IDs of the attempts at the next increment that were cut before the backup, and may still reach the store. */
+  earlierIds: z.array(z.string()),
+});
+export type ChainPlace = z.infer<typeof chainPlaceSchema>;
+
 const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
   root: nodeSchema,
+  /** Version 0.1.0 had no increments. */
+  chain: chainPlaceSchema.optional(),
   /** The URLs of the repositories that the cluster has come from, oldest first. Version 0.1.0 did not record them. */
   ancestors: z.array(z.string()).optional(),
 });
@@ -85,11 +102,28 @@ export class Repository {
   #older = new Map<string, Uint8Array>();
   readonly #parsed = new WeakMap<Uint8Array, ReadonlyMap<string, TreeNode>>();
 
-  constructor(readonly store: ObjectStore) {}
+  readonly #promotions = new Map<string, Promotion>();
 
-  /** Returns the IDs of the backups, oldest first. */
+  constructor(readonly store: ObjectStore, readonly mirror?: Mirror) {}
+
+  /** Returns the IDs of the backups, oldest first. Leaves out those that a site has made after its successor took over. */
   async ids(): Promise<string[]> {
-    return (await this.store.list("backups/")).flatMap((name) => /^(.+)\.json$/.exec(name)?.[1] ?? []);
+    const ids = (await this.store.list("backups/")).flatMap((name) => /^(.+)\.json$/.exec(name)?.[1] ?? []);
+    const promotions = await this.promotions();
+    return ids.filter((id) =>
+      promotions.every(({ timeline, backupId }) => id <= backupId || timelineOf(id) >= timeline)
+    );
+  }
+
+  /** Returns the finished promotions, oldest first. */
+  async promotions(): Promise<Promotion[]> {
+    const names = (await this.store.list("promotions/")).filter((name) => name.endsWith(".done"));
+    return await Array.fromAsync(names, async (name) => {
+      if (!this.#promotions.has(name)) {
+        this.#promotions.set(name, await readPromotion(this.store, `promotions/${name}`));
+      }
+      return this.#promotions.get(name)!;
+    });
   }
 
   /** Returns the keys of the data objects. */
@@ -112,8 +146,10 @@ export class Repository {
     throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
   }
 
-  async content({ inline, extents }: TreeNode): Promise<Uint8Array> {
+  async content({ hash, inline, extents }: TreeNode): Promise<Uint8Array> {
     if (inline !== undefined) return Buffer.from(inline, "base64");
+    const mirrored = await this.mirror?.objects.get(fileKey(hash)).catch(ignoreLost);
+    if (mirrored && hashOf(mirrored) === hash) return mirrored;
     return Buffer.concat(await Array.fromAsync(extents, (extent) => readExtent(this.store, extent)));
   }
 

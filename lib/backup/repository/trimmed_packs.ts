@@ -26,16 +26,17 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
   return {
     url: store.url,
     put: (key, bytes) => store.put(key, bytes),
+    create: (key, bytes) => store.create(key, bytes),
     get: (key, range) =>
       store.get(key, range).catch(async (error) => {
         if (!isData(key) || !isLost(error) || error.problem !== "missing") throw error;
         const pack = await readTrimmed(store, key);
         return range ? new Uint8Array(pack.subarray(range.position, range.position + range.length)) : pack;
       }),
-    async list(folder) {
-      const names = await store.list(folder);
+    async list(folder, after) {
+      const names = await store.list(folder, after);
       // Listed second: a pack is deleted after its trimmed form is stored.
-      return isData(folder) ? [...new Set([...names, ...await store.list(trimmedKey(folder))])].sort() : names;
+      return isData(folder) ? [...new Set([...names, ...await store.list(trimmedKey(folder), after)])].sort() : names;
     },
     async delete(key) {
       await store.delete(key);

@@ -19,12 +19,14 @@ import { checkRecords, wholeSegment } from "../../storage/segment/record_check.t
 import { readAt } from "../../volume/disk/copy_file.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { IMAGE_NAME } from "./layout.ts";
-import { OBJECT_BYTES, ObjectWriter, PACK_BYTES } from "./object_writer.ts";
+import { OBJECT_BYTES, ObjectWriter, type PackKind } from "./object_writer.ts";
 import type { SharedProgress } from "./progress.ts";
 import { hashOf, type Repository, type TreeNode } from "./repository.ts";
 
 /** A content up to this size is kept in its tree, which saves a restore one request. */
 const INLINE_BYTES = 1024;
+/** Larger extents are never uploaded again to merge them. */
+const SMALL_EXTENT_BYTES = 256 << 10;
 const COPIED_AT_ONCE = 2;
 
 export interface UploadOptions {
@@ -113,7 +115,7 @@ export class Upload {
       return { ...node, inline: Buffer.from(content).toString("base64") };
     }
     for (let start = 0; start < content.length; start += OBJECT_BYTES) {
-      node.extents.push(await this.#write(content.subarray(start, start + OBJECT_BYTES)));
+      node.extents.push(await this.#write(content.subarray(start, start + OBJECT_BYTES), "metadata"));
     }
     const isReadAgain = node.isTree || isStubName(node.name) || node.name === IMAGE_NAME;
     // A copy, because zlib returns a view of a much larger buffer.
@@ -254,15 +256,18 @@ export class Upload {
     return extents;
   }
 
-  #write(bytes: Uint8Array): Promise<Extent> {
-    return this.#writer.write(bytes.length, (into) => into.set(bytes));
+  #write(bytes: Uint8Array, kind?: PackKind): Promise<Extent> {
+    return this.#writer.write(bytes.length, (into) => into.set(bytes), kind);
   }
 }
 
 /** Small extents merge like the digits of a binary counter, so frequent backups leave only a few of them. */
 function withoutSmallEnd(extents: readonly Extent[], size: number): Extent[] {
   const kept = [...extents];
-  for (let rest = size - lengthOf(extents); kept.length > 0 && kept.at(-1)!.length < Math.min(2 * rest, PACK_BYTES);) {
+  for (
+    let rest = size - lengthOf(extents);
+    kept.length > 0 && kept.at(-1)!.length < Math.min(2 * rest, SMALL_EXTENT_BYTES);
+  ) {
     rest += kept.pop()!.length;
   }
   return kept;

@@ -5,10 +5,11 @@ import { difference, intersection, type OffsetRange } from "../../base/offset_ra
 import { rangeIn } from "../../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { type BoundedSegment, boundedSegments, offsetsOf } from "../../storage/image/log_image.ts";
-import { concatenated, type Extent, lengthOf, readExtent } from "../../storage/remote/extent.ts";
-import { isLost } from "../../storage/remote/object_store.ts";
+import { concatenated, type Extent, lengthOf, matchesExtent, readExtent } from "../../storage/remote/extent.ts";
+import { ignoreLost, isLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
+import { Inventory } from "./inventory.ts";
 import {
   type Coverage,
   type Gap,
@@ -27,6 +28,7 @@ import { type Backup, backupKey, type Repository, REQUESTS_AT_ONCE, type TreeNod
 /** Each holds up to two objects in memory. */
 const PARTITIONS_AT_ONCE = 4;
 const SEGMENTS_AT_ONCE = 2;
+const OBJECTS_AT_ONCE = 8;
 
 /** An object that is missing or damaged. */
 export interface Loss {
@@ -46,6 +48,8 @@ export interface Verification {
 export interface VerificationScope {
   /** Whether to read every byte. Otherwise an object that the store lists counts as intact. */
   readonly readsAll: boolean;
+  /** If set, only these objects are read, and the store is not listed. A standby has read the others. */
+  readonly suspects?: readonly string[] | undefined;
   /** Default: all topics. */
   readonly topicId?: string | undefined;
 }
@@ -54,7 +58,8 @@ export interface VerificationScope {
 export class Verifier {
   readonly #losses = new Map<string, Loss>();
   /** The objects that need not be read. */
-  #trusted: ReadonlySet<string> = new Set();
+  #trusted: Pick<ReadonlySet<string>, "has"> = new Set();
+  #readsAll = false;
 
   constructor(private readonly repository: Repository, private readonly progress: SharedProgress) {}
 
@@ -64,11 +69,12 @@ export class Verifier {
     return { url: this.repository.store.url, id, losses: [...this.#losses.values()], gaps };
   }
 
-  async #backup(id: string, { readsAll, topicId }: VerificationScope): Promise<Gap[]> {
+  async #backup(id: string, { readsAll, suspects, topicId }: VerificationScope): Promise<Gap[]> {
     const { repository } = this;
     const backup = await repository.backup(backupKey(id));
-    if (readsAll) this.progress.expect(backup.bytes);
-    else this.#trusted = await repository.objects();
+    this.#readsAll = readsAll;
+    if (readsAll) this.#trusted = await this.#readObjects(backup, topicId);
+    else this.#trusted = suspects ? { has: (key) => !suspects.includes(key) } : await repository.objects();
     const topics = (await readTopics(repository, backup)).filter((one) => one.topicId === (topicId ?? one.topicId));
     const coverage = await readCoverage(repository, backup);
     await repository.walk((await repository.find(backup.root, "cluster"))!, async (node, path) => {
@@ -82,6 +88,24 @@ export class Verifier {
     );
     const names = new Set(topics.map(({ name }) => name));
     return [...holes.flat(), ...coverage.gaps.filter((gap) => !isHole(gap) && names.has(gap.topic))];
+  }
+
+  /** Reads each object once, and returns those whose extents have the checksums from their upload. */
+  async #readObjects({ root }: Backup, topicId: string | undefined): Promise<Set<string>> {
+    const { repository, progress } = this;
+    const tree = topicId === undefined ? root : await repository.find(root, `topics/${topicId}`).catch(ignoreLost);
+    const inventory = new Inventory(repository, progress);
+    if (tree) await inventory.add(tree);
+    progress.expect(lengthOf(inventory.extents));
+    const intact = new Set<string>();
+    await mapLimited([...Map.groupBy(inventory.extents, ({ key }) => key)], OBJECTS_AT_ONCE, async ([key, extents]) => {
+      const bytes = await repository.store.get(key).catch(ignoreLost);
+      const matches = (one: Extent) =>
+        bytes && matchesExtent(one, bytes.subarray(one.position, one.position + one.length));
+      if (extents.every(matches)) intact.add(key);
+      progress.advance(lengthOf(extents));
+    });
+    return intact;
   }
 
   async #partition(
@@ -123,10 +147,15 @@ export class Verifier {
     const { repository, progress } = this;
     const stub = node && await this.#noting(path, repository.stub(node));
     let cause: Gap["cause"] = stub ? "damaged" : "lost";
-    if (!isSuspect && stub?.extents.every(({ key }) => this.#trusted.has(key))) return { gaps: [], cause };
+    // An upload checks the batches, except in version 0.1.0.
+    const isUnchecked = this.#readsAll && node?.records?.isAssumed;
+    if (!isSuspect && !isUnchecked && stub?.extents.every(({ key }) => this.#trusted.has(key))) {
+      return { gaps: [], cause };
+    }
     const unread = new Set(stub?.extents);
     const load = async (extent: Extent) => {
-      if (unread.delete(extent)) progress.advance(extent.length);
+      unread.delete(extent);
+      progress.advance(0);
       const bytes = await this.#noting(path, readExtent(repository.store, extent));
       if (bytes === undefined) cause = "lost";
       return bytes ?? new Uint8Array(extent.length);

@@ -54,10 +54,23 @@ export function inheritanceFiles(disk: ReadOnlyDisk, settings: SavedSettings): R
   return inheritanceFile(disk, INHERITANCE_PATH).replacements({ settings });
 }
 
-/** Completes the file that a restore has downloaded, or notes its absence. Durable when it resolves. @throws {DiskError} */
-export async function recordInheritance(disk: Disk, dataFolder: string, repository: string): Promise<void> {
+/**
+ * Completes the file that a restore has downloaded, or notes its absence. Durable when it resolves.
+ * @param changed settings to inherit in place of the saved settings
+ * @throws {DiskError}
+ */
+export async function recordInheritance(
+  disk: Disk,
+  dataFolder: string,
+  repository: string,
+  changed?: Record<string, string>,
+): Promise<void> {
   const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
-  await file.write(unfenced(disk), { settings: (await file.read()).value?.settings ?? null, repository });
+  const saved = (await file.read()).value?.settings ?? null;
+  await file.write(unfenced(disk), {
+    settings: saved && { ...saved, values: { ...saved.values, ...changed } },
+    repository,
+  });
 }
 
 /** Returns the saved settings on which those of topics depend, during a restore. @throws {DiskError} */

@@ -5,9 +5,9 @@ import { readWithoutSecrets } from "../../cluster/broker_config_store.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { folderOf, type Replacement, writeSynced } from "../../volume/disk/atomic_replace.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { inheritanceFiles } from "../settings/inheritance.ts";
+import { INHERITANCE_PATH, inheritanceFiles } from "../settings/inheritance.ts";
 import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../settings/saved_settings.ts";
 
 /** The names to take, by folder. With its witness, a state file that is lost also counts as lost in the copy. */
@@ -18,6 +18,9 @@ const TAKEN: Readonly<Record<string, RegExp>> = {
   "__cluster/secure": /^ca\.(pem|crt)$/,
   "__cluster/witnesses": /^[^.].*\.json$/,
 };
+
+/** A restore drops the reservations of producer IDs, so increments need not follow those. */
+const FOLLOWED = Object.keys(TAKEN).filter((folder) => folder !== "__cluster/producer_ids");
 
 const DYNAMIC_BROKER_SETTINGS = /^__cluster\/configs\/broker(s|-\d+)\.json/;
 
@@ -35,17 +38,39 @@ export interface ClusterFileSource {
 export async function readClusterFiles(source: ClusterFileSource): Promise<Replacement[]> {
   const { disk, dataFolder, nodeId, config, savedSettings = settingsToSave(config) } = source;
   const files = inheritanceFiles(disk, withOwnDynamicSettings(savedSettings, config, brokerIdOf(nodeId)));
-  for (const [folder, pattern] of Object.entries(TAKEN)) {
-    for (const { name, isFile } of await listIfExists(disk, `${dataFolder}/${folder}`)) {
-      if (!isFile || !pattern.test(name)) continue;
-      const path = `${folder}/${name}`;
-      const bytes = DYNAMIC_BROKER_SETTINGS.test(path)
-        ? await readWithoutSecrets(disk, `${dataFolder}/${path}`)
-        : await disk.readFile(`${dataFolder}/${path}`);
-      files.push({ path, bytes, isPrivate: true });
-    }
+  for (const path of await listFiles(source, Object.keys(TAKEN))) {
+    const bytes = DYNAMIC_BROKER_SETTINGS.test(path)
+      ? await readWithoutSecrets(disk, `${dataFolder}/${path}`)
+      : await disk.readFile(`${dataFolder}/${path}`);
+    files.push({ path, bytes, isPrivate: true });
   }
   return files;
+}
+
+/** Returns whether increments follow a file. No such path leads out of `__cluster`. */
+export function isInIncrements(path: string): boolean {
+  const folder = folderOf(path);
+  const isTaken = FOLLOWED.includes(folder) && TAKEN[folder].test(path.slice(folder.length + 1));
+  return isTaken || path.replace(/\.copy$/, "") === INHERITANCE_PATH;
+}
+
+/** Returns the names, sizes and times of the files that increments follow, without opening any. @throws {DiskError} */
+export async function clusterFileAttributes(source: ClusterFileSource): Promise<string> {
+  const attributes = await mapLimited(await listFiles(source, FOLLOWED), 8, async (path) => {
+    const found = await source.disk.stat(`${source.dataFolder}/${path}`).catch(ignoreGone);
+    return `${path} ${found?.size} ${found?.modifiedMs}`;
+  });
+  return attributes.join();
+}
+
+async function listFiles({ disk, dataFolder }: ClusterFileSource, folders: readonly string[]): Promise<string[]> {
+  const listings = await Array.fromAsync(folders, async (folder) => {
+    const entries = await listIfExists(disk, `${dataFolder}/${folder}`);
+    return entries.filter(({ name, isFile }) => isFile && TAKEN[folder].test(name)).map(({ name }) =>
+      `${folder}/${name}`
+    );
+  });
+  return listings.flat();
 }
 
 /** Writes the files below `root`. Durable once its `__cluster` is synced. @throws {DiskError} */

@@ -13,8 +13,8 @@ import type { Healer } from "./healer.ts";
 import type { SegmentMover } from "./segment_mover.ts";
 
 const TICK_MS = 500;
-/** How long a shutdown waits for a cancelled backup to remove its snapshot. */
-const STOP_MS = 2000;
+/** How long a shutdown waits for its last increment, and for a cancelled backup to remove its snapshot. */
+const STOP_MS = 4000;
 
 export interface BackupScheduler extends Component {
   /** Returns null without `backup.url`. */
@@ -41,6 +41,7 @@ export function backupScheduler(
     ]);
     if (isStopped) return;
     const { backups } = loaded = { backups: new Backups(context), mover: new SegmentMover(context) };
+    backups.start();
     timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
   }
 

@@ -7,36 +7,36 @@ import { SharedProgress } from "../../backup/repository/progress.ts";
 import { backupKey, type BackupSummary } from "../../backup/repository/repository.ts";
 import type { Verification } from "../../backup/repository/verification.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
+import { findTopicPoint } from "../../backup/restore_point.ts";
 import { RestoreSource } from "../../backup/restore_source.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
-import type { Stores } from "../../backup/store_work.ts";
+import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
 import { Mutex } from "../../base/async/mutex.ts";
-import { repeat } from "../../base/clock.ts";
+import { finishesWithin, repeat } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
-import type { Session } from "../../cluster/membership/session.ts";
-import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import type { Topics } from "../../cluster/topics/topic_registry.ts";
-import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
-import type { BrokerConfig } from "../../config/broker_config.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import type { Platform } from "../../volume/platform.ts";
-import type { Cluster } from "../partitions/cluster_view.ts";
-import type { Partitions } from "../partitions/partitions.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
-import { readCoordinators } from "./snapshots/group_offsets.ts";
+import { Archiver } from "./increments/archiver.ts";
+import { type IncrementContext, IncrementMember } from "./increments/increment_member.ts";
+import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
+/** The least time between backups that the increments ask for. */
+const URGENT_MS = 5000;
+/** How long a shutdown waits for its last increment. */
+const LAST_INCREMENT_MS = 2000;
 /** 1,000 years, which a date can still show. */
 const MAX_ERASURE_MS = 3.2e13;
 const PROGRESS_MS = 250;
@@ -44,18 +44,9 @@ const PROGRESS_MS = 250;
 const MAX_TICK_MS = 5000;
 const OWNERSHIP_CHECK_MS = 10 * 60_000;
 
-export interface BackupContext extends Platform {
-  readonly config: BrokerConfig;
-  readonly dataFolder: string;
-  readonly folders?: DataFolders;
-  readonly nodeId: number;
-  readonly session: Session;
-  readonly cluster: Cluster;
-  readonly topics: Topics;
-  readonly store: FolderTopicStore;
-  readonly partitions: Partitions;
+export interface BackupContext extends IncrementContext {
   readonly clusterId: string;
-  readonly stores: Stores;
+  readonly incrementLinks: IncrementContext["links"];
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
 }
@@ -76,7 +67,10 @@ export interface ClusterVerification extends Verification {
 
 /** Methods throw `KafkaError`, `CommandFailure` or `DiskError`. */
 export class Backups {
+  readonly member: IncrementMember;
   readonly #keeper: BackupKeeper;
+  readonly #archiver: Archiver;
+  readonly #increments: IncrementSchedule;
   /** With what each is doing. */
   readonly #running = new Map<SharedProgress, string>();
   /** Keeps a sweep from deleting what is being verified or restored. */
@@ -96,6 +90,15 @@ export class Backups {
   constructor(private readonly context: BackupContext) {
     const { disk, clock, random, logger, config, clusterId, stores, snapshots } = context;
     const dataFolders = context.folders?.paths ?? [context.dataFolder];
+    const isKeeper = () => this.#isKeeper;
+    const member = this.member = new IncrementMember(context);
+    const archiver = this.#archiver = new Archiver(context, {
+      member,
+      isKeeper,
+      links: context.incrementLinks,
+      state: () => this.#keeper.state!,
+    });
+    this.#increments = new IncrementSchedule({ clock, config, logger, archiver, mayRun: () => this.#mayArchive });
     this.#keeper = new BackupKeeper({
       disk,
       clock,
@@ -104,17 +107,39 @@ export class Backups {
       config,
       clusterId,
       stores,
-      snapshots,
+      snapshots: {
+        store: snapshots.store,
+        take: (params) => snapshots.take({ ...params, timing: archiver }),
+        heal: (suspects, acceptsLosses) => snapshots.heal(suspects, acceptsLosses),
+      },
+      chain: archiver,
       dataFolders,
       folders: context.folders,
       topicStore: context.store,
-      isKeeper: () => this.#isKeeper,
+      isKeeper,
     });
   }
 
   get #isKeeper(): boolean {
     const { cluster, nodeId, session } = this.context;
     return !this.#isStopped && cluster.controllerId === nodeId && session.isValid();
+  }
+
+  get #mayArchive(): boolean {
+    return this.#isKeeper && this.#isLoaded && this.#keeper.state!.url === this.#url && this.#archiver.isSupported;
+  }
+
+  start(): void {
+    this.#increments.start();
+  }
+
+  /** See `Demotion`. */
+  async drain(): Promise<number | undefined> {
+    if (!this.#mayArchive) return undefined;
+    // Another broker may have answered a change that has not arrived here yet.
+    await this.context.topics.reloadAll();
+    const { number, isFinal } = await this.#reporting("backup", this.#archiver.archive());
+    return isFinal ? number : undefined;
   }
 
   /** Starts the work that is due. */
@@ -128,29 +153,33 @@ export class Backups {
 
   /** Cancels all work. Resolves when the volume is left alone. */
   async stop(): Promise<void> {
+    await finishesWithin(this.context.clock, LAST_INCREMENT_MS, this.#increments.stop());
     this.#isStopped = true;
     for (const progress of this.#running.keys()) progress.cancel();
-    await this.#keeper.settled;
+    await Promise.all([this.#keeper.settled, this.#archiver.close()]);
   }
 
   async #runDue(): Promise<void> {
     const { clock, config } = this.context;
-    const intervalMs = config.get("backup.url") === null ? 0 : config.get("backup.interval.ms");
+    const intervalMs = config.get("backup.url") === null ? 0 : baseIntervalMs(config);
     // A time in the future comes from a clock that was wrong.
     const hasPassed = (ms: number, sinceMs: number) => Math.abs(clock.wallMs() - sinceMs) >= ms;
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
     if (clock.monotonicMs() < this.#retryAtMs) return;
     await this.#load().catch(postpone);
-    if (!this.#isLoaded) return;
+    if (!this.#isLoaded || this.context.changes.cutGate.isClosed) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) {
       this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
       // The next backup or sweep reports a failure.
       await this.#keeper.checkOwnership().catch(() => {});
     }
-    const { url, pins, currentMs, sweptMs } = this.#keeper.state!;
+    const { url, pins, lost, gaps, currentMs, sweptMs } = this.#keeper.state!;
     // A restored cluster has its pinned backup, and serves its first clients first.
     const isRestored = url === undefined && pins.length > 0;
-    if (intervalMs > 0 && (hasPassed(intervalMs, currentMs) || (url !== this.#url && !isRestored))) {
+    const isUrgent = isContinuous(config) &&
+      (isRestored || this.#archiver.isBackupUrgent || lost.length > 0 && gaps.length === 0);
+    const waitMs = isUrgent ? Math.min(intervalMs, URGENT_MS) : intervalMs;
+    if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || (url !== this.#url && !isRestored))) {
       await this.#backUp({}).catch(postpone);
     }
     if (!hasPassed(config.get("backup.sweep.interval.ms"), sweptMs) || !this.#reading.isIdle) return;
@@ -202,7 +231,7 @@ export class Backups {
       if (wanted === undefined) throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
       const found = await this.#tracked(
         "verifying",
-        (shared) => stores.verify(url, wanted.id, { readsAll: true }, shared),
+        (shared) => stores.verify(url, wanted.id, { readsAll: true, readsIncrements: id === null }, shared),
         progress,
       );
       const keys = found.losses.map(({ key }) => key);
@@ -223,9 +252,17 @@ export class Backups {
     const { context, context: { disk, clock, random, stores, recovery, clusterId, snapshots: { store } } } = this;
     return this.#reading.run(async () => {
       const { url: own } = await this.status();
-      const { url, id, topic } = await this.#findTopic(own, params);
+      const { url, id, point, topic } = await this.#findTopic(own, params);
       const { allowsIncomplete } = params;
-      const source = await RestoreSource.open({ disk, stores, url, id, topicId: topic.topicId, allowsIncomplete });
+      const source = await RestoreSource.open({
+        disk,
+        stores,
+        url,
+        id,
+        point,
+        topicId: topic.topicId,
+        allowsIncomplete,
+      });
       const pin = { url, key: `pins/${random.uuid()}.json` };
       const pinProblem = url === own ? null : await source.pin(pin.key);
       if (url !== own) {
@@ -236,8 +273,9 @@ export class Backups {
       }
       // After a crash, this folder is swept like an unfinished snapshot.
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
-      const { committing, offsetsOf } = await source.writeClusterFiles(store.folderOf(scratch))
-        .then(() => readCoordinators(disk, store.folderOf(scratch))).finally(() => store.remove(scratch));
+      await using _ = { [Symbol.asyncDispose]: () => store.remove(scratch).catch(ignoreDiskError) };
+      await source.writeClusterFiles(store.folderOf(scratch));
+      const { committing, offsetsOf } = await readCoordinators(disk, store.folderOf(scratch));
       const offsets = offsetsOf(topic).map((one) => {
         const endOffset = source.endOfOlder(topic.name, one.partition);
         return one.offset > endOffset ? { ...one, offset: endOffset } : one;
@@ -258,7 +296,7 @@ export class Backups {
       return {
         url,
         id,
-        takenMs: source.backup.takenMs,
+        takenMs: source.point.takenMs,
         lacks: source.lacks,
         clusterId,
         topics: [{ topic: params.newName, partitions: topic.partitionCount, retention }],
@@ -267,22 +305,23 @@ export class Backups {
     });
   }
 
-  /** Finds the newest backup that has the topic. */
+  /** Finds the last point that has the topic, or the point of the wanted time. */
   async #findTopic(own: string, params: RestoreOrder) {
     const { stores } = this.context;
     const given = params.url?.replace(/\/$/, "") ?? own;
     for (const { url, ids } of await this.#findRepositories(own, given, params.backup ?? undefined)) {
-      for (const id of ids) {
-        // A backup may have expired since the listing, or have lost an object.
-        const topics = await stores.backup(url, backupKey(id)).then((backup) => stores.topics(backup)).catch(
-          ignoreLost,
-        );
-        const topic = topics?.find(({ name }) => name === params.topic);
-        if (topic) return { url, id, topic };
-      }
+      const found = await findTopicPoint(stores, { url, ids }, params.topic, {
+        id: params.backup ?? undefined,
+        timeMs: params.timeMs < 0 ? undefined : params.timeMs,
+        allowsIncomplete: params.allowsIncomplete,
+      });
+      if (found) return found;
     }
     const backups = params.backup === null ? "no readable backup" : `no readable backup ${params.backup}`;
-    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `${backups} in ${given} has a topic ${params.topic}`);
+    throw new KafkaError(
+      ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
+      `${backups} in ${given} has a topic ${params.topic}${params.timeMs < 0 ? "" : " at that time"}`,
+    );
   }
 
   /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
@@ -314,12 +353,13 @@ export class Backups {
       url,
       intervalMs,
       backups,
-      ageMs: backups.length > 0 ? ageMs : -1,
+      ageMs: backups.length > 0 ? this.#lagMs : -1,
       running: Array.from(this.#running, ([progress, what]) => progressText(what, progress)),
       problems: [
         ...this.#problems.values(),
         ...lossProblems(state, sees),
-        ...overdueProblems(backups.length > 0, { ageMs, intervalMs }),
+        ...overdueProblems(backups.length > 0, { ageMs, intervalMs: baseIntervalMs(config) }),
+        ...backups.length > 0 ? this.#increments.problems(this.#lagMs) : [],
       ],
       neededUrls: neededRepositories(state, url),
       formerUrls: state.ancestors,
@@ -335,19 +375,41 @@ export class Backups {
     return Math.max(0, this.context.clock.wallMs() - this.#keeper.state!.currentMs);
   }
 
+  /** No record that the store lacks is older. */
+  get #lagMs(): number {
+    return Math.min(this.#ageMs, Math.max(0, this.context.clock.wallMs() - this.#archiver.currentMs));
+  }
+
   *metrics(): Iterable<Metric> {
     const { config } = this.context;
     const { failures, uploadedBytes, deletedObjects } = this.#counts;
-    yield counter("kaas_backup_failures_total", "Backups and sweeps that have failed.", failures);
-    yield counter("kaas_backup_uploaded_bytes_total", "Bytes that backups have uploaded.", uploadedBytes);
+    yield counter(
+      "kaas_backup_failures_total",
+      "Backups, increments and sweeps that have failed.",
+      failures + this.#increments.failures,
+    );
+    const archived = this.#archiver.counts;
+    yield counter("kaas_backup_increments_total", "Increments that were written.", archived.increments);
+    yield counter(
+      "kaas_backup_uploaded_bytes_total",
+      "Bytes of backups and increments.",
+      uploadedBytes + archived.uploadedBytes,
+    );
     yield counter("kaas_backup_deleted_objects_total", "Objects that sweeps have deleted.", deletedObjects);
     if (!this.#isLoaded || config.get("backup.url") === null) return;
     const { backups, lost, gaps, stubs } = this.#keeper.state!;
     yield gauge("kaas_backup_age_seconds", "Time since the backup last equalled the cluster.", this.#ageMs / 1000);
+    yield gauge("kaas_backup_interval_seconds", "Interval between backups.", baseIntervalMs(config) / 1000);
     yield gauge(
-      "kaas_backup_interval_seconds",
-      "The setting backup.interval.ms.",
-      config.get("backup.interval.ms") / 1000,
+      "kaas_backup_lag_seconds",
+      "Age of the oldest change that may not be in the store.",
+      this.#lagMs / 1000,
+    );
+    const incrementMs = isContinuous(config) ? config.get("backup.interval.ms") : 0;
+    yield gauge(
+      "kaas_backup_increment_interval_seconds",
+      "Interval between increments; 0 without.",
+      incrementMs / 1000,
     );
     yield gauge("kaas_backup_bytes", "Size of the segments in the latest backup.", backups.at(-1)?.bytes ?? 0);
     yield gauge("kaas_backup_lost_objects", "Objects that were found missing or damaged.", lost.length);

@@ -13,7 +13,13 @@ import {
 } from "./authentication/delegation_tokens.ts";
 import { describeUserScramCredentialsHandler } from "./authentication/describe_user_scram_credentials.ts";
 import { saslAuthenticateHandler, saslHandshakeHandler } from "./authentication/sasl.ts";
-import { describeBackupHandler, restoreTopicHandler, runBackupHandler, verifyBackupHandler } from "./backup/backup.ts";
+import {
+  describeBackupHandler,
+  incrementStepHandler,
+  restoreTopicHandler,
+  runBackupHandler,
+  verifyBackupHandler,
+} from "./backup/backup.ts";
 import {
   createSnapshotHandler,
   deleteSnapshotHandler,
@@ -209,6 +215,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(verifyShareTopicHandler(broker), brokersOnly),
     guard(appendDeadLettersHandler(broker), brokersOnly),
     guard(snapshotStepHandler(broker), brokersOnly),
+    guard(incrementStepHandler(broker), brokersOnly),
     guard(restoreOffsetsHandler(broker), brokersOnly),
     guard(abortTransactionsHandler(broker), brokersOnly),
   ];

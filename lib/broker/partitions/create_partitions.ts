@@ -16,6 +16,7 @@ import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { BatchThread } from "./batch_thread.ts";
+import { PartitionChanges } from "./partition_changes.ts";
 import type { PartitionMoves } from "./partition_moves.ts";
 import type { PartitionStates } from "./partition_states.ts";
 import { type Partition, Partitions } from "./partitions.ts";
@@ -36,6 +37,7 @@ export interface CreatePartitionsOptions {
   readonly moves: PartitionMoves;
   /** Collects the partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
+  readonly changes: PartitionChanges<Partition>;
 }
 
 /** Creates the set of led partitions, which is empty until the first assignment. @throws {DiskError} */
@@ -44,13 +46,13 @@ export async function createPartitions(
   options: CreatePartitionsOptions,
 ): Promise<Partitions> {
   const { config, dataFolder, folders, guardedDisk, membership, store, topics } = options;
-  const { resources, wals, states, moves, suspects } = options;
+  const { resources, wals, states, moves, suspects, changes } = options;
   const stalls = new StallBackoff(clock, membership);
   if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
   return new Partitions({
     backup: config.get("backup.url") === null
       ? undefined
-      : { suspects, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
+      : { suspects, changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
     states,
     steps: moves.steps,
     disk,

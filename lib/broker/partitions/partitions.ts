@@ -35,6 +35,7 @@ import { Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { DeferredCheckpoints } from "./deferred_checkpoints.ts";
+import { PartitionChanges } from "./partition_changes.ts";
 import type { PartitionStates, PartitionStatus } from "./partition_states.ts";
 import type { LogPhase, PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
@@ -93,6 +94,7 @@ export interface PartitionsBackup {
   offsetsOf(topicId: string, index: number): Promise<OffsetRange | undefined>;
   /** The partitions that wait for {@link Partition.heal}. */
   readonly suspects: Set<Partition>;
+  readonly changes: PartitionChanges<Partition>;
 }
 
 /** What the partitions of a broker share. */
@@ -304,6 +306,11 @@ export class Partition implements ReadablePartition {
     this.#watchers.delete(watcher);
   }
 
+  /** See {@link PartitionChanges.lagMs}; 0 without backups. */
+  get backupLagMs(): number {
+    return this.options.backup?.changes.lagMs(this) ?? 0;
+  }
+
   /** The segments in which damage is known, whoever has found it. */
   get damagedSegmentCount(): number {
     return new Set([...this.damagedSegments, ...this.#log?.segmentsBeyondRepair ?? []]).size;
@@ -381,6 +388,7 @@ export class Partition implements ReadablePartition {
   }
 
   #wake(): void {
+    this.options.backup?.changes.add(this);
     for (const watcher of this.#watchers) watcher.partitionChanged(this);
   }
 
@@ -473,7 +481,12 @@ export class Partition implements ReadablePartition {
   #logBackup(): LogBackup | undefined {
     const { options: { backup }, topicId } = this;
     if (backup === undefined || topicId === null) return undefined;
-    return { offsets: () => backup.offsetsOf(topicId, this.index), onSuspect: () => backup.suspects.add(this) };
+    return {
+      offsets: () => backup.offsetsOf(topicId, this.index),
+      onSuspect: () => backup.suspects.add(this),
+      cutGate: backup.changes.cutGate,
+      onSharesChanged: () => backup.changes.add(this),
+    };
   }
 
   /** Returns whether the folder is still this topic's, and the partition has not been closed or released meanwhile. */
@@ -543,6 +556,7 @@ export class Partitions {
     let partitions = this.#topics.get(topic);
     if (partitions === undefined) this.#topics.set(topic, partitions = new Map());
     const partition = new Partition(this.#shared, { topic, topicId, index, folder, leaderEpoch }, isFree);
+    this.options.backup?.changes.lead(partition);
     partitions.set(index, partition);
     return partition;
   }
@@ -569,6 +583,7 @@ export class Partitions {
   drop(topic: string, index: number): Promise<void> {
     const partitions = this.#topics.get(topic);
     const partition = partitions?.get(index);
+    if (partition) this.options.backup?.changes.drop(partition);
     partitions?.delete(index);
     if (partitions?.size === 0) this.#topics.delete(topic);
     const key = `${topic}/${index}`;

@@ -1,5 +1,6 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
+import { CutGate } from "../../base/async/cut_gate.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import {
@@ -38,6 +39,7 @@ export interface CreateCoordinatorsOptions {
   readonly partitions: Partitions;
   readonly authorizer: Authorizer;
   readonly memory: MemoryBudget;
+  readonly cutGate: CutGate;
   /** Collects the journals that need a repair. */
   readonly lostFiles: Set<string>;
 }
@@ -57,7 +59,7 @@ export function createCoordinators(
   options: CreateCoordinatorsOptions,
 ): Coordinators {
   const { config, dataFolder, guardedDisk, membership: session, cluster, links } = options;
-  const { topics, deleted, partitions, authorizer, memory, lostFiles } = options;
+  const { topics, deleted, partitions, authorizer, memory, cutGate, lostFiles } = options;
   const { nodeId } = session;
   const shardOptions = (kind: string): OwnedShardsOptions => ({
     disk,
@@ -65,6 +67,7 @@ export function createCoordinators(
     clock,
     logger,
     session,
+    cutGate,
     lostFiles,
     memory: memory.coordinators,
     witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),

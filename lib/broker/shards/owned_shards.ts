@@ -2,6 +2,7 @@
  * The coordinator shards that this broker owns. A shard whose state cannot be read or written is reported, and
  * reassigned under a new epoch.
  */
+import { CutGate } from "../../base/async/cut_gate.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
@@ -28,6 +29,7 @@ export interface OwnedShardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly session: Session;
+  readonly cutGate?: CutGate;
   readonly memory?: MemoryPool;
   readonly guardedDisk?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
@@ -107,6 +109,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       epoch,
       folder,
       clock: this.options.clock,
+      cutGate: this.options.cutGate,
       witness: this.options.witnessOf?.(shard),
       onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
       mayAcknowledge: () => !this.#abandoned.has(coordinator) && session.confirm(),

@@ -13,6 +13,9 @@ import { brokerIdOf } from "../membership/worker_ids.ts";
 export const UNFINISHED_IMPORT = "unfinished import";
 /** A folder that is in a data folder while a restore writes it. */
 export const UNFINISHED_RESTORE = "unfinished restore";
+/** All that a standby keeps in its data folder, and the file that makes the data folder a standby's. */
+export const STANDBY_FOLDER = ".standby@kaas";
+export const STANDBY_STATE = `${STANDBY_FOLDER}/standby.json`;
 
 /** How long a node waits for a second one, in session timeouts. */
 const WAIT_SESSIONS = 3;
@@ -45,8 +48,11 @@ export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promi
   }
 }
 
-/** @throws {Error} if a restore into the folder is running, or has failed */
+/** @throws {Error} if a restore into the folder is running or has failed, or the folder is a standby's */
 export async function refuseUnfinishedRestore(disk: ReadOnlyDisk, folder: string): Promise<void> {
+  if (await disk.stat(`${folder}/${STANDBY_STATE}`).catch(() => null) !== null) {
+    throw new Error(`${folder} belongs to a standby; "kaas promote --data ${folder}" makes it the cluster`);
+  }
   if (await disk.stat(`${folder}/${UNFINISHED_RESTORE}`).catch(() => null) === null) return;
   throw new Error(`the restore into ${folder} has not finished; if it has failed, run it again`);
 }

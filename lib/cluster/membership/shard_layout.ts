@@ -34,6 +34,11 @@ export const SCHEMA_HOST = { topic: TRANSACTION_SHARDS, partition: 0 } as const;
 /** The kinds of journal in `__cluster`. */
 export const journalKinds = [...coordinatorKinds, { name: SCHEMA_SHARDS, partitionCount: 1 }] as const;
 
+/** The folders of all journals, relative to the data folder. */
+export const journalPaths = journalKinds.flatMap(({ name, partitionCount }) =>
+  Array.from({ length: partitionCount }, (_, shard) => `${name}/${shard}`)
+);
+
 /** Returns whether the registry has, or has had, a journal. Lists folders, since NFS caches a missing name. @throws {DiskError} */
 export async function hasSchemaJournal(disk: Disk, dataFolder: string): Promise<boolean> {
   const hasFolder = (await disk.list(`${dataFolder}/__cluster`)).some(({ name }) =>

@@ -14,6 +14,7 @@ import {
   string,
   struct,
   uuid,
+  type ValueOf,
   ZERO_UUID,
 } from "../schema.ts";
 
@@ -120,6 +121,11 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   /** These two are for the step `heal`. */
   suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).tagged(1, 0),
   acceptsLosses: bool().tagged(2, 0),
+  /** For the step `hold`: a `CutWindow`, or 0 to hold until the step `release`. */
+  fromMs: float64().tagged(3, 0),
+  untilMs: float64().tagged(4, 0),
+  /** For the step `save`: the keys of the partitions to leave out. */
+  unchanged: array(string()).tagged(5, 0),
 });
 export const snapshotStepResponse = response(918, "SnapshotStep", {
   /** The partitions and shards that were cut. */
@@ -127,6 +133,63 @@ export const snapshotStepResponse = response(918, "SnapshotStep", {
   heldMs: float64(),
   bytes: int64(),
 });
+
+const logPosition = {
+  key: string(),
+  startOffset: int64(),
+  endOffset: int64(),
+  epoch: int32(),
+  sharesVersion: string(),
+};
+
+/** Between brokers; see `lib/broker/backup/increments/increment_member.ts`. Each step uses the fields under its name. */
+export const incrementStepRequest = request(928, "IncrementStep", {
+  step: string(),
+  id: string().default(""),
+  // cut. Without a window, the broker cuts at once.
+  fromMs: float64().default(0),
+  untilMs: float64().default(0),
+  takesAll: bool().default(false),
+  knownJournals: array(struct({ path: string(), version: string() })).default([]),
+  // save. Each index is that of the entries.
+  repository: string().default(""),
+  key: string().default(""),
+  maxInlineBytes: int32().default(0),
+  logs: array(struct({ key: string(), index: int32(), fromOffset: int64(), fromEpoch: int32(), savesShares: bool() }))
+    .default([]),
+  journals: array(struct({ path: string(), index: int32() })).default([]),
+  // confirm
+  leftOut: array(string()).default([]),
+});
+export const incrementStepResponse = response(928, "IncrementStep", {
+  // clock
+  monotonicMs: float64(),
+  // cut
+  checksum: int64(),
+  isFrozen: bool(),
+  logs: array(struct(logPosition)),
+  journals: array(struct({ path: string(), version: string(), isWhole: bool() })),
+  // cut and save
+  gaps: array(struct({ key: string(), cause: string() })),
+  // save
+  laterStarts: array(struct({ index: int32(), startOffset: int64() })),
+  parts: array(struct({ key: string(), length: int32(), crc: int64() })),
+  inline: bytes(),
+});
+
+export const EMPTY_INCREMENT_REPLY: ValueOf<typeof incrementStepResponse> = {
+  errorCode: 0,
+  errorMessage: null,
+  monotonicMs: 0,
+  checksum: 0,
+  isFrozen: false,
+  logs: [],
+  journals: [],
+  gaps: [],
+  laterStarts: [],
+  parts: [],
+  inline: new Uint8Array(0),
+};
 
 /** Between brokers: commits offsets of one shard's groups for a topic that comes back, unless they have some. */
 export const restoreOffsetsRequest = request(919, "RestoreOffsets", {
@@ -156,7 +219,7 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   /** The cluster's repository; null without `backup.url`. */
   url: string().nullable(),
   intervalMs: int64(),
-  /** Since the latest backup last equalled the cluster; -1 without a backup. */
+  /** Since the store last equalled the cluster; -1 without a backup. */
   ageMs: int64(),
   /** Oldest first. */
   backups: array(struct({ id: string(), takenMs: int64(), bytes: int64() })),
@@ -190,5 +253,7 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   newName: string(),
   configs,
   allowsIncomplete: bool().tagged(1, 0),
+  /** -1 for the last moment at which the topic existed. */
+  timeMs: int64().default(-1).tagged(2, 0),
 });
 export const restoreTopicResponse = response(923, "RestoreTopic", {});

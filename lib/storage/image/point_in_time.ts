@@ -138,8 +138,8 @@ function recordsBelow(batch: Uint8Array, endOffset: number): Uint8Array | undefi
   return buildBatch({ records, baseOffset: first, compression: compressionOf(batch) as Compression });
 }
 
-/** Visits the batches that overlap `[offset, endOffset)`. Each is valid only during its visit. */
-async function forEachBatch(
+/** Visits the batches that overlap `[offset, endOffset)`. Each is valid only during its visit. @throws {KafkaError} */
+export async function forEachBatch(
   log: ImagedLog,
   offset: number,
   endOffset: number,

@@ -12,6 +12,7 @@
  */
 
 import { repairAdviceAt } from "../../base/advice.ts";
+import { CutGate } from "../../base/async/cut_gate.ts";
 import { Gate } from "../../base/async/gate.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -39,7 +40,7 @@ import {
   syncedPath,
   writeJournal,
 } from "./journal_files.ts";
-import type { FeedFilter, JournalState } from "./journal_state.ts";
+import { bytesOf, type FeedFilter, type JournalState } from "./journal_state.ts";
 import type { JournalRecord } from "./packed_records.ts";
 
 /** One change: the value under a key, or null to remove it. */
@@ -63,6 +64,8 @@ interface OwnerOptions extends JournalLocation {
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
   mayAcknowledge?(): boolean | Promise<boolean>;
+  /** Entries pass this gate before they are acknowledged. */
+  readonly cutGate?: CutGate | undefined;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
   /** Called when a takeover finds that entries are lost. */
@@ -80,6 +83,9 @@ const ROUND_ENTRIES = 4096;
 /** The log's synced size is recorded this long after an append, so that no append waits for that. */
 const RECORD_SYNCED_MS = 1000;
 
+/** After more changes than this, {@link Journal.changesSince} gives all entries instead. */
+const MAX_RECENT_BYTES = 2 * 1024 * 1024;
+
 interface Queued {
   readonly entries: Iterator<JournalEntry>;
   resolve(): void;
@@ -96,6 +102,13 @@ export interface JournalCut {
   save(disk: Disk, folder: string): Promise<void>;
 }
 
+/** What brings a copy of a journal up to one moment. */
+export interface JournalChanges extends Pick<JournalCut, "version"> {
+  /** Whether the records replace the copy. */
+  readonly isWhole: boolean;
+  readonly records: Iterable<JournalRecord>;
+}
+
 /** An open journal, owned under one epoch. */
 export class Journal {
   readonly #options: OwnerOptions;
@@ -103,6 +116,8 @@ export class Journal {
   readonly #mark: number;
   readonly #gate = new Gate();
   #appliedCount = 0;
+  /** The last applied entries, while somebody calls {@link changesSince}. */
+  #recent: { records: JournalRecord[]; bytes: number } | null = null;
   #logBytes = HEADER_BYTES;
   #sequence: number;
   #log: JournalLog;
@@ -216,13 +231,28 @@ export class Journal {
     const records = this.#live.snapshot();
     const isEmpty = this.#live.size === 0 && this.feed.endOffset === 0;
     return {
-      version: `${epoch} ${this.#appliedCount}`,
+      version: this.#version,
       async save(disk, folder) {
         if (isEmpty) return;
         await disk.makeFolder(folder, { parents: false });
         await writeJournal({ disk, folder, epoch }, records);
       },
     };
+  }
+
+  /** Captures the durable changes since a version, or else all entries. Forgets the changes before that version. */
+  changesSince(known: string): JournalChanges {
+    const [epoch, count] = known.split(" ").map(Number);
+    const recent = this.#recent?.records ?? [];
+    const first = recent.length - (this.#appliedCount - count);
+    const isWhole = !(epoch === this.epoch && first >= 0);
+    const records = isWhole ? [] : recent.slice(first);
+    this.#recent = { records, bytes: records.reduce((sum, record) => sum + bytesOf(record), 0) };
+    return { version: this.#version, isWhole, records: isWhole ? this.#live.snapshot() : [...records] };
+  }
+
+  get #version(): string {
+    return `${this.epoch} ${this.#appliedCount}`;
   }
 
   /** Flushes pending appends and closes the log. Later appends are rejected. */
@@ -245,9 +275,9 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
-        while (this.#gate.opened !== null) await this.#gate.opened;
-        for (const entry of entries) this.#live.apply(entry);
-        this.#appliedCount += entries.length;
+        const { cutGate } = this.#options;
+        while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
+        for (const entry of entries) this.#apply(entry);
         if (entries.length > 0) this.#noteSynced();
         this.onChange?.();
         for (const { resolve } of this.#queue.splice(0, finished)) resolve();
@@ -260,6 +290,15 @@ export class Journal {
       }
     }
     this.#loop = null;
+  }
+
+  #apply(record: JournalRecord): void {
+    this.#live.apply(record);
+    this.#appliedCount++;
+    if (this.#recent === null) return;
+    this.#recent.records.push(record);
+    this.#recent.bytes += bytesOf(record);
+    if (this.#recent.bytes > MAX_RECENT_BYTES) this.#recent = null;
   }
 
   #noteSynced(): void {

@@ -259,12 +259,15 @@ async function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
   if (bytes === null) return null;
   const live = new JournalState(isInFeed);
   const last = bytes.length - HEADER_BYTES;
-  return { live, isWhole: await replay(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0 };
+  return {
+    live,
+    isWhole: await applyBatches(bytes, live) === bytes.length && last >= 0 && recordsCount(bytes, last) === 0,
+  };
 }
 
 /** Applies what is readable of a log. An unfinished last write is not damage. */
 async function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): Promise<"whole" | "damaged"> {
-  const end = await replay(bytes, live);
+  const end = await applyBatches(bytes, live);
   // If the empty batch is damaged, the first write behind that batch shows the mark.
   if (end === 0 && bytes.length < 2 * HEADER_BYTES) return "damaged";
   const mark = producerId(bytes, end === 0 ? HEADER_BYTES : 0);
@@ -272,13 +275,13 @@ async function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: num
   for (let at = end + 1; at + HEADER_BYTES <= bytes.length; at++) {
     if (producerId(bytes, at) !== mark || checkBatch(bytes, at) !== "whole") continue;
     outcome = "damaged";
-    at = await replay(bytes, live, at);
+    at = await applyBatches(bytes, live, at);
   }
   return outcome;
 }
 
 /** Applies the intact batches from position `at` on. Returns the position after them. */
-async function replay(bytes: Uint8Array, live: JournalState, at = 0): Promise<number> {
+export async function applyBatches(bytes: Uint8Array, live: JournalState, at = 0): Promise<number> {
   while (at < bytes.length && checkBatch(bytes, at) === "whole") {
     const end = at + sizeInBytes(bytes, at);
     const records = recordsOf(bytes.subarray(at, end));

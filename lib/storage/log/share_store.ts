@@ -65,6 +65,11 @@ export class ShareStore {
     this.#shares = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : new Map();
   }
 
+  /** Whether a share group has ever had state in the partition. */
+  get isUsed(): boolean {
+    return this.#shares === null || this.#journal !== null;
+  }
+
   /** Returns the durable state of all groups, as it is at the call. */
   async all(): Promise<StoredShare[]> {
     if (this.#shares === null) await this.#opened();
@@ -96,10 +101,12 @@ export class ShareStore {
       this.log.stall(kind, "share state could not be written", error.cause);
       throw new KafkaError(this.log.refusal()!);
     }
-    while (this.#gate.opened !== null) await this.#gate.opened;
+    const { cutGate, damage } = this.log;
+    while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
     if (share === null) this.#shares!.delete(groupId);
     else this.#shares!.set(groupId, share);
     this.version++;
+    damage.backup?.onSharesChanged?.();
   }
 
   /** Finishes the saves that have begun, and closes the journal. Never throws. */

@@ -3,7 +3,7 @@
 import { fileURLToPath } from "node:url";
 import { folderOf, replaceFiles } from "../../volume/disk/atomic_replace.ts";
 import { readAt } from "../../volume/disk/copy_file.ts";
-import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
@@ -28,8 +28,29 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
     return bytes.subarray(0, await readAt(disk, path, position, bytes));
   }
 
+  async function create(path: string, bytes: Uint8Array): Promise<boolean> {
+    // Never the first object, so a missing root is an empty mount point.
+    await disk.stat(root);
+    await makeFolders(folderOf(path));
+    let isNew = true;
+    const rename = async (temporary: string) => {
+      try {
+        await disk.link(temporary, path);
+      } catch (error) {
+        isNew = !(error instanceof DiskError && error.kind === "exists");
+        // A volume without hard links has no conditional writes.
+        if (error instanceof DiskError && error.kind === "permission") return await disk.rename(temporary, path);
+        if (isNew) throw error;
+      }
+      await disk.remove(temporary);
+    };
+    await replaceFiles(disk, [{ path, bytes, isPrivate: true }], undefined, { rename });
+    return isNew;
+  }
+
   return {
     url,
+    create: (key, bytes) => request(key, (path) => create(path, bytes)),
     put: (key, bytes) =>
       request(key, async (path) => {
         await makeFolders(folderOf(path));
@@ -37,13 +58,20 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
       }),
     get: (key, range) =>
       request(key, async (path) => {
-        const bytes = await (range ? readRange(path, range) : disk.readFile(path)).catch(ignoreNotFound);
+        const read = () => range ? readRange(path, range) : disk.readFile(path);
+        // A network volume caches that a name was missing.
+        const reread = () => disk.refresh(root).then(() => disk.refresh(folderOf(path))).then(read);
+        const bytes = await read().catch(ignoreNotFound) ?? await reread().catch(ignoreNotFound);
         if (bytes) return bytes;
         await disk.stat(folderOf(root));
         throw new StoreError("missing", `${url}/${key}`);
       }),
-    list: (folder) =>
-      request(folder, async (path) => (await listIfExists(disk, path.slice(0, -1))).map(({ name }) => name)),
+    list: (folder, after = "") =>
+      request(
+        folder,
+        async (path) =>
+          (await listIfExists(disk, path.slice(0, -1))).map(({ name }) => name).filter((name) => name > after),
+      ),
     delete: (key) =>
       request(key, (path) => disk.remove(path).then(() => disk.syncFolder(folderOf(path)), ignoreNotFound)),
   };

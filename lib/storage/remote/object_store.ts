@@ -16,10 +16,18 @@ export interface ObjectStore {
   readonly url: string;
   /** Stores an object whole or not at all; durable when it resolves. */
   put(key: string, bytes: Uint8Array): Promise<void>;
+  /**
+   * Like {@link put}, unless the key is taken, perhaps by an earlier attempt of this very call. Resolves to whether it has
+   * written. A store without conditional writes always does.
+   */
+  create(key: string, bytes: Uint8Array): Promise<boolean>;
   /** The result is not verified, and may even have another length. */
   get(key: string, range?: ByteRange): Promise<Uint8Array>;
-  /** Returns the sorted names of the objects and folders in `folder`, which is empty or ends with a slash. */
-  list(folder: string): Promise<string[]>;
+  /**
+   * Returns the sorted names of the objects and folders in `folder`, which is empty or ends with a slash.
+   * @param after leaves out the names up to this name
+   */
+  list(folder: string, after?: string): Promise<string[]>;
   /** A missing object is no error. */
   delete(key: string): Promise<void>;
 }

@@ -13,10 +13,15 @@ type Environment = Readonly<Record<string, string>>;
 type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
 
 const ATTEMPTS = 4;
+const PRECONDITION_FAILED = 412;
+const NOT_IMPLEMENTED = 501;
+const TRANSIENT_CODES = ["RequestTimeout", "BadDigest", "ConditionalRequestConflict"];
 const decoder = new TextDecoder();
 
 /** The store has answered that the request is wrong, so it is not repeated. */
-class RefusedError extends StoreError {}
+class RefusedError extends StoreError {
+  status = 0;
+}
 
 export async function s3Store(url: string, environment: Environment, deadline: Deadline): Promise<ObjectStore> {
   const [bucket, ...folders] = url.slice("s3://".length).split("/");
@@ -38,7 +43,8 @@ export async function s3Store(url: string, environment: Environment, deadline: D
       const response = await fetch(signed.url, { ...signed, body: body && lent(body), signal, redirect: "manual" });
       const bytes = await response.bytes();
       if (response.ok) return bytes;
-      throw errorOf(name, response.status, decoder.decode(bytes));
+      const { status } = response;
+      throw Object.assign(errorOf(name, status, decoder.decode(bytes)), { status });
     };
     return retry(deadline.clock, () => withDeadline(deadline, name, attempt), {
       backoff: { minMs: 200, maxMs: 2000 },
@@ -47,24 +53,43 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     });
   }
 
+  async function put(key: string, body: Uint8Array, conditions: Record<string, string> = {}): Promise<void> {
+    // The one checksum that all stores accept. Buckets with Object Lock require a checksum.
+    const headers = { ...conditions, "content-md5": createHash("md5").update(body).digest("base64") };
+    await request("PUT", key, { body, headers });
+  }
+
+  let hasConditions = true;
+  async function create(key: string, body: Uint8Array): Promise<boolean> {
+    try {
+      await put(key, body, hasConditions ? { "if-none-match": "*" } : {});
+      return true;
+    } catch (error) {
+      const status = error instanceof RefusedError && error.status;
+      if (status === PRECONDITION_FAILED) return false;
+      if (status !== NOT_IMPLEMENTED) throw error;
+      hasConditions = false;
+      return await put(key, body).then(() => true);
+    }
+  }
+
   return {
     url,
-    async put(key, body) {
-      // The one checksum that all stores accept. Buckets with Object Lock require a checksum.
-      await request("PUT", key, { body, headers: { "content-md5": createHash("md5").update(body).digest("base64") } });
-    },
+    put,
+    create,
     get: (key, range) =>
       request(
         "GET",
         key,
         range && { headers: { range: `bytes=${range.position}-${range.position + range.length - 1}` } },
       ),
-    async list(folder) {
+    async list(folder, after = "") {
       const query = new URLSearchParams({
         "list-type": "2",
         delimiter: "/",
         "max-keys": "1000",
         prefix: prefix + folder,
+        ...after && { "start-after": prefix + folder + after },
       });
       const names = new Set<string>();
       for (;;) {
@@ -74,7 +99,7 @@ export async function s3Store(url: string, environment: Environment, deadline: D
           names.add(key.slice((prefix + folder).length).replace(/\/$/, ""));
         }
         const [token] = textsOf(page, "NextContinuationToken");
-        if (textsOf(page, "IsTruncated")[0] !== "true") return [...names].filter((name) => name !== "").sort();
+        if (textsOf(page, "IsTruncated")[0] !== "true") return [...names].filter((name) => name > after).sort();
         if (!token || token === query.get("continuation-token")) {
           throw new StoreError("unavailable", url, "the listing cannot be continued");
         }
@@ -119,7 +144,7 @@ function errorOf(url: string, status: number, body: string): StoreError {
   const [code] = textsOf(body, "Code");
   if (code === "NoSuchKey") return new RefusedError("missing", url);
   if (status === 416) return new RefusedError("damaged", url, "too short");
-  const isTransient = status >= 500 || status === 429 || code === "RequestTimeout" || code === "BadDigest";
+  const isTransient = (status >= 500 && status !== NOT_IMPLEMENTED) || status === 429 || TRANSIENT_CODES.includes(code);
   const detail = [`HTTP ${status}`, ...textsOf(body, "Code|Message")].join(", ");
   return new (isTransient ? StoreError : RefusedError)("unavailable", url, detail);
 }

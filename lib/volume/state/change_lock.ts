@@ -19,7 +19,7 @@ import { folderOf, replaceFiles } from "../disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone } from "../disk/disk.ts";
 import type { FileReplacer } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
-import { OwnerFolder } from "../fence.ts";
+import { FencedError, OwnerFolder } from "../fence.ts";
 
 /** The folder in the data folder whose content awaits removal. */
 export const DELETED_FOLDER = ".deleted";
@@ -71,6 +71,8 @@ export interface ChangeLockOptions {
   readonly holder: string;
   /** Time without progress after which a claim is removed. */
   readonly expiryMs: number;
+  /** Returns whether the cluster may acknowledge no change any more. */
+  isFrozen?(): boolean;
 }
 
 interface LockClaim {
@@ -117,12 +119,20 @@ export class ChangeLock {
     const { clock } = this.options;
     const client = currentClient();
     const deadlineMs = clock.monotonicMs() + timeoutMs;
+    const unlessFrozen = <V>(value: V): V => {
+      if (this.options.isFrozen?.()) throw new FencedError(this.options.dataFolder, "another site takes over");
+      return value;
+    };
     return new Promise((resolve, reject) => {
       const waiting: WaitingChange = {
         key,
         client,
         timeout: clock.schedule(Math.max(0, timeoutMs), () => this.#fail([waiting])),
-        run: (claim) => Promise.resolve(this.#fence(claim, deadlineMs)).then(change).then(resolve, reject),
+        run: (claim) =>
+          Promise.resolve(this.#fence(claim, deadlineMs)).then(unlessFrozen).then(change).then(unlessFrozen).then(
+            resolve,
+            reject,
+          ),
         reject,
       };
       this.#waiting.set(client, (this.#waiting.get(client) ?? new Set<WaitingChange>()).add(waiting));

@@ -2,6 +2,7 @@
 
 import type { SavedSettings } from "../../../backup/settings/saved_settings.ts";
 import type { SnapshotStoreOptions } from "../../../backup/snapshots/snapshot_store.ts";
+import { CutGate } from "../../../base/async/cut_gate.ts";
 import { retry } from "../../../base/async/retry.ts";
 import type { Random } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError, type Refusal, refuse } from "../../../base/errors.ts";
@@ -31,6 +32,7 @@ export interface SnapshotContext extends SnapshotStoreOptions {
   readonly topics: Topics;
   readonly store: FolderTopicStore;
   readonly partitions: Partitions;
+  readonly cutGate?: CutGate;
   readonly resources?: FolderResources;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;

@@ -7,7 +7,7 @@
  * 4. `save`: link the files, and write the images and journals. Or `discard`.
  *
  * Nothing after one broker's cut is seen before all have cut. So the cuts together are a state in which a power failure
- * could have left the cluster.
+ * could have left the cluster. For a backup, the hold ends with a `CutWindow` instead, so that no broker waits for another.
  *
  * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
  */
@@ -23,7 +23,6 @@ import { mapLimited } from "../../../base/async/map_limited.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Timer } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
-import { GROUP_SHARDS, SCHEMA_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
@@ -31,6 +30,7 @@ import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import { Partition } from "../../partitions/partitions.ts";
+import { cutInWindow, ownedJournals } from "./members.ts";
 import { type PartitionHealer, refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 
 export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";
@@ -83,7 +83,7 @@ export class SnapshotMember {
         await this.context.schemaShards.ofShard(0).open({ creates: false });
         return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
       case "hold":
-        return this.#hold(request);
+        return await cutInWindow(this.context.cutGate, request, () => this.#hold(request));
       case "release":
         return await this.#release(id);
       case "save":
@@ -113,7 +113,7 @@ export class SnapshotMember {
   }
 
   #hold(request: StepRequest): void {
-    const { clock, topics, groups, transactions, schemaShards } = this.context;
+    const { clock, topics } = this.context;
     this.#discard(request.id);
     const heldAtMs = clock.monotonicMs();
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
@@ -125,12 +125,11 @@ export class SnapshotMember {
     const offline = this.#selected(request)
       .filter((one) => request.skipsOffline && (one.failedToOpen || one.isHung))
       .map(({ topicId, index }) => `${topicId}/${index}`);
-    const journals = new Map<string, JournalCut>();
-    const kinds = [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions], [SCHEMA_SHARDS, schemaShards]] as const;
-    for (const [kind, { owned }] of kinds) {
-      for (const [shard, { journal }] of owned) if (journal) journals.set(`${kind}/${shard}`, journal.cut(released));
-    }
-    const expiry = clock.schedule(MAX_HOLD_MS, () => this.#discard(request.id));
+    const journals = new Map(
+      Array.from(ownedJournals(this.context), ([path, journal]) => [path, journal.cut(released)]),
+    );
+    if (request.fromMs > 0) release();
+    const expiry = clock.schedule(request.fromMs > 0 ? MAX_UNSAVED_MS : MAX_HOLD_MS, () => this.#discard(request.id));
     this.#cuts.set(request.id, { logs, journals, offline, heldAtMs, release, expiry });
   }
 
@@ -156,10 +155,15 @@ export class SnapshotMember {
   }
 
   /** Resolves to the bytes of the segments. */
-  async #save({ id, skipsOffline }: StepRequest): Promise<number> {
+  async #save({ id, skipsOffline, unchanged }: StepRequest): Promise<number> {
     const { disk, nodeId, folders } = this.context;
     const { logs, journals } = this.#claim(id);
-    const located = await Array.fromAsync(logs, async (log) => ({ ...log, directory: await log.partition.located() }));
+    const skipped = new Set(unchanged);
+    const changed = logs.filter(({ topicId, partition }) => !skipped.has(`${topicId}/${partition.index}`));
+    const located = await Array.fromAsync(
+      changed,
+      async (log) => ({ ...log, directory: await log.partition.located() }),
+    );
     const saved: SavedPartition[] = [];
     // A cached lookup may say that no snapshot exists yet.
     await disk.refresh(this.context.dataFolder);

@@ -1,6 +1,8 @@
 /** Takes snapshots, by leading all brokers through the steps of `snapshot_member.ts`. Any broker may, at any time. */
 
 import { createHash } from "node:crypto";
+import type { BackupSnapshot, SnapshotBasis } from "../../../backup/backup_keeper.ts";
+import type { ChainPlace } from "../../../backup/repository/repository.ts";
 import type { Suspect } from "../../../backup/snapshot_upload.ts";
 import { readClusterFiles, writeClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
 import {
@@ -11,18 +13,20 @@ import {
   snapshotIdOf,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
+import type { CutWindow } from "../../../base/async/cut_gate.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
-import { unlessHung } from "../../../base/async/unless_hung.ts";
 import { within } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
 import { coordinatorKinds, hasSchemaJournal, journalKinds } from "../../../cluster/membership/shard_layout.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { definitionOf } from "../../../cluster/topics/topic_registry.ts";
+import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
+import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Progress } from "./jobs.ts";
+import { memberIds, replyOfMember } from "./members.ts";
 import { type PartitionHealer, retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
@@ -33,6 +37,34 @@ export interface SnapshotParams {
   readonly name?: string | null;
   readonly progress?: Progress;
 }
+
+/** What a cut has captured besides logs and journals. */
+export interface ClusterMetadata {
+  readonly topics: TopicDefinition[];
+  readonly files: readonly Replacement[];
+}
+
+/** Gives the cut of a backup its moment, and its place among the increments. */
+export interface CutTiming {
+  /** Whether all brokers can cut in a window. */
+  readonly isSupported: boolean;
+  /** See `CutPlanner`. */
+  atOneMoment<T>(nodeIds: readonly number[], cut: (nodeId: number, window?: CutWindow) => Promise<T>): Promise<T[]>;
+  betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
+}
+
+type AnyParams = SnapshotParams & Partial<SnapshotBasis> & { readonly timing?: CutTiming };
+
+const PLAIN_STEP = {
+  topics: null,
+  rolls: false,
+  skipsOffline: true,
+  suspects: [],
+  acceptsLosses: false,
+  fromMs: 0,
+  untilMs: 0,
+  unchanged: [],
+};
 
 /** Limits the steps that wait for the volume. */
 const VOLUME_STEP_MS = 10 * 60_000;
@@ -58,11 +90,11 @@ export class Snapshots {
    * @throws {KafkaError} also if a partition or shard stays unavailable @throws {DiskError}
    */
   take(params: SnapshotParams): Promise<Snapshot>;
-  take(params: SnapshotParams & { readonly unlessDigest: string | undefined }): Promise<Snapshot | null>;
-  take(params: SnapshotParams & { readonly unlessDigest?: string | undefined }): Promise<Snapshot | null> {
+  take(params: AnyParams & SnapshotBasis): Promise<BackupSnapshot | null>;
+  take(params: AnyParams): Promise<BackupSnapshot | null> {
     return this.#taking.run(async () => {
       if (typeof params.name === "string") await this.#checkName(params.name);
-      const attempt = (needsAll: boolean) => this.#attempt(params, params.unlessDigest, needsAll);
+      const attempt = (needsAll: boolean) => this.#attempt(params, needsAll);
       return await retryDuringFailover(this.context, () => attempt(true)).catch((error) => {
         // A backup waits for a failover, and then does without the partitions that are still not served.
         const isUnavailable = error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
@@ -75,17 +107,9 @@ export class Snapshots {
   heal(suspects: readonly Suspect[], acceptsLosses = false): Promise<void> {
     const { clock, random } = this.context;
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const request = {
-      id,
-      step: "heal",
-      topics: null,
-      rolls: false,
-      skipsOffline: true,
-      suspects: [...suspects],
-      acceptsLosses,
-    };
+    const request = { ...PLAIN_STEP, id, step: "heal", suspects: [...suspects], acceptsLosses };
     return this.#taking.run(async () => {
-      await Promise.allSettled(this.#memberIds().map((nodeId) => this.#ask(nodeId, request)));
+      await Promise.allSettled(memberIds(this.context).map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -108,50 +132,44 @@ export class Snapshots {
     }
   }
 
-  async #attempt(
-    { kind, topics: patterns, name = null, progress }: SnapshotParams,
-    unlessDigest: string | undefined,
-    needsAll: boolean,
-  ) {
+  async #attempt(params: AnyParams, needsAll: boolean): Promise<BackupSnapshot | null> {
+    const { kind, topics: patterns, name = null, progress, unlessDigest, knownVersions, timing } = params;
     const { disk, clock, random } = this.context;
-    const selected = () => [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
     // A schedule must go on when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
-      if (this.context.topics.get(pattern) || selected().some(({ name }) => isSelected([pattern], name))) continue;
+      if (this.context.topics.get(pattern) || this.#selected([pattern]).length > 0) continue;
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const nodeIds = this.#memberIds();
+    const nodeIds = memberIds(this.context);
     const isBackup = kind === "backup";
-    const request = {
-      id,
-      topics: patterns && [...patterns],
-      rolls: !isBackup,
-      skipsOffline: isBackup,
-      suspects: [],
-      acceptsLosses: false,
-    };
+    const request = { ...PLAIN_STEP, id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
     progress?.("opening partitions");
     await everywhere("prepare");
     try {
-      const takenMs = clock.wallMs();
-      const present = selected();
-      await everywhere("hold");
-      const released = await everywhere("release");
-      const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
+      // The last attempt also does without a window, since a backup that holds clients is better than none.
+      const cut = () => this.#cut(nodeIds, request, needsAll && timing?.isSupported ? timing : undefined);
+      const { takenMs, released, topics, files, chain } = await timing?.betweenIncrements(cut) ??
+        { ...await cut(), chain: undefined };
       const hasSchemas = await hasSchemaJournal(disk, this.context.dataFolder);
       const hash = createHash("sha256").update(
         exactJson([topics, versionsOf(topics, released, { needsAll, hasSchemas })]),
       );
-      const files = patterns === null ? await readClusterFiles(this.context) : [];
       for (const { path, bytes } of files) hash.update(path).update(bytes);
       const digest = hash.digest("hex");
       if (digest === unlessDigest) return await everywhere("discard").then(() => null);
 
       progress?.("linking files");
       await this.store.begin(id);
-      const bytes = (await everywhere("save")).reduce((sum, { bytes }) => sum + bytes, 0);
+      const versions = new Map(released.flatMap(({ cuts }) => cuts).map(({ key, version }) => [key, version]));
+      const unchanged = released.map(({ cuts }) =>
+        cuts.filter(({ key, version }) => knownVersions?.get(key) === version).map(({ key }) => key)
+      );
+      const saving = nodeIds.map((nodeId, at) =>
+        this.#ask(nodeId, { ...request, step: "save", unchanged: unchanged[at] })
+      );
+      const bytes = (await settleAll(saving)).reduce((sum, { bytes }) => sum + bytes, 0);
       await writeClusterFiles(disk, this.store.folderOf(id), files);
       const heldMs = Math.ceil(Math.max(...released.map(({ heldMs }) => heldMs)));
       const snapshot = {
@@ -167,7 +185,7 @@ export class Snapshots {
         digest,
       };
       await this.store.commit(snapshot);
-      return snapshot;
+      return isBackup ? { ...snapshot, chain, versions, unchanged: unchanged.flat() } : snapshot;
     } catch (error) {
       await Promise.allSettled([everywhere("discard")]);
       await this.store.remove(id).catch(ignoreDiskError);
@@ -175,22 +193,28 @@ export class Snapshots {
     }
   }
 
-  /** Leaves out the brokers that are cut off, which lead nothing and would never answer. */
-  #memberIds(): number[] {
-    const { cluster } = this.context;
-    return cluster.nodeIds().filter((nodeId) => cluster.isListed(nodeId));
+  /** Performs the steps `hold` and `release`. */
+  async #cut(nodeIds: readonly number[], request: Omit<StepRequest, "step">, timing: CutTiming | undefined) {
+    const takenMs = this.context.clock.wallMs();
+    const present = this.#selected(request.topics);
+    const hold = (nodeId: number, window?: CutWindow) => this.#ask(nodeId, { ...request, ...window, step: "hold" });
+    await (timing?.atOneMoment(nodeIds, hold) ?? settleAll(nodeIds.map((nodeId) => hold(nodeId))));
+    const released = await settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step: "release" })));
+    const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
+    return { takenMs, released, topics, files: request.topics === null ? await readClusterFiles(this.context) : [] };
   }
 
-  async #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
-    const { clock, cluster } = this.context;
+  #selected(patterns: readonly string[] | null): Topic[] {
+    return [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
+  }
+
+  #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
+    const { clock } = this.context;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.context.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
       : this.links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
-    const reply = await unlessHung(clock, () => !cluster.isListed(nodeId), asking) ? await asking : null;
-    if (reply === null) throw unavailable(`broker ${nodeId} does not respond`);
-    if (reply.errorCode === ErrorCode.NONE) return reply;
-    throw new KafkaError(reply.errorCode as ErrorCode, `broker ${nodeId}: ${reply.errorMessage}`);
+    return replyOfMember(this.context, nodeId, asking);
   }
 }
 

@@ -6,6 +6,7 @@ import {
   type SnapshotPartition,
   type SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
+import { readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
@@ -14,7 +15,6 @@ import { linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
-import { readCoordinators } from "./group_offsets.ts";
 import type { Progress } from "./jobs.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 

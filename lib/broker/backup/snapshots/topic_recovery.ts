@@ -14,6 +14,7 @@ import {
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
 import type { Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
@@ -25,7 +26,7 @@ import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
-import { activeGroupsOf, latestOf, readCoordinators, restoreOffsets } from "./group_offsets.ts";
+import { activeGroupsOf, restoreOffsets } from "./group_offsets.ts";
 import type { Progress } from "./jobs.ts";
 import type { SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";

@@ -1,4 +1,4 @@
-/** DescribeBackup, RunBackup, VerifyBackup and RestoreTopic: APIs of kaas, which the controller serves. */
+/** DescribeBackup, RunBackup, VerifyBackup and RestoreTopic: APIs of kaas, which the controller serves. And IncrementStep. */
 
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
@@ -6,6 +6,9 @@ import { errorText } from "../../../base/observability/logger.ts";
 import {
   describeBackupRequest,
   describeBackupResponse,
+  EMPTY_INCREMENT_REPLY,
+  incrementStepRequest,
+  incrementStepResponse,
   restoreTopicRequest,
   restoreTopicResponse,
   runBackupRequest,
@@ -72,4 +75,20 @@ export function restoreTopicHandler(broker: Broker) {
     access.changed("topic restored", { topic: params.newName, from: params.topic, url: report.url, backup: report.id });
     return report;
   });
+}
+
+export function incrementStepHandler(
+  broker: Broker,
+): CheckingHandler<ValueOf<typeof incrementStepRequest>, InputOf<typeof incrementStepResponse>> {
+  const refusal = {
+    ...EMPTY_INCREMENT_REPLY,
+    errorCode: ErrorCode.INVALID_CONFIG,
+    errorMessage: "it has no backup.url",
+  };
+  return {
+    request: incrementStepRequest,
+    response: incrementStepResponse,
+    betweenBrokers: true,
+    handle: (request) => broker.backups()?.member.step(request) ?? refusal,
+  };
 }

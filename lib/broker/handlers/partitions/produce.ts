@@ -304,6 +304,12 @@ class Production {
     }
     const noRoom = partition.space?.admit(batch.length);
     if (noRoom) return this.#refuse(write, ErrorCode.KAFKA_STORAGE_ERROR, noRoom);
+    const { config } = this.broker;
+    const maxLagMs = config.get("backup.max.lag.ms");
+    if (maxLagMs > 0 && config.get("backup.interval.ms") > 0 && partition.backupLagMs > maxLagMs) {
+      limitReached("backup.max.lag.ms");
+      return this.#refuse(write, ErrorCode.NOT_ENOUGH_REPLICAS, "the backup is more than backup.max.lag.ms behind");
+    }
     const first = firstOf(batch, log);
     if (first !== null && !this.firstSequences.admit(topic.topicId, reply.index, first)) {
       const message = `producer ${first.producerId} cannot start with sequence ${first.baseSequence}`;

@@ -34,7 +34,7 @@ function Backups({ status, mayAlter }: { status: BackupStatus; mayAlter: boolean
       {neededUrls.map((url) => <p key={url}>The cluster still needs {url}.</p>)}
       <Figures
         of={{
-          "Age": ageMs === null ? <span class="bad">no backup yet</span> : duration(ageMs),
+          "Behind by": ageMs === null ? <span class="bad">no backup yet</span> : duration(ageMs),
           "Interval": intervalMs === 0 ? "on request" : duration(intervalMs),
           "Now": running.join(", ") || "idle",
         }}

@@ -1,0 +1,178 @@
+/** Implements `kaas standby`, `kaas promote` and `kaas diverged`. */
+
+import { closeSync, fsyncSync, openSync, writeFileSync } from "node:fs";
+import { resolve, sep } from "node:path";
+import type { RestoreReport } from "../../../lib/backup/restore.ts";
+import { type Divergence, OldSite } from "../../../lib/backup/standby/old_site.ts";
+import { drill, promote, type PromotionReport } from "../../../lib/backup/standby/promotion.ts";
+import { Standby } from "../../../lib/backup/standby/standby.ts";
+import { prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
+import { serveStandbyHealth } from "../../../lib/backup/standby/standby_health.ts";
+import { sleep, systemClock, systemRandom, until } from "../../../lib/base/clock.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import type { HealthAddress } from "../../../lib/base/observability/health_server.ts";
+import { createLogger, errorText, silentLogger } from "../../../lib/base/observability/logger.ts";
+import { STANDBY_FOLDER } from "../../../lib/cluster/controller/startup_checks.ts";
+import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
+import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
+import { recordsOf } from "../../../lib/protocol/records/record.ts";
+import { exists } from "../../../lib/volume/disk/exists.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { jsonPrinter } from "../../records/json_lines.ts";
+import { parseInterval } from "../../records/position.ts";
+import { timeText } from "../../text_table.ts";
+import { dataFolderOf, requireStopped, usedDataFolderOf } from "../../volume/data_folder.ts";
+import { printResult, table } from "../cluster_options.ts";
+import { restoreText, withStores } from "./backup_actions.ts";
+import { restoreAdvice } from "./restore_advice.ts";
+import { configsOf } from "./topics_actions.ts";
+
+const platform = { disk: realDisk, clock: systemClock, random: systemRandom, logger: silentLogger };
+/** A promotion in the standby's container must end before the standby does. */
+const PROMOTED_MS = 2000;
+
+type Options<Texts extends string, Flags extends string> =
+  & { readonly [Name in "data" | Texts]?: string }
+  & { readonly [Name in "json" | Flags]?: true };
+
+export async function standby(
+  context: CommandContext,
+  store: string,
+  options: Options<"healthListen" | "interval", "once" | "discard">,
+): Promise<void> {
+  const { terminal, environment } = context;
+  const intervalMs = parseInterval("--interval", options.interval!);
+  const healthAddress = healthAddressOf(options.healthListen ?? environment.KAAS_HEALTH_LISTEN);
+  const dataFolder = absolute(await dataFolderOf(context, options));
+  const format = terminal.outIsTerminal ? "text" : "json";
+  const logger = createLogger({ level: "info", format, clock: systemClock, write: terminal.out });
+  const { url, follower } = await withStores(context, {}, async (_stores, _progress, access) => {
+    const volume = { ...platform, logger, dataFolder, access };
+    const url = await prepareStandby({
+      ...volume,
+      url: store,
+      discards: options.discard ?? false,
+      requireStopped: () => requireStopped(dataFolder),
+    });
+    return { url, follower: await Standby.open(volume, url) };
+  });
+  if (options.once) {
+    await follower.follow();
+    if (follower.problem !== null) throw new CommandFailure(follower.problem);
+    return terminal.out(`${dataFolder} has the changes up to ${timeText(follower.pointMs!)}\n`);
+  }
+  const health = healthAddress &&
+    await Promise.try(serveStandbyHealth, { ...platform, logger }, follower, healthAddress).catch((error) => {
+      throw new CommandFailure(errorText(error, { forPeople: true }));
+    });
+  const stopSignal = context.nextStopSignal();
+  logger.info("kaas standby started", { url, data: dataFolder, health: health?.port });
+  const stopped = new AbortController();
+  const following = async () => {
+    while (await follower.follow()) await sleep(systemClock, intervalMs, stopped.signal);
+    await until(systemClock, async () => !await exists(realDisk, `${dataFolder}/${STANDBY_FOLDER}`), {
+      intervalMs: 100,
+      timeoutMs: 60_000,
+    });
+    await sleep(systemClock, PROMOTED_MS);
+    return { reason: "the folder has been promoted" };
+  };
+  // The mirror is usable at any moment, so nothing has to be finished.
+  logger.info("stopping", await Promise.race([following(), stopSignal.then((signal) => ({ signal }))]));
+  stopped.abort();
+  await health?.close();
+}
+
+export async function promoteStandby(
+  context: CommandContext,
+  options: Options<"wait" | "drill", "planned" | "allowIncomplete" | "force"> & { readonly config?: string[] },
+): Promise<void> {
+  const dataFolder = absolute(await dataFolderOf(context, options));
+  const target = absolute(options.drill ?? dataFolder);
+  if (target.startsWith(`${dataFolder}/`)) throw new UsageError(["--drill: expected a folder outside the standby's"]);
+  const order = {
+    ...platform,
+    dataFolder,
+    configs: configsOf(options),
+    allowsIncomplete: options.allowIncomplete,
+    isForced: options.force,
+    waitMs: options.planned && parseInterval("--wait", options.wait!),
+  };
+  const report = await withStores<RestoreReport & Partial<PromotionReport>>(
+    context,
+    {},
+    (_stores, progress, access) =>
+      options.drill === undefined
+        ? promote({ ...order, progress, access })
+        : drill({ ...order, progress, access }, target),
+  );
+  const advice = await restoreAdvice(context, target, report.url);
+  printResult(context, options, report, () => restoreText(report, [...outcomeLines(report), ...advice]));
+}
+
+function outcomeLines({ url, takenMs, isLossless }: RestoreReport & Partial<PromotionReport>): string[] {
+  if (isLossless === undefined) return [`This is a drill. When you throw it away, delete its pin in ${url}/pins.`];
+  if (isLossless) return ["The old site has stopped, and nothing that it has acknowledged is lost."];
+  return [
+    `This site has what the old site acknowledged before ${new Date(takenMs).toISOString()}.`,
+    "An old site that cannot reach the store still acknowledges: keep the clients away from it.",
+    "If its volume is left, kaas diverged --data DIR lists and exports the later records there.",
+  ];
+}
+
+export async function diverged(
+  context: CommandContext,
+  store: string | undefined,
+  options: Options<"export", never>,
+): Promise<void> {
+  const dataFolder = absolute(await usedDataFolderOf(context, options));
+  const report = await withStores(context, {}, async (_stores, _progress, access) => {
+    const site = await OldSite.open({ ...platform, dataFolder, access }, store);
+    await requireStopped(dataFolder);
+    const partitions = await (options.export === undefined ? site.diverged() : exportDiverged(site, options.export));
+    return { takenMs: site.promotion.takenMs, partitions };
+  });
+  printResult(context, options, report, ({ takenMs, partitions }) => {
+    if (partitions.length === 0) return "The new site has all records that this site has acknowledged.\n";
+    const rows = partitions.map((one) => [one.topic, one.partition, one.firstOffset, one.records, one.uncommitted]);
+    return table(["TOPIC", "#PARTITION", "#FIRST OFFSET", "#RECORDS", "#UNCOMMITTED"], rows) +
+      `\nThe new site went on from ${timeText(takenMs)}, and lacks these records.\n`;
+  });
+}
+
+/** The file is durable when this resolves. */
+async function exportDiverged(site: OldSite, path: string): Promise<Divergence[]> {
+  const file = await Promise.try(openSync, path, "wx", 0o600).catch((error) => {
+    throw new CommandFailure(`--export: ${errorText(error, { forPeople: true })}`);
+  });
+  try {
+    const found = await site.diverged(({ topic, index: partition }, batch, uncommitted) => {
+      const records = recordsOf(batch);
+      if (records instanceof RecordsFault) {
+        throw new CommandFailure(`${topic}/${partition} has a batch that cannot be read`);
+      }
+      const lines = records.flatMap((record) =>
+        jsonPrinter({ topic, partition, ...record, ...uncommitted && { uncommitted } })
+      );
+      writeFileSync(file, concatenate(lines));
+    });
+    fsyncSync(file);
+    return found;
+  } finally {
+    closeSync(file);
+  }
+}
+
+function healthAddressOf(text: string | undefined): HealthAddress | null {
+  if (!text) return null;
+  const [, hostname, port] = /^\[?(.*?)\]?:(\d+)$/.exec(text) ?? [];
+  if (port === undefined) {
+    throw new UsageError([`--health-listen: ${JSON.stringify(text)} is not accepted, expected HOST:PORT`]);
+  }
+  return { hostname: hostname || "0.0.0.0", port: Number(port) };
+}
+
+function absolute(path: string): string {
+  return resolve(path).replaceAll(sep, "/");
+}

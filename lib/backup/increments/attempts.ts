@@ -1,0 +1,32 @@
+/**
+ * `DATA/__cluster/backup/attempts.json` names each increment before it is written. A volume that was cloned or rolled back
+ * finds an increment that the file lacks, and must not continue that chain with its own records.
+ */
+
+import * as z from "zod";
+import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
+
+const attemptsSchema = z.object({
+  origin: z.string(),
+  /** The last increment that is known to be in the store. */
+  number: z.int(),
+  id: z.string().nullable(),
+  /** The latest attempts at the next. */
+  nextIds: z.array(z.string()),
+});
+export type Attempts = z.infer<typeof attemptsSchema>;
+
+export function attemptsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Attempts> {
+  return new JsonFile(disk, `${dataFolder}/__cluster/backup/attempts.json`, attemptsSchema.parse, { isCompact: true });
+}
+
+/** Returns whether this volume has made an increment that the caller has read. A damaged file proves nothing. @throws {DiskError} */
+export async function isOwnIncrement(
+  { disk, dataFolder }: { readonly disk: ReadOnlyDisk; readonly dataFolder: string },
+  { origin, number, id }: Pick<Attempts, "origin" | "number" | "id">,
+): Promise<boolean> {
+  const { kind, value } = await attemptsFile(disk, dataFolder).read();
+  if (value?.origin !== origin) return kind === "damaged";
+  return number < value.number || [value.id, ...value.nextIds].includes(id);
+}

@@ -1,0 +1,89 @@
+/** What the store has of a cluster at the end of the chain. The next increment holds the difference. */
+
+import { exactJson } from "../../base/int64.ts";
+import { isHole, partitionsOf, readCoverage, readTopics } from "../repository/layout.ts";
+import { timelineOf } from "../repository/promotions.ts";
+import { isInIncrements } from "../snapshots/cluster_files.ts";
+import { Chain } from "./chain.ts";
+import { type Changes, type Increment, type LogChange, logKey, type LogPosition } from "./increment.ts";
+
+/** Plain data, which the store's thread can send. */
+export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "takenMs" | "gaps" | "number"> {
+  /** Of the last increment; null if the chain ends at the backup. */
+  id: string | null;
+  timeline: number;
+  /** Of the increments since the latest backup. */
+  bytes: number;
+  /** The JSON of each definition, by topic ID. */
+  readonly topics: Map<string, string>;
+  /** By `logKey`. */
+  readonly logs: Map<string, LogPosition>;
+  /** Versions and hashes, by path. */
+  readonly journals: Map<string, string>;
+  readonly files: Map<string, string>;
+}
+
+export const EMPTY_LOG: LogPosition = { startOffset: 0, endOffset: 0, epoch: -1, sharesVersion: "" };
+/** Differs from every definition, version and hash, so that the next increment has the thing in any case. */
+export const UNKNOWN = "unknown";
+
+/** @throws {StoreError} */
+export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
+  const { repository, backup } = chain;
+  const topics = await readTopics(repository, backup);
+  const end: ChainEnd = {
+    origin: backup.chain!.origin,
+    backupId: backup.id,
+    takenMs: backup.takenMs,
+    timeline: timelineOf(backup.id),
+    number: chain.after,
+    id: null,
+    bytes: 0,
+    gaps: {},
+    topics: new Map(topics.map((topic) => [topic.topicId, exactJson(topic)])),
+    logs: new Map(),
+    journals: new Map(),
+    files: new Map(),
+  };
+  const { offsets, gaps } = await readCoverage(repository, backup);
+  const older = new Set(gaps.filter((gap) => !isHole(gap)).map(({ topic, partition }) => `${topic}/${partition}`));
+  for (const { topic: { name, topicId }, index } of partitionsOf(topics)) {
+    const [startOffset, endOffset] = offsets[topicId][index];
+    const sharesVersion = older.has(`${name}/${index}`) ? UNKNOWN : "";
+    end.logs.set(logKey(topicId, index), { ...EMPTY_LOG, startOffset, endOffset, sharesVersion });
+  }
+  await repository.walk((await repository.find(backup.root, "cluster"))!, (node, below) => {
+    if (isInIncrements(`__cluster${below}`)) end.files.set(`__cluster${below}`, node.hash);
+    return Promise.resolve();
+  });
+  for await (const increment of chain.increments({ last: await chain.last() })) {
+    advance(end, increment, increment.changes());
+  }
+  return end;
+}
+
+/** Moves the end past an increment. */
+export function advance(end: ChainEnd, increment: Increment, { logs, journals, files }: Changes): void {
+  const { timeline, number, id, takenMs, gaps, deletedIds } = increment;
+  Object.assign(end, { timeline, number, id, takenMs, gaps });
+  for (const { length } of increment.parts) end.bytes += length;
+  for (const topic of increment.topics) end.topics.set(topic.topicId, exactJson(topic));
+  for (const topicId of deletedIds) end.topics.delete(topicId);
+  for (const key of deletedIds.length > 0 ? end.logs.keys() : []) {
+    if (!end.topics.has(key.split("/")[0])) end.logs.delete(key);
+  }
+  for (const log of logs) {
+    const { endOffset } = end.logs.get(log.key) ?? EMPTY_LOG;
+    if (!gaps[log.key] && continues(log, endOffset) && log.endOffset >= endOffset) end.logs.set(log.key, log);
+  }
+  for (const { path, version } of journals) end.journals.set(path, version);
+  for (const { path, hash } of files) {
+    if (hash === null) end.files.delete(path);
+    else end.files.set(path, hash);
+  }
+}
+
+/** Returns whether a change leaves no hole behind a log that ends at `endOffset`. A backup may have kept an older log. */
+export function continues({ fromOffset, startOffset }: LogChange, endOffset: number): boolean {
+  return fromOffset <= Math.max(endOffset, startOffset);
+}

@@ -1,0 +1,149 @@
+/** The records that increments add to a partition of a backup. They become new segments, and the backup's stay as they are. */
+
+import { type SegmentName, segmentStem } from "../../partition_state.ts";
+import { baseOffset, leaderEpoch, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { buildBatch } from "../../protocol/records/record.ts";
+import type { LogImage, SegmentImage } from "../../storage/image/log_image.ts";
+import type { StoredShare } from "../../storage/log/share_store.ts";
+import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
+import { MAX_SEGMENT_OFFSETS } from "../../storage/segment/segment.ts";
+import { ProducerState } from "../../storage/side_files/producer_state.ts";
+import { replayBatch } from "../../storage/takeover/producer_replay.ts";
+import { writeSynced } from "../../volume/disk/atomic_replace.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import type { LogChange } from "./increment.ts";
+
+const SEGMENT_BYTES = 256 << 20;
+
+/** The log at the end of the increments. `segments` are only the new segments. */
+export type TailImage = Omit<LogImage, "cleaner">;
+
+interface TailSegment extends SegmentName {
+  readonly aborted: AbortedTransactions;
+  endOffset: number;
+  bytes: number;
+  writtenBytes: number;
+  readonly unwritten: Uint8Array[];
+}
+
+/** Asynchronous methods throw `DiskError`. */
+export class LogTail {
+  endOffset: number;
+  shares: readonly StoredShare[];
+  #startOffset: number;
+  #epoch: number;
+  /** No segment may have a lower epoch than the segment before. */
+  #segmentEpoch: number;
+  #producers = new ProducerState();
+  #segments: TailSegment[] = [];
+
+  /** @param prefix begins the paths of the files */
+  constructor(private readonly disk: Disk, private readonly prefix: string, base: LogImage) {
+    this.endOffset = base.logEndOffset;
+    this.shares = base.shares;
+    this.#startOffset = base.logStartOffset;
+    this.#epoch = base.epoch;
+    this.#segmentEpoch = base.segments.at(-1)?.epoch ?? 0;
+    this.#producers.undecided = base.undecided;
+    for (const producer of base.producers) this.#producers.restore(producer);
+  }
+
+  /** Comes before the batches of a change. */
+  begin({ startOffset, epoch }: LogChange): void {
+    this.#epoch = Math.max(this.#epoch, epoch);
+    this.#startOffset = Math.max(this.#startOffset, startOffset);
+    if (startOffset <= this.endOffset) return;
+    // Records were deleted before they were uploaded, and with them perhaps the markers of the open transactions.
+    this.endOffset = startOffset;
+    this.#producers = new ProducerState();
+    this.#segments = [];
+  }
+
+  /** Adds the batches that the log lacks. Keeps `batches` until {@link write}. @param takenMs that of their increment */
+  append(batches: Uint8Array, takenMs: number): void {
+    for (let at = 0; at < batches.length; at += sizeInBytes(batches, at)) {
+      if (nextOffset(batches, at) <= this.endOffset) continue;
+      const batch = batches.subarray(at, at + sizeInBytes(batches, at));
+      const segment = this.#segmentFor(batch);
+      segment.unwritten.push(batch);
+      segment.bytes += batch.length;
+      segment.endOffset = this.endOffset = nextOffset(batch);
+      const aborted = replayBatch(this.#producers, batch, 0, takenMs);
+      if (aborted !== null) segment.aborted.add(aborted);
+    }
+  }
+
+  /** Comes after the batches. An empty batch stands for last records that compaction has removed. */
+  end({ endOffset }: LogChange): void {
+    if (this.endOffset >= endOffset) return;
+    this.append(
+      buildBatch({ records: [], baseOffset: endOffset - 1, lastOffsetDelta: 0, leaderEpoch: this.#segmentEpoch }),
+      0,
+    );
+  }
+
+  async write({ syncs = false } = {}): Promise<void> {
+    this.#segments = this.#segments.filter(({ endOffset }) => endOffset > this.#startOffset);
+    for (const segment of this.#segments.filter(({ unwritten }) => syncs || unwritten.length > 0)) {
+      const file = await this.disk.open(
+        `${this.prefix}${stemOf(segment)}.log`,
+        segment.writtenBytes === 0 ? "create" : "write",
+      );
+      try {
+        await file.write(segment.writtenBytes, concatenate(segment.unwritten.splice(0)));
+        segment.writtenBytes = segment.bytes;
+        if (syncs) await file.sync();
+      } finally {
+        await file.close();
+      }
+    }
+  }
+
+  /** Makes the contents of the files durable. */
+  async finish(): Promise<TailImage> {
+    await this.write({ syncs: true });
+    const segments = await Array.fromAsync(this.#segments, async (segment): Promise<SegmentImage> => {
+      const { epoch, baseOffset, bytes, aborted } = segment;
+      const mayHaveAborted = aborted.count > 0;
+      const files = [`${stemOf(segment)}.log`];
+      if (mayHaveAborted) {
+        files.push(`${stemOf(segment)}.txnindex`);
+        const path = this.prefix + files[1];
+        await writeSynced(this.disk, path, { path, bytes: aborted.encode() });
+      }
+      return { epoch, baseOffset, bytes, files, mayHaveAborted, isGrowing: false, isDamaged: false };
+    });
+    return {
+      epoch: Math.max(this.#epoch, this.#segmentEpoch),
+      logStartOffset: this.#startOffset,
+      logEndOffset: this.endOffset,
+      segments,
+      producers: [...this.#producers.entries()],
+      undecided: this.#producers.undecided,
+      shares: this.shares,
+    };
+  }
+
+  /** Each leader epoch begins a segment, since consumers find a truncation by those names. */
+  #segmentFor(batch: Uint8Array): TailSegment {
+    const epoch = this.#segmentEpoch = Math.max(this.#segmentEpoch, leaderEpoch(batch));
+    const last = this.#segments.at(-1);
+    const hasRoom = last && last.bytes < SEGMENT_BYTES && nextOffset(batch) - last.baseOffset <= MAX_SEGMENT_OFFSETS;
+    if (hasRoom && last.epoch === epoch) return last;
+    const name = { epoch, baseOffset: Math.min(this.endOffset, baseOffset(batch)) };
+    this.#segments.push({
+      ...name,
+      aborted: new AbortedTransactions(),
+      endOffset: 0,
+      bytes: 0,
+      writtenBytes: 0,
+      unwritten: [],
+    });
+    return this.#segments.at(-1)!;
+  }
+}
+
+function stemOf({ epoch, baseOffset }: SegmentName): string {
+  return segmentStem(epoch, baseOffset);
+}

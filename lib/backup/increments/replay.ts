@@ -1,0 +1,155 @@
+/** Applies the increments up to a point to the files of a backup. After a crash, start over from the backup's files. */
+
+import { Buffer } from "node:buffer";
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { GROUP_SHARDS, journalPaths } from "../../cluster/membership/shard_layout.ts";
+import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { hasOffsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { EMPTY_IMAGE } from "../../storage/image/log_image.ts";
+import { applyBatches, findJournalFiles, readState, writeJournal } from "../../storage/journal/journal_files.ts";
+import { JournalState } from "../../storage/journal/journal_state.ts";
+import { ignoreLost } from "../../storage/remote/object_store.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { type Disk, DiskError, ignoreGone } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { partitionPath, partitionsOf, readLog } from "../repository/layout.ts";
+import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
+import { isInIncrements, writeClusterFiles } from "../snapshots/cluster_files.ts";
+import { linkPrefix } from "../snapshots/snapshot_store.ts";
+import { Chain, type StoredIncrement } from "./chain.ts";
+import { continues } from "./chain_end.ts";
+import { type Changes, EntryKind, forEachEntry, type LogChange, logKey } from "./increment.ts";
+import { LogTail, type TailImage } from "./log_tail.ts";
+
+/** Records wait in memory, so that a partition gets few and large writes. */
+const UNWRITTEN_BYTES = 64 << 20;
+
+export interface ReplayOrder {
+  /** The number of the last increment. */
+  readonly last: number;
+  /** The topics whose records are wanted. */
+  readonly topics: readonly TopicDefinition[];
+  /** Has the backup's `__cluster`, which is brought up to date. */
+  readonly root: string;
+  /** An existing folder for the new segments. Their names begin with the `linkPrefix` of their partition. */
+  readonly tailsFolder: string;
+}
+
+/** By `logKey`. */
+export interface Replayed {
+  readonly tails: ReadonlyMap<string, TailImage>;
+  /** The partitions that the increments could not continue, because the backup has kept them as they were earlier. */
+  readonly behind: ReadonlySet<string>;
+}
+
+/** One replay. */
+export class Replay {
+  readonly #wanted: ReadonlyMap<string, { topicId: string; index: number }>;
+  readonly #tails = new Map<string, LogTail>();
+  readonly #behind = new Set<string>();
+  readonly #journals = new Map<string, { readonly state: JournalState; readonly epoch: number }>();
+  /** Null for a removed file. */
+  readonly #files = new Map<string, Uint8Array[] | null>();
+  #unwrittenBytes = 0;
+
+  constructor(private readonly disk: Disk, private readonly chain: Chain, private readonly order: ReplayOrder) {
+    const partitions = partitionsOf(order.topics).map(({ topic: { topicId }, index }) => ({ topicId, index }));
+    this.#wanted = new Map(partitions.map((one) => [logKey(one.topicId, one.index), one]));
+  }
+
+  /** Durable when it resolves, except for the names in `tailsFolder`. @throws {StoreError} @throws {DiskError} */
+  async run(): Promise<Replayed> {
+    for await (const increment of this.chain.increments({ last: this.order.last, readsAll: true })) {
+      await this.#apply(increment);
+    }
+    await this.#writeClusterState();
+    const tails = await mapLimited(
+      [...this.#tails],
+      REQUESTS_AT_ONCE,
+      async ([key, tail]) => [key, await tail.finish()] as const,
+    );
+    return { tails: new Map(tails), behind: this.#behind };
+  }
+
+  async #apply(increment: StoredIncrement): Promise<void> {
+    const { logs, journals, files } = increment.changes();
+    const isWanted = ({ key }: LogChange) => this.#wanted.has(key) && !increment.gaps[key];
+    const unopened = logs.filter((log) => !this.#tails.has(log.key) && isWanted(log));
+    await mapLimited(unopened, REQUESTS_AT_ONCE, ({ key }) => this.#openLog(key));
+    const tails = logs.map((log) => increment.gaps[log.key] ? undefined : this.#begin(log));
+    const states = await Array.fromAsync(journals, (journal) => this.#openJournal(journal));
+    for (const { path, hash } of files) if (isInIncrements(path)) this.#files.set(path, hash === null ? null : []);
+    for await (const part of increment.readParts()) {
+      const journalEntries: [Uint8Array, JournalState][] = [];
+      forEachEntry(part.bytes, (kind, index, bytes) => {
+        if (kind === EntryKind.records) tails[index]?.append(bytes, increment.takenMs);
+        if (kind === EntryKind.shares && tails[index]) tails[index].shares = JSON.parse(Buffer.from(bytes).toString());
+        if (kind === EntryKind.journal) journalEntries.push([bytes, states[index]]);
+        if (kind === EntryKind.file) this.#files.get(files[index].path)?.push(new Uint8Array(bytes));
+      });
+      for (const [bytes, state] of journalEntries) await applyBatches(bytes, state);
+      this.#unwrittenBytes += part.object.length;
+      if (this.#unwrittenBytes < UNWRITTEN_BYTES) continue;
+      await mapLimited([...this.#tails.values()], REQUESTS_AT_ONCE, (tail) => tail.write());
+      this.#unwrittenBytes = 0;
+    }
+    logs.forEach((log, index) => tails[index]?.end(log));
+  }
+
+  async #openLog(key: string): Promise<void> {
+    const { repository, backup } = this.chain;
+    const partition = this.#wanted.get(key)!;
+    try {
+      const log = await readLog(repository, backup, partitionPath(partition.topicId, partition.index));
+      this.#tails.set(
+        key,
+        new LogTail(this.disk, linkPrefix(this.order.tailsFolder, partition), log?.image ?? EMPTY_IMAGE),
+      );
+    } catch (error) {
+      ignoreLost(error);
+      this.#behind.add(key);
+    }
+  }
+
+  #begin(log: LogChange): LogTail | undefined {
+    const tail = this.#tails.get(log.key);
+    if (tail === undefined) return undefined;
+    if (!continues(log, tail.endOffset)) return void this.#behind.add(log.key);
+    this.#behind.delete(log.key);
+    tail.begin(log);
+    return tail;
+  }
+
+  async #openJournal({ path, version, isWhole }: Changes["journals"][number]): Promise<JournalState> {
+    if (!journalPaths.includes(path)) throw new DiskError("io", "restore the unknown journal", path);
+    const { disk } = this;
+    const folder = `${this.order.root}/${path}`;
+    const isInFeed = path.startsWith(GROUP_SHARDS) ? hasOffsetsTopicRecord : undefined;
+    const stored = async () =>
+      (await readState(disk, folder, await findJournalFiles({ disk, folder, epoch: Infinity }, false), isInFeed)).live;
+    const state = isWhole ? new JournalState(isInFeed) : this.#journals.get(path)?.state ?? await stored();
+    this.#journals.set(path, { state, epoch: parseInt(version) });
+    return state;
+  }
+
+  async #writeClusterState(): Promise<void> {
+    const { disk, order: { root } } = this;
+    for (const path of [...this.#journals.keys(), ...this.#files.keys()]) {
+      await disk.remove(`${root}/${path}`, { recursive: true }).then(
+        () => disk.syncFolder(folderOf(`${root}/${path}`)),
+        ignoreGone,
+      );
+    }
+    for (const [path, { state, epoch }] of this.#journals) {
+      if (state.size === 0 && state.feed.endOffset === 0) continue;
+      await makeDurableFolder(disk, `${root}/${path}`);
+      await writeJournal({ disk, folder: `${root}/${path}`, epoch }, state.snapshot());
+    }
+    const files = [...this.#files].flatMap(([path, pieces]) =>
+      pieces ? { path, bytes: concatenate(pieces), isPrivate: true } : []
+    );
+    await writeClusterFiles(disk, root, files);
+    await disk.syncFolder(`${root}/__cluster`);
+  }
+}

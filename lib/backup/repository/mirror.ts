@@ -1,0 +1,68 @@
+/**
+ * A standby's copies of what a restore would read from the store. Each name stands for one content, and the store serves
+ * whatever is missing here, so the folder is usable after any crash.
+ *
+ *     files/<hash>                               a tree, stub, index or file of `__cluster`
+ *     increments/…                               as in the repository
+ *     <topic id>-<n>.<stem>.<hash>.sealed        a segment, which never changes
+ *     <topic id>-<n>.<stem>.<hash>.growing       a segment, from which the standby will make the next version
+ *     <topic id>-<n>.<stem>.partial              any bytes, of which the right blocks need no download
+ */
+
+import { createHash } from "node:crypto";
+import { pathToFileURL } from "node:url";
+import type { Clock } from "../../base/clock.ts";
+import type { BoundedSegment } from "../../storage/image/log_image.ts";
+import { fileStore } from "../../storage/remote/file_store.ts";
+import type { ObjectStore } from "../../storage/remote/object_store.ts";
+import type { Stub } from "../../storage/remote/stub.ts";
+import { linkOrCopy } from "../../volume/disk/copy_file.ts";
+import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+
+/** The deadline for one file. */
+const TIMEOUT_MS = 600_000;
+
+/** Methods throw `DiskError`. */
+export class Mirror {
+  /** The folders `files/` and `increments/`. */
+  readonly objects: ObjectStore;
+  readonly #disk: Disk;
+
+  /** @param isFinal whether no standby changes the folder any more */
+  constructor(
+    { disk, clock }: { disk: Disk; clock: Clock },
+    readonly folder: string,
+    private readonly isFinal = false,
+  ) {
+    this.#disk = disk;
+    this.objects = fileStore(pathToFileURL(folder).href, disk, { clock, timeoutMs: TIMEOUT_MS });
+  }
+
+  /** Gives a file the further name `path`. Resolves to false if the mirror lacks the file. */
+  linkFile(hash: string, path: string): Promise<boolean> {
+    return this.#link(fileKey(hash), path);
+  }
+
+  /** Like {@link linkFile}. @param partition its path in a backup */
+  async linkSegment(partition: string, segment: BoundedSegment, stub: Stub, path: string): Promise<boolean> {
+    return (this.isFinal || !segment.isGrowing) && await this.#link(mirroredName(partition, segment, stub), path);
+  }
+
+  async #link(name: string, path: string): Promise<boolean> {
+    return await linkOrCopy(this.#disk, `${this.folder}/${name}`, path).then(() => true, ignoreGone) ?? false;
+  }
+}
+
+export function fileKey(hash: string): string {
+  return `files/${hash}`;
+}
+
+/** Returns how the names of all versions of a segment begin. */
+export function mirroredPrefix(partition: string, stem: string): string {
+  return `${partition.split("/").slice(-2).join("-")}.${stem}`;
+}
+
+export function mirroredName(partition: string, { stem, isGrowing }: BoundedSegment, { extents }: Stub): string {
+  const hash = createHash("sha256").update(extents.map(({ length, crcs }) => `${length} ${crcs}`).join()).digest("hex");
+  return `${mirroredPrefix(partition, stem)}.${hash.slice(0, 16)}.${isGrowing ? "growing" : "sealed"}`;
+}

@@ -1,0 +1,145 @@
+/**
+ * Brings a mirror to a backup, so that retention, compaction and tiering reach the standby too. A file gets its name once its
+ * content is durable. No name needs to be durable: what is missing is downloaded again.
+ */
+
+import { mapLimited } from "../../base/async/map_limited.ts";
+import { boundedSegments } from "../../storage/image/log_image.ts";
+import { type Block, blocksOf, hasBlocks, lengthOf, readExtent } from "../../storage/remote/extent.ts";
+import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { Fence } from "../../volume/fence.ts";
+import { partitionPath, partitionsOf, readLog, readTopics } from "../repository/layout.ts";
+import { fileKey, Mirror, mirroredName, mirroredPrefix } from "../repository/mirror.ts";
+import { SharedProgress } from "../repository/progress.ts";
+import { type Backup, Repository, REQUESTS_AT_ONCE, type TreeNode } from "../repository/repository.ts";
+
+const SEGMENTS_AT_ONCE = 8;
+
+interface WantedSegment {
+  readonly prefix: string;
+  readonly name: string;
+  readonly node: TreeNode;
+}
+
+/** What earlier updates of this process have verified: the blocks of each growing segment, by its name in the mirror. */
+export type KnownBlocks = Map<string, readonly Block[]>;
+
+interface UpdateOptions {
+  readonly fence: Fence;
+  readonly repository: Repository;
+  readonly mirror: Mirror;
+  readonly known: KnownBlocks;
+  /** Counts the bytes of the segments. */
+  readonly progress: SharedProgress;
+}
+
+/** One update. */
+export class MirrorUpdate {
+  readonly #losses: StoreError[] = [];
+
+  constructor(private readonly options: UpdateOptions) {}
+
+  /** Resolves to the objects that are lost. Everything else is mirrored then. @throws {DiskError} */
+  async run(backup: Backup): Promise<StoreError[]> {
+    const { fence, repository, mirror, known, progress } = this.options;
+    repository.age();
+    const unusedFiles = await this.#copyFiles(backup);
+    const wanted = await this.#segmentsOf(backup);
+    const present = (await fence.disk.list(fence.folder)).map(({ name }) => name).filter((name) =>
+      /\.(sealed|growing|partial)$/.test(name)
+    );
+    const unused = new Set(present);
+    const missing = wanted.filter(({ name }) => !unused.delete(name));
+    // A drill may share the file of a sealed segment.
+    const reusable = Map.groupBy(
+      [...unused].filter((name) => !name.endsWith(".sealed")),
+      (name) => name.split(".", 2).join("."),
+    );
+    for (const { prefix } of missing) unused.delete(reusable.get(prefix)?.[0] ?? "");
+    // Below a lost tree, nobody knows what is still wanted.
+    if (this.#losses.length === 0) {
+      await fence.remove(Array.from(unused, (name) => `${fence.folder}/${name}`));
+      for (const name of unused) known.delete(name);
+      await mapLimited([...unusedFiles], REQUESTS_AT_ONCE, (hash) => mirror.objects.delete(fileKey(hash)));
+    }
+    progress.expect(missing.reduce((sum, { node }) => sum + node.source!.size, 0));
+    await mapLimited(
+      missing,
+      SEGMENTS_AT_ONCE,
+      (one) => this.#noting(this.#download(one, reusable.get(one.prefix)?.[0])),
+    );
+    return this.#losses;
+  }
+
+  /** Resolves to the names of the files that the backup does not have. */
+  async #copyFiles({ root }: Backup): Promise<Set<string>> {
+    const { repository, mirror: { objects }, progress } = this.options;
+    const present = new Set(await objects.list(fileKey("")));
+    const used = new Set<string>();
+    const copy = async (node: TreeNode) => {
+      progress.advance(0);
+      used.add(node.hash);
+      if (node.inline === undefined && !present.has(node.hash)) {
+        await objects.put(fileKey(node.hash), await repository.content(node));
+      }
+      return node.isTree && await repository.tree(node);
+    };
+    await repository.walk(root, async (node) => Boolean(await this.#noting(copy(node))));
+    return present.difference(used);
+  }
+
+  /** Tiered segments stay in the store. */
+  async #segmentsOf(backup: Backup): Promise<WantedSegment[]> {
+    const { repository } = this.options;
+    const wanted: WantedSegment[] = [];
+    await mapLimited(partitionsOf(await readTopics(repository, backup)), REQUESTS_AT_ONCE, async ({ topic, index }) => {
+      const path = partitionPath(topic.topicId, index);
+      const log = await this.#noting(readLog(repository, backup, path));
+      for (const segment of log ? boundedSegments(log.image) : []) {
+        const node = log!.files.get(`${segment.stem}.remote`);
+        const stub = node && await this.#noting(repository.stub(node));
+        if (!stub || stub.tiered) continue;
+        wanted.push({ node, prefix: mirroredPrefix(path, segment.stem), name: mirroredName(path, segment, stub) });
+      }
+    });
+    return wanted;
+  }
+
+  /** @param former the name of another version, whose right blocks stay */
+  async #download({ prefix, name, node }: WantedSegment, former: string | undefined): Promise<void> {
+    const { fence, fence: { folder }, repository, known, progress } = this.options;
+    const { extents } = await repository.stub(node);
+    const blocks = blocksOf(extents);
+    const verified = known.get(former ?? "") ?? [];
+    known.delete(former ?? "");
+    const path = `${folder}/${prefix}.partial`;
+    await (former === undefined ? fence.create(path) : fence.move(`${folder}/${former}`, path));
+    const file = await fence.open(path, "write");
+    try {
+      const sizeBytes = await file.size();
+      await mapLimited([...blocks.entries()], SEGMENTS_AT_ONCE, async ([at, block]) => {
+        const { key, position, start, length } = block;
+        const isVerified = verified[at]?.key === key && verified[at].position === position &&
+          verified[at].start === start;
+        const isThere = start + length <= sizeBytes && (isVerified || await hasBlocks(file, [block]));
+        if (!isThere) await file.write(start, await readExtent(repository.store, block));
+        progress.advance(length);
+      });
+      await file.truncate(lengthOf(extents));
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+    await fence.move(path, `${folder}/${name}`);
+    if (name.endsWith(".growing")) known.set(name, blocks);
+  }
+
+  async #noting<T>(work: Promise<T>): Promise<T | undefined> {
+    try {
+      return await work;
+    } catch (error) {
+      if (!isLost(error)) throw error;
+      this.#losses.push(error);
+    }
+  }
+}

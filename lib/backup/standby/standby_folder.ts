@@ -1,0 +1,130 @@
+/** Makes a data folder a standby's: an empty folder, or that of the old site after a promotion. */
+
+import { basename } from "node:path/posix";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { counted } from "../../base/counted.ts";
+import { STANDBY_FOLDER } from "../../cluster/controller/startup_checks.ts";
+import { idFile } from "../../cluster/topics/topic_store.ts";
+import { parseSegmentFileName } from "../../partition_state.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { isRepositoryName } from "../backup_state.ts";
+import { findBackups } from "../catalog.ts";
+import { mirroredPrefix } from "../repository/mirror.ts";
+import { isListed, SnapshotStore } from "../snapshots/snapshot_store.ts";
+import { StoreWork } from "../store_work.ts";
+import { OldSite, repositoryIn } from "./old_site.ts";
+import {
+  fenceStandby,
+  mirrorFolder,
+  type StandbyState,
+  standbyStateFile,
+  type StandbyVolume,
+} from "./standby_state.ts";
+
+export interface StandbyFolderOptions extends StandbyVolume {
+  /** The repository, or the URL above. */
+  readonly url: string;
+  /** Whether a person has decided to give up what only an old site has. */
+  readonly discards: boolean;
+  /** @throws {CommandFailure} if a broker is running on the folder */
+  requireStopped(): Promise<unknown>;
+}
+
+/** Resolves to the URL of the repository, when the folder is durably a standby's. @throws {CommandFailure} @throws {DiskError} */
+export async function prepareStandby(options: StandbyFolderOptions): Promise<string> {
+  const { disk, dataFolder } = options;
+  const file = standbyStateFile(options);
+  const { value: stored } = await file.read();
+  const state = stored ? { ...stored, url: await movedUrl(options, stored) } : await firstState(options);
+  if (state.url === stored?.url && !state.isRewinding) return state.url;
+  for (const folder of [dataFolder, mirrorFolder(options)]) await makeDurableFolder(disk, folder);
+  await using fence = await fenceStandby(options);
+  await file.write(fence, state);
+  if (state.isRewinding) {
+    await rewind(options);
+    await file.write(fence, { url: state.url });
+  }
+  return state.url;
+}
+
+/** A standby stays with its repository, also if others appear beside that repository, or it is copied to another store. */
+async function movedUrl(options: StandbyFolderOptions, { url: before }: StandbyState): Promise<string> {
+  const url = repositoryIn(options.url, basename(before));
+  if (url === before || (await new StoreWork(options, options.access).ids(url)).length > 0) return url;
+  throw new CommandFailure(`${options.dataFolder} follows ${before}; empty the folder to follow another cluster`);
+}
+
+async function firstState(options: StandbyFolderOptions): Promise<StandbyState> {
+  const { disk, dataFolder } = options;
+  const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
+    name !== STANDBY_FOLDER
+  );
+  if (names.includes("__cluster")) {
+    const site = await OldSite.open(options, options.url);
+    await options.requireStopped();
+    if (!options.discards) await refuseLosses(options, site);
+    return { url: site.url, isRewinding: true };
+  }
+  if (names.length > 0) throw new CommandFailure(`${dataFolder} is not empty`);
+  const { url } = await findBackups(new StoreWork(options, options.access), options.url);
+  if (isRepositoryName(basename(url))) return { url };
+  throw new CommandFailure(
+    `${url} has been renamed, so no cluster could take it over; give that folder its former name`,
+  );
+}
+
+async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promise<void> {
+  const { disk, dataFolder } = options;
+  const counts = {
+    record: (await site.diverged()).reduce((sum, { records }) => sum + records, 0),
+    snapshot: (await new SnapshotStore(options).list()).filter(isListed).length,
+    "deleted topic": (await listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`)).length,
+  };
+  const losses = Object.entries(counts).filter(([, count]) => count > 0).map(([noun, count]) => counted(count, noun));
+  if (losses.length === 0) return;
+  const advice = counts.record > 0
+    ? `save the records with "kaas diverged --data ${dataFolder} --export FILE", and `
+    : "";
+  throw new CommandFailure(`only ${dataFolder} has ${losses.join(", ")}; ${advice}add --discard to give that up`);
+}
+
+/**
+ * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does. Removes
+ * the rest of the cluster. After a crash, it goes on with what is left.
+ */
+async function rewind(volume: StandbyVolume): Promise<void> {
+  const { disk, dataFolder } = volume;
+  /** A clone shares files with its source, and the mirror writes into its files. */
+  const inMirror = (await disk.list(mirrorFolder(volume))).filter(({ isFile }) => isFile);
+  const adopted = new Set(
+    await Array.fromAsync(inMirror, ({ name }) => identityOf(disk, `${mirrorFolder(volume)}/${name}`)),
+  );
+  for (const { name, isFolder } of await disk.list(dataFolder)) {
+    const folder = `${dataFolder}/${name}`;
+    if (name === STANDBY_FOLDER || !(isFolder || name.startsWith("."))) continue;
+    const topicId = isFolder && (await idFile(disk, folder).read()).value?.topicId;
+    for (const partition of topicId ? await disk.list(folder) : []) {
+      for (const { name } of partition.isFolder ? await disk.list(`${folder}/${partition.name}`) : []) {
+        if (parseSegmentFileName(name)?.suffix !== "log") continue;
+        const path = `${folder}/${partition.name}/${name}`;
+        const identity = await identityOf(disk, path);
+        if (adopted.has(identity)) continue;
+        adopted.add(identity);
+        await disk.rename(
+          path,
+          `${mirrorFolder(volume)}/${mirroredPrefix(`${topicId}/${partition.name}`, name.split(".")[0])}.partial`,
+        );
+      }
+    }
+    await disk.remove(folder, { recursive: true });
+  }
+  await disk.syncFolder(dataFolder);
+}
+
+async function identityOf(disk: Disk, path: string): Promise<string> {
+  const file = await disk.open(path, "read");
+  return await file.identity().finally(() => file.close());
+}

@@ -1,0 +1,41 @@
+/** `DATA/.standby@kaas/standby.json`. No broker starts on the data folder while this file exists. */
+
+import * as z from "zod";
+import { STANDBY_FOLDER, STANDBY_STATE } from "../../cluster/controller/startup_checks.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
+import { Fence } from "../../volume/fence.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { StoreAccess } from "../store_work.ts";
+
+const stateSchema = z.object({
+  /** The repository. */
+  url: z.string(),
+  /** The keys of the objects that the standby could not read. Absent until it has gone through a whole backup. */
+  lost: z.array(z.string()).optional(),
+  /** Whether the data folder still has files of the cluster that it once held. */
+  isRewinding: z.boolean().optional(),
+  /** Whether a promotion is running, or was killed. */
+  isPromoting: z.boolean().optional(),
+  /** See `Promotion`. Set from the first attempt on. */
+  promotionId: z.string().optional(),
+});
+export type StandbyState = z.infer<typeof stateSchema>;
+
+/** A data folder that is a standby's, or is to become one. */
+export interface StandbyVolume extends Platform {
+  readonly dataFolder: string;
+  readonly access: StoreAccess;
+}
+
+export function standbyStateFile({ disk, dataFolder }: StandbyVolume): JsonFile<StandbyState> {
+  return new JsonFile(disk, `${dataFolder}/${STANDBY_STATE}`, stateSchema.parse);
+}
+
+export function mirrorFolder({ dataFolder }: StandbyVolume): string {
+  return `${dataFolder}/${STANDBY_FOLDER}`;
+}
+
+/** Deposes the standby or promotion that is running. @throws {DiskError} */
+export function fenceStandby(volume: StandbyVolume, verify?: () => Promise<boolean>): Promise<Fence> {
+  return Fence.acquire(volume.disk, mirrorFolder(volume), { role: "standby", epoch: 0, verify });
+}

@@ -1,0 +1,321 @@
+/**
+ * Adds increments to the chain, by leading all brokers through the steps of `increment_member.ts`. An increment has these
+ * durable steps:
+ *
+ * 1. Note its ID on the volume, and upload its large parts. A crash leaves garbage, which expires with the increments.
+ * 2. Write the increment, unless its number is taken. Only now do the brokers forget their changes.
+ *
+ * The store is the only record of where the chain ends. A new archiver reads that end, and so does one that is in doubt.
+ */
+
+import type { BackupChain } from "../../../backup/backup_keeper.ts";
+import { type BackupState, repositoryUrl } from "../../../backup/backup_state.ts";
+import { attemptsFile, isOwnIncrement } from "../../../backup/increments/attempts.ts";
+import { advance, type ChainEnd } from "../../../backup/increments/chain_end.ts";
+import { EntryKind, type Increment, incrementKey } from "../../../backup/increments/increment.ts";
+import { backupFolder } from "../../../backup/paths.ts";
+import { OBJECT_BYTES, PACK_BYTES } from "../../../backup/repository/object_writer.ts";
+import { backupKey, type ChainPlace } from "../../../backup/repository/repository.ts";
+import type { CutWindow } from "../../../base/async/cut_gate.ts";
+import { Mutex } from "../../../base/async/mutex.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import { stopOnFailure } from "../../../base/lifecycle.ts";
+import { incrementStepRequest, incrementStepResponse } from "../../../protocol/messages/snapshots.ts";
+import { isLost } from "../../../storage/remote/object_store.ts";
+import { Fence, FencedError } from "../../../volume/fence.ts";
+import { memberIds, replyOfMember } from "../snapshots/members.ts";
+import { type SnapshotContext, unavailable } from "../snapshots/snapshot_context.ts";
+import type { ClusterMetadata, CutTiming } from "../snapshots/snapshots.ts";
+import { CutPlanner } from "./cut_planner.ts";
+import {
+  type IncrementContext,
+  IncrementMember,
+  type IncrementReply,
+  type IncrementRequest,
+} from "./increment_member.ts";
+import { awaitsBackup, gapsIn, type IncrementPlan, planIncrement } from "./increment_plan.ts";
+import { type MetadataChange, MetadataChanges, noteBackup } from "./metadata_changes.ts";
+import { PartWriter } from "./part_writer.ts";
+
+/** A restore or promotion replays the increments after the latest backup. So many bytes call for the next backup. */
+const MAX_REPLAYED_BYTES = 512 << 20;
+const MAX_NOTED_ATTEMPTS = 64;
+/** Limits the steps that wait for the volume or the store. */
+const LONG_STEP_MS = 10 * 60_000;
+
+interface ArchiverOptions {
+  readonly member: IncrementMember;
+  /** Connections on which no other request waits. */
+  readonly links: SnapshotContext["links"];
+  /** The state of the backups, once it is loaded. */
+  state(): BackupState;
+  isKeeper(): boolean;
+}
+
+/** The chain that is being continued. */
+interface OpenChain {
+  readonly url: string;
+  readonly end: ChainEnd;
+  readonly fence: Fence;
+  /** See `Attempts`. */
+  nextIds: string[];
+  /** Whether each broker has reported all its partitions since `end` was read. */
+  hasSeenAll: boolean;
+}
+
+/** Methods run one at a time, and throw `KafkaError` or `DiskError`. */
+export class Archiver implements BackupChain, CutTiming {
+  /** When the store last equalled the cluster, in wall-clock ms. */
+  currentMs = -Infinity;
+  readonly counts = { increments: 0, uploadedBytes: 0 };
+  readonly #running = new Mutex();
+  readonly #planner: CutPlanner;
+  readonly #metadata: MetadataChanges;
+  #chain: OpenChain | null = null;
+  /** The ID of a backup whose chain cannot be continued. */
+  #brokenId: string | null = null;
+  /** The number of the last increment with a deletion. */
+  #lastDeletion = 0;
+
+  constructor(private readonly context: IncrementContext, private readonly options: ArchiverOptions) {
+    const readClock = async (nodeId: number) => (await this.#ask(nodeId, { step: "clock" })).monotonicMs;
+    this.#planner = new CutPlanner({ clock: context.clock, nodeId: context.nodeId, readClock });
+    this.#metadata = new MetadataChanges(context);
+  }
+
+  get firstBackupId(): string | undefined {
+    return this.#chain?.end.backupId;
+  }
+
+  get gaps(): Increment["gaps"] {
+    return this.#chain?.end.gaps ?? {};
+  }
+
+  /** Whether the next backup should not wait for its time. */
+  get isBackupUrgent(): boolean {
+    return this.#brokenId === this.options.state().backups.at(-1)?.id || Object.values(this.gaps).some(awaitsBackup) ||
+      (this.#chain?.end.bytes ?? 0) > MAX_REPLAYED_BYTES;
+  }
+
+  /** The records of a topic that no backup has seen expire only behind a later backup. */
+  get needsBackup(): boolean {
+    return this.isBackupUrgent || this.#lastDeletion > (this.options.state().backups.at(-1)?.after ?? 0);
+  }
+
+  /** False during an upgrade from version 0.1.0. */
+  get isSupported(): boolean {
+    return this.context.cluster.registered().every(({ alive, record }) => !alive || record.formatVersion !== undefined);
+  }
+
+  /**
+   * Resolves when the store has all that was acknowledged before the call, except for the {@link gaps}.
+   * @returns the last increment, and whether the cluster will acknowledge nothing more
+   */
+  archive(): Promise<{ number: number; isFinal: boolean }> {
+    return this.#running.run(async () => {
+      const chain = await this.#open();
+      try {
+        const isFrozen = await this.#extend(chain);
+        return { number: chain.end.number, isFinal: isFrozen && Object.keys(chain.end.gaps).length === 0 };
+      } catch (error) {
+        if (error instanceof FencedError) await this.#close();
+        throw error;
+      }
+    });
+  }
+
+  /** Forgets the end of the chain, which another broker may move from now on. */
+  close(): Promise<void> {
+    return this.#running.run(() => this.#close());
+  }
+
+  async backedUp({ keepsOlder }: { readonly keepsOlder: boolean }): Promise<void> {
+    if (this.#chain === null) return;
+    const hasCaughtUp = await this.archive().then(() => Object.keys(this.gaps).length === 0, () => false);
+    if (keepsOlder || !hasCaughtUp) await this.close();
+  }
+
+  atOneMoment<T>(nodeIds: readonly number[], cut: (nodeId: number, window?: CutWindow) => Promise<T>): Promise<T[]> {
+    return this.#planner.atOneMoment(nodeIds, cut);
+  }
+
+  betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }> {
+    return this.#running.run(async () => {
+      const chain = await this.#place();
+      const result = await cut();
+      if (this.#chain !== null) {
+        noteBackup(this.#chain.end, result);
+        this.#chain.end.bytes = 0;
+      }
+      return { ...result, chain };
+    });
+  }
+
+  async #place(): Promise<ChainPlace> {
+    const { stores, config } = this.context;
+    const state = this.options.state();
+    const url = repositoryUrl(config, state)!;
+    if (this.#chain?.url !== url) await this.#close();
+    const origin = state.name;
+    if (this.#chain !== null) return { origin, after: this.#chain.end.number, earlierIds: this.#chain.nextIds };
+    const known = Math.max(state.backups.at(-1)?.after ?? 0, (await stores.promotions(url)).at(-1)?.increment ?? 0);
+    const after = (await stores.lastIncrement(url, state.timeline, known))?.number ?? known;
+    return { origin, after, earlierIds: await this.#attemptsAfter(after) };
+  }
+
+  async #attemptsAfter(number: number): Promise<string[]> {
+    const { value } = await attemptsFile(this.context.disk, this.context.dataFolder).read();
+    return value?.number === number ? value.nextIds : [];
+  }
+
+  async #open(): Promise<OpenChain> {
+    const { disk, dataFolder, config } = this.context;
+    const state = this.options.state();
+    const url = repositoryUrl(config, state)!;
+    if (this.#chain?.url === url) return this.#chain;
+    await this.#close();
+    const id = state.backups.at(-1)?.id;
+    if (url !== state.url || id === undefined || id === this.#brokenId) throw unavailable("a backup has to come first");
+    const fence = await Fence.acquire(disk, backupFolder(dataFolder), {
+      role: "increments",
+      epoch: 0,
+      verify: this.options.isKeeper,
+    });
+    return await stopOnFailure({ stop: () => fence.release() }, async () => {
+      const end = await this.#readEnd(url, id);
+      if (end === undefined) {
+        this.#brokenId = id;
+        throw unavailable("a backup has to come first");
+      }
+      this.currentMs = Math.max(this.currentMs, end.takenMs);
+      return this.#chain = { url, end, fence, nextIds: await this.#attemptsAfter(end.number), hasSeenAll: false };
+    });
+  }
+
+  /** Resolves to undefined if the chain of that backup cannot be continued. */
+  async #readEnd(url: string, id: string): Promise<ChainEnd | undefined> {
+    const { stores, logger } = this.context;
+    try {
+      const backup = await stores.backup(url, backupKey(id));
+      if (backup.chain === undefined) return undefined;
+      const end = await stores.chainEnd(backup);
+      const isInherited = end.id === null || end.timeline < this.options.state().timeline;
+      return isInherited || await isOwnIncrement(this.context, end) ? end : undefined;
+    } catch (error) {
+      if (!isLost(error)) throw error;
+      logger.error("the increments need a new backup", { problem: error.message });
+    }
+  }
+
+  async #close(): Promise<void> {
+    const fence = this.#chain?.fence;
+    this.#chain = null;
+    await fence?.release();
+  }
+
+  /** Resolves to whether all brokers were frozen at the cut. */
+  async #extend(chain: OpenChain): Promise<boolean> {
+    const { clock, random } = this.context;
+    const { end } = chain;
+    const id = random.uuid();
+    const nodeIds = memberIds(this.context);
+    const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
+    const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
+    let takenMs = 0;
+    let comparing!: Promise<MetadataChange>;
+    const onCut = () => {
+      takenMs = clock.wallMs();
+      comparing = this.#metadata.since(end);
+      comparing.catch(() => {});
+    };
+    const cuts = await this.atOneMoment(
+      nodeIds,
+      (nodeId, window) => this.#ask(nodeId, { ...request, ...window }, onCut),
+    );
+    const metadata = await comparing;
+    const plan = planIncrement(end, cuts, metadata);
+    if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });
+    const leftOut = Object.keys(end.gaps);
+    chain.hasSeenAll = true;
+    if (leftOut.length === 0) this.currentMs = takenMs;
+    // A broker that misses this step only reports the same partitions again.
+    await Promise.allSettled(nodeIds.map((nodeId) => this.#ask(nodeId, { step: "confirm", id, leftOut })));
+    return cuts.every(({ isFrozen }) => isFrozen);
+  }
+
+  async #write(
+    chain: OpenChain,
+    { id, takenMs, nodeIds, plan, metadata }: {
+      id: string;
+      takenMs: number;
+      nodeIds: readonly number[];
+      plan: IncrementPlan;
+      metadata: MetadataChange;
+    },
+  ): Promise<void> {
+    const { disk, dataFolder, stores } = this.context;
+    const { url, end, end: { origin, backupId } } = chain;
+    const { name: repository, timeline } = this.options.state();
+    const number = end.number + 1;
+    const key = incrementKey({ timeline, number });
+    const maxInlineBytes = Math.floor(OBJECT_BYTES / nodeIds.length);
+    const request = { step: "save", id, repository, key, maxInlineBytes };
+    const nextIds = chain.nextIds = [...chain.nextIds, id].slice(-MAX_NOTED_ATTEMPTS);
+    const [saved, files] = await settleAll([
+      settleAll(nodeIds.map((nodeId, at) => this.#ask(nodeId, { ...request, ...plan.orders[at] }))),
+      this.#saveFiles(url, key, metadata),
+      attemptsFile(disk, dataFolder).write(chain.fence, { origin, number: end.number, id: end.id, nextIds }),
+    ]);
+    const { changes, changes: { logs } } = plan;
+    for (const { index, startOffset } of saved.flatMap(({ laterStarts }) => laterStarts)) {
+      logs[index] = { ...logs[index], startOffset };
+    }
+    const { topics, deletedIds } = metadata;
+    const gaps = { ...plan.gaps, ...gapsIn(saved) };
+    const parts = [...saved, files].flatMap(({ parts }) => parts);
+    const increment = {
+      origin,
+      timeline,
+      number,
+      id,
+      previousId: end.id,
+      backupId,
+      takenMs,
+      topics,
+      deletedIds,
+      gaps,
+      parts,
+    };
+    const bytes = await stores.append(url, increment, changes, [...saved, files].map(({ inline }) => inline));
+    if (bytes === null) {
+      await this.#close();
+      throw unavailable(`${url}/${key} has been written already`);
+    }
+    advance(end, increment, changes);
+    end.bytes += bytes;
+    chain.nextIds = [];
+    if (deletedIds.length > 0) this.#lastDeletion = number;
+    this.counts.increments++;
+    this.counts.uploadedBytes += parts.reduce((sum, { length }) => sum + length, bytes);
+  }
+
+  async #saveFiles(url: string, key: string, { files }: MetadataChange) {
+    const { stores, random } = this.context;
+    const writer = new PartWriter({ stores, random, url, key });
+    for (const [index, { bytes }] of files.entries()) {
+      for (let at = 0; at < bytes.length; at += PACK_BYTES) {
+        await writer.add(EntryKind.file, index, bytes.subarray(at, at + PACK_BYTES));
+      }
+    }
+    return await writer.finish(PACK_BYTES);
+  }
+
+  #ask(nodeId: number, request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {
+    const { member, links } = this.options;
+    const limitMs = ["cut", "save"].includes(request.step) ? LONG_STEP_MS : undefined;
+    const asking = nodeId === this.context.nodeId
+      ? member.step(request, onCut)
+      : links.call(nodeId, incrementStepRequest, incrementStepResponse, 0, request, limitMs);
+    return replyOfMember(this.context, nodeId, asking);
+  }
+}

@@ -1,0 +1,50 @@
+/** Uploads one broker's entries of an increment, with bounded memory. */
+
+import { EntryKind, type Part, PartBuffer, partOf } from "../../../backup/increments/increment.ts";
+import { OBJECT_BYTES } from "../../../backup/repository/object_writer.ts";
+import type { Stores } from "../../../backup/store_work.ts";
+import { settleAll } from "../../../base/async/settle_all.ts";
+import type { Random } from "../../../base/clock.ts";
+
+const UPLOADS_AT_ONCE = 4;
+
+interface PartWriterOptions {
+  readonly stores: Stores;
+  readonly random: Random;
+  readonly url: string;
+  /** Of the increment. */
+  readonly key: string;
+}
+
+/** Methods throw the `StoreError` of any upload so far. */
+export class PartWriter {
+  readonly #buffer = new PartBuffer();
+  readonly #parts: Part[] = [];
+  readonly #uploads: Promise<unknown>[] = [];
+
+  constructor(private readonly options: PartWriterOptions) {}
+
+  /** Copies `bytes`. Returns a promise if the caller must wait before it adds more. */
+  add(kind: EntryKind, index: number, bytes: Uint8Array): Promise<unknown> | undefined {
+    if (this.#buffer.length > 0 && this.#buffer.length + bytes.length > OBJECT_BYTES) this.#upload();
+    this.#buffer.add(kind, index, bytes);
+    return this.#uploads.at(-UPLOADS_AT_ONCE);
+  }
+
+  /** Resolves when the parts are durable. A small rest goes into the increment's own object, which saves a request. */
+  async finish(maxInlineBytes: number): Promise<{ parts: Part[]; inline: Uint8Array }> {
+    if (this.#buffer.length > maxInlineBytes) this.#upload();
+    await settleAll(this.#uploads);
+    return { parts: this.#parts, inline: this.#buffer.take() };
+  }
+
+  #upload(): void {
+    const { stores, random, url, key } = this.options;
+    const bytes = this.#buffer.take();
+    const part = partOf(`${key}.${random.uuid()}`, bytes);
+    const upload = stores.create(url, part.key, bytes);
+    upload.catch(() => {});
+    this.#parts.push(part);
+    this.#uploads.push(upload);
+  }
+}
