@@ -116,6 +116,7 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   const often = {
     "audit.log.level": "changes",
     "backup.interval.ms": "500",
+    "backup.base.interval.ms": "1500",
     "remote.log.manager.task.interval.ms": "200",
   };
   const brokers = await Promise.all([start(0, often), start(1, often)]);
@@ -223,6 +224,7 @@ async function trouble(s3: S3Server): Promise<void> {
   const settings = {
     "backup.url": `${s3.url}/trouble`,
     "backup.interval.ms": "500",
+    "backup.base.interval.ms": "1500",
     "backup.request.timeout.ms": "1000",
     "remote.log.manager.task.interval.ms": "200",
   };

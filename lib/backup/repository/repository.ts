@@ -61,7 +61,7 @@ export const summarySchema = z.object({
 export type BackupSummary = z.infer<typeof summarySchema>;
 
 /** Where a backup's cut lies among the increments. */
-export const chainPlaceSchema = z.object({
+const chainPlaceSchema = z.object({
   /** The repository's first name, which all its increments repeat. */
   origin: z.string(),
   /** The number of the last increment before the cut. */

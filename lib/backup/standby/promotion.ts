@@ -10,7 +10,7 @@
  */
 
 import { Buffer } from "node:buffer";
-import { basename } from "node:path/posix";
+import { basename } from "node:path";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { until } from "../../base/clock.ts";

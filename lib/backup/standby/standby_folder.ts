@@ -1,6 +1,6 @@
 /** Makes a data folder a standby's: an empty folder, or that of the old site after a promotion. */
 
-import { basename } from "node:path/posix";
+import { basename } from "node:path";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { STANDBY_FOLDER } from "../../cluster/controller/startup_checks.ts";
