@@ -1,14 +1,14 @@
 /**
  * Backup and restore with SeaweedFS on this machine, beside `rclone copy` of the same segments to the same server.
  *
- *     deno run -A bench/backup.ts [--gb N]... [--rounds N] [--without-rclone] [--continuous SECONDS]
+ *     deno run -A bench/backup.ts [--gb N]... [--rounds N] [--without-rclone]
  *
  * Each size needs its space once for the broker, and once more for each copy in each round.
  */
 
 import { parseArgs } from "node:util";
 import { buildBatch } from "../lib/protocol/records/record.ts";
-import { admin, tryAdmin } from "../tests/backup/support.ts";
+import { admin } from "../tests/backup/support.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import {
@@ -19,7 +19,7 @@ import {
   until,
 } from "../tests/support/processes/broker_process.ts";
 import { S3Server, s3Tool } from "../tests/support/processes/s3_server.ts";
-import { findTools, median, output, pause } from "./support/tools.ts";
+import { median, output } from "./support/tools.ts";
 
 const { values } = parseArgs({
   args: Deno.args,
@@ -27,12 +27,10 @@ const { values } = parseArgs({
     gb: { type: "string", multiple: true, default: ["1"] },
     rounds: { type: "string", default: "3" },
     "without-rclone": { type: "boolean", default: false },
-    continuous: { type: "string", default: "0" },
   },
 });
 const executable = Deno.env.get("KAAS_BENCH_KAAS");
 if (executable) Deno.env.set("KAAS_TEST_COMMAND", `${executable} broker`);
-const { kload } = await findTools();
 
 async function seconds(work: () => Promise<unknown>): Promise<number> {
   await output("sync", []);
@@ -106,29 +104,6 @@ async function measure(s3: S3Server, folder: string, gb: number): Promise<string
   } |`;
 }
 
-/** Produces 2,000 records/s, without backups and with one every 10 s. */
-async function continuous(s3: S3Server, folder: string): Promise<void> {
-  for (const intervalMs of ["0", "10000"]) {
-    const settings = { "backup.url": `${s3.url}/continuous`, "backup.interval.ms": intervalMs };
-    await withBroker({ dataFolder: `${folder}/every-${intervalMs}`, settings }, async (broker) => {
-      const load = output(kload, [
-        "latency",
-        "--brokers",
-        broker.bootstrap,
-        "--rate",
-        "2000",
-        "--duration",
-        `${values.continuous}s`,
-      ]);
-      let oldestMs = 0;
-      while (!await Promise.race([load, pause(500)])) {
-        oldestMs = Math.max(oldestMs, JSON.parse((await tryAdmin("backup status --json", broker)).out).ageMs);
-      }
-      console.log(`\nbackup.interval.ms=${intervalMs}: the backup was at most ${oldestMs} ms old\n${await load}`);
-    });
-  }
-}
-
 await using cleanup = new AsyncDisposableStack();
 const folder = await Deno.makeTempDir({ dir: Deno.env.get("KAAS_BENCH_DIR"), prefix: "kaas-bench-" });
 cleanup.defer(() => Deno.remove(folder, { recursive: true }));
@@ -139,4 +114,3 @@ console.log(
 );
 console.log("|---|---|---|---|---|---|---|");
 for (const gb of values.gb) console.log(await measure(s3, folder, Number(gb)));
-if (values.continuous !== "0") await continuous(s3, folder);

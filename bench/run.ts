@@ -109,4 +109,5 @@ async function compare(
 
 if (Deno.args[0] === "nfs") await (await import("./cluster/nfs.ts")).measureNfs(Deno.args.slice(1));
 else if (Deno.args[0] === "results") await (await import("./results/measure.ts")).measureResults(Deno.args.slice(1));
+else if (Deno.args[0] === "standby") await (await import("./standby.ts")).measureStandby(Deno.args.slice(1));
 else await main();

@@ -1,7 +1,6 @@
 /** Broker processes and a real S3 server: the drill for a lost volume, a store in trouble, and credentials. */
 
 import assert from "node:assert/strict";
-import kafkajs from "kafkajs";
 import { mapLimited } from "../../lib/base/async/map_limited.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
@@ -11,12 +10,13 @@ import { fetchedValues, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { installedFolder } from "../support/clients/toolchain.ts";
-import { type BrokerProcess, startBroker, until } from "../support/processes/broker_process.ts";
+import { startBroker, until } from "../support/processes/broker_process.ts";
 import { roleServices, S3Server, s3Tool } from "../support/processes/s3_server.ts";
 import { hasOpenssl, Pki } from "../support/security/pki.ts";
+import { ACCOUNTS, bank } from "./bank.ts";
+import { loseSite } from "./site_loss.ts";
 import { admin, assertRefused, temporaryFolder, tiered, tryAdmin, untilLocalFrom, valuesOf, write } from "./support.ts";
 
-const ACCOUNTS = 6;
 const noKeys = {
   AWS_ACCESS_KEY_ID: "",
   AWS_PROFILE: "",
@@ -27,6 +27,8 @@ const noKeys = {
 Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder("kcat") === null }, async (t) => {
   await using s3 = await S3Server.start();
   await t.step("the sums agree after the volume is lost, and the group goes on", () => drill(s3));
+  await t.step("a standby takes over from three brokers that are destroyed", () => loseSite(s3, "destroyed"));
+  await t.step("a standby takes over from three brokers that are still alive", () => loseSite(s3, "alive"));
   await t.step("credentials come from web identity, container and instance roles", () => roles(s3));
   await t.step({
     name: "each worker reaches the store and STS over HTTPS",
@@ -48,58 +50,6 @@ Deno.test("A key is sent as it is signed: escaped", async () => {
   const store = await s3Store("s3://bucket/env=prod", environment, { clock: systemClock, timeoutMs: 60_000 });
   assert.equal(new TextDecoder().decode(await store.get("data/a")), "/bucket/env%3Dprod/data/a");
 });
-
-/** Clients of the bank. Each record of `orders` becomes a debit and a credit in `accounts`, in one transaction. */
-function bank(brokers: readonly BrokerProcess[], cleanup: AsyncDisposableStack) {
-  const kafka = new kafkajs.Kafka({
-    brokers: brokers.map(({ bootstrap }) => bootstrap),
-    connectionTimeout: 30_000,
-    retry: { retries: 100, initialRetryTime: 20, maxRetryTime: 500 },
-    logLevel: kafkajs.logLevel.NOTHING,
-  });
-  const connect = async <T extends { connect(): Promise<void>; disconnect(): Promise<void> }>(client: T) => {
-    await client.connect();
-    return cleanup.adopt(client, () => client.disconnect());
-  };
-  /** Works off one partition of orders, from the group's offset on. Resolves to where it began and ended. */
-  async function teller(partition: number, goesOn: (done: number) => boolean) {
-    const producer = await connect(kafka.producer({ transactionalId: `teller-${partition}`, maxInFlightRequests: 1 }));
-    // The first transaction ends what the teller's predecessor has left.
-    let transaction = await producer.transaction();
-    const [{ partitions }] = await (await connect(kafka.admin())).fetchOffsets({
-      groupId: "tellers",
-      topics: ["orders"],
-    });
-    const first = Math.max(0, Number(partitions.find((one) => one.partition === partition)!.offset));
-    let order = first;
-    for (let attempt = 1; goesOn(order - first); attempt++, transaction = await producer.transaction()) {
-      const aborts = attempt % 4 === 0;
-      for (const [account, amount] of [[order, -order - 1], [order + 1, order + 1]].slice(aborts ? 1 : 0)) {
-        const message = { partition: account % ACCOUNTS, key: `${partition}/${order}`, value: String(amount) };
-        await transaction.send({ topic: "accounts", messages: [message] });
-      }
-      const topics = [{ topic: "orders", partitions: [{ partition, offset: String(order + 1) }] }];
-      await transaction.sendOffsets({ consumerGroupId: "tellers", topics });
-      await (aborts ? transaction.abort() : transaction.commit().then(() => order++));
-    }
-    return { first, end: order };
-  }
-  /** Returns the `count` committed bookings, which must balance. KafkaJS would show records of interleaved aborts. */
-  async function bookings(count: number, topic = "accounts") {
-    const all = new Map<string, { order: string; amount: number }>();
-    const args = ["-b", brokers[0].bootstrap, "-Ceq", "-t", topic, "-f", "%p@%o %k %s\n"];
-    await until(async () => {
-      const { stdout } = await new Deno.Command(`${installedFolder("kcat")}/kcat`, { args }).output();
-      for (const [, place, order, amount] of new TextDecoder().decode(stdout).matchAll(/(.+) (.+) (.+)/g)) {
-        all.set(place, { order, amount: Number(amount) });
-      }
-      return all.size >= count;
-    }, `${count} bookings`);
-    assert.deepEqual([all.size, all.values().reduce((sum, { amount }) => sum + amount, 0)], [count, 0]);
-    return all;
-  }
-  return { teller, bookings };
-}
 
 async function drill({ url, environment }: S3Server): Promise<void> {
   using volume = temporaryFolder();

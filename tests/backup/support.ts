@@ -19,11 +19,33 @@ export async function admin(...[command, options]: Parameters<typeof tryAdmin>) 
   return JSON.parse(out);
 }
 
+/** Brings a standby up to date. */
+export async function follow(...[args, options]: Parameters<typeof tryAdmin>): Promise<void> {
+  const { code, err } = await tryAdmin(`standby ${args} --once`, options);
+  assert.equal(code, 0, err);
+}
+
 /** Returns the JSON result of a `backup run` that makes a backup, but must say that some records are lacking. */
 export async function incompleteBackup(broker: { port: number }) {
   const { code, out } = await tryAdmin("backup run --json", broker);
   assert.equal(code, 1);
   return JSON.parse(out);
+}
+
+/** Resolves, to a time for `--to-datetime`, when the store has all that the cluster has acknowledged. */
+export async function archived(broker: { port: number }): Promise<string> {
+  const sinceMs = Date.now();
+  let status = "";
+  await until(async () => {
+    const askedMs = Date.now();
+    status = (await tryAdmin("backup status --json", broker)).out || "{}";
+    return askedMs - (JSON.parse(status).ageMs ?? Infinity) > sinceMs;
+  }, "an increment").catch((cause) => {
+    throw new Error(status, { cause });
+  });
+  const nowMs = Date.now();
+  await until(() => Date.now() > nowMs, "the next ms");
+  return new Date(nowMs).toISOString();
 }
 
 export async function assertRefused(message: RegExp, ...command: Parameters<typeof tryAdmin>): Promise<void> {

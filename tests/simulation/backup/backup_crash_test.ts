@@ -1,10 +1,11 @@
 /** Power failures between the steps of backups, tiering, sweeps and restores. The store loses power too. */
 
 import assert from "node:assert/strict";
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import { findBackups } from "../../../lib/backup/catalog.ts";
 import { readInheritance } from "../../../lib/backup/settings/inheritance.ts";
 import { ProducerIds } from "../../../lib/broker/shards/producer_ids.ts";
-import { refuseKafkaFolders } from "../../../lib/cluster/controller/startup_checks.ts";
+import { refuseKafkaFolders, refuseUnfinishedRestore } from "../../../lib/cluster/controller/startup_checks.ts";
 import { readGeneration } from "../../../lib/cluster/membership/generation_file.ts";
 import { idFile } from "../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
@@ -121,6 +122,59 @@ Deno.test("A healing that a crash interrupts is finished by the next leader", as
     });
     await (await world.takeOverToHeal(3))();
     await world.assertServes(await world.takeOver("data/t/0", 4), 0, end);
+  };
+  await run(0);
+  await forEachSeed(30, run);
+});
+
+Deno.test("After a crash at any step, the increments restore what was promised, and their chain goes on", async () => {
+  const steps = { count: 0 };
+  const run = async (seed: number) => {
+    let promised = 0;
+    const world = await crashIn(seed, steps, async (world) => {
+      await world.backUp();
+      return async () => {
+        for (let round = 0; round < 4; round++) {
+          const end = await world.append({ rolls: round === 1 });
+          await (round === 2 ? world.backUp() : world.archive());
+          promised = end;
+        }
+        await world.sweepTwice();
+      };
+    });
+    await world.assertRestores(0, promised);
+    const end = await world.append();
+    await world.keeper.update();
+    await world.archive();
+    await world.assertRestores(0, end);
+  };
+  await run(0);
+  await forEachSeed(30, run);
+});
+
+Deno.test("A standby and its promotion survive a crash at any step, and no broker starts in between", async () => {
+  const steps = { count: 0 };
+  const run = async (seed: number) => {
+    const world = await crashIn(seed, steps, async (world) => {
+      await world.append({ rolls: true });
+      await world.append();
+      await world.backUp();
+      await world.follow("/second");
+      await world.append();
+      await world.backUp();
+      await world.append();
+      await world.archive();
+      return () => world.follow("/second").then(() => world.promote("/second"));
+    });
+    await refuseUnfinishedRestore(world.broker.disk, "/second").catch(async () => {
+      if (seed % 2 === 0) {
+        await world.follow("/second").catch((error) => assert.match(error.message, /a promotion has begun/));
+      }
+      await world.promote("/second");
+    });
+    await world.assertServes(await world.takeOver("/second/t/0", 2 ** 31 - 1), 0, 8);
+    assert.equal((await backupStateFile(world.broker.disk, "/second").readOrThrow())!.timeline, 1);
+    await assert.rejects(world.backUp(), /another site has been promoted/);
   };
   await run(0);
   await forEachSeed(30, run);

@@ -16,6 +16,9 @@ const ROUTINE = [
   "purge",
   "backUp",
   "sweep",
+  "archive",
+  "archive",
+  "follow",
 ] as const;
 const ACCIDENTS = [
   "changeUrl",
@@ -26,6 +29,8 @@ const ACCIDENTS = [
   "jumpClock",
   "crash",
   "restore",
+  "failOver",
+  "switchOver",
   "transactAcrossRestore",
 ] as const;
 const STEPS = 12;

@@ -7,10 +7,19 @@ import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../lib/backup/repository/repository.ts";
 import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
 import { backedUpLogs, latestCopies } from "../../../lib/backup/segment_copies.ts";
+import { promote } from "../../../lib/backup/standby/promotion.ts";
+import { Standby } from "../../../lib/backup/standby/standby.ts";
+import { prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
+import type { StandbyVolume } from "../../../lib/backup/standby/standby_state.ts";
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import { CutGate } from "../../../lib/base/async/cut_gate.ts";
 import type { Clock, Random } from "../../../lib/base/clock.ts";
+import { Archiver } from "../../../lib/broker/backup/increments/archiver.ts";
+import { type IncrementContext, IncrementMember } from "../../../lib/broker/backup/increments/increment_member.ts";
 import type { Broker } from "../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { PartitionChanges } from "../../../lib/broker/partitions/partition_changes.ts";
+import { Partition } from "../../../lib/broker/partitions/partitions.ts";
 import { backedUpOffsetsReader } from "../../../lib/cluster/topics/backed_up_offsets.ts";
 import type { FolderTopicStore } from "../../../lib/cluster/topics/topic_store.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
@@ -32,13 +41,22 @@ const settings = { "backup.url": STORE, "backup.retention.ms": 0 };
 
 export class BackupWorld {
   readonly keeper: BackupKeeper;
+  readonly archiver: Archiver;
 
   private constructor(
     readonly broker: Broker,
     private readonly topicStore: FolderTopicStore,
     readonly stores: Stores,
     readonly resources: FolderResources,
+    context: IncrementContext,
   ) {
+    const member = new IncrementMember(context);
+    this.archiver = new Archiver(context, {
+      member,
+      links: broker.links,
+      isKeeper: () => true,
+      state: () => this.keeper.state!,
+    });
     this.keeper = this.keeperOn(broker.disk, stores);
   }
 
@@ -50,9 +68,19 @@ export class BackupWorld {
       remote: new RemoteReader(clock, (url, extent) => stores.extent(url, extent)),
     });
     await disk.makeFolder("store");
-    const { broker, topicStore } = await SimulatedBroker.open({ disk, clock, random, epoch, settings, resources });
+    const changes = new PartitionChanges<Partition>(clock, new CutGate(clock));
+    const backup = { changes, suspects: new Set<Partition>(), offsetsOf: () => Promise.resolve(undefined) };
+    const { broker, topicStore, snapshotContext } = await SimulatedBroker.open({
+      disk,
+      clock,
+      random,
+      epoch,
+      settings,
+      resources,
+      backup,
+    });
     await getOrCreateTopic(broker, "t");
-    return new BackupWorld(broker, topicStore, stores, resources);
+    return new BackupWorld(broker, topicStore, stores, resources, { ...snapshotContext, stores, changes });
   }
 
   /** Returns a keeper that reaches the volume and the store through `disk`. */
@@ -67,7 +95,12 @@ export class BackupWorld {
       config,
       clusterId,
       dataFolders,
-      snapshots,
+      snapshots: {
+        store: snapshots.store,
+        take: (params) => snapshots.take({ ...params, timing: this.archiver }),
+        heal: (suspects) => snapshots.heal(suspects),
+      },
+      chain: this.archiver,
       stores,
       isKeeper,
       topicStore: this.topicStore,
@@ -89,6 +122,11 @@ export class BackupWorld {
 
   backUp(): Promise<BackupSummary> {
     return this.keeper.backUp(new SharedProgress());
+  }
+
+  /** A broker's first cut only opens the registry. */
+  async archive(): Promise<void> {
+    await this.archiver.archive().catch(() => this.archiver.archive());
   }
 
   /** Resolves to the number of deleted objects. */
@@ -147,6 +185,29 @@ export class BackupWorld {
       dataFolder,
       progress: new SharedProgress(),
     });
+  }
+
+  /** Brings the standby in `dataFolder` up to date. */
+  async follow(dataFolder: string): Promise<void> {
+    const volume = this.#volume(dataFolder);
+    const url = await prepareStandby({
+      ...volume,
+      url: STORE,
+      discards: true,
+      requireStopped: () => Promise.resolve(),
+    });
+    const standby = await Standby.open(volume, url);
+    await standby.follow();
+    assert.equal(standby.problem, null);
+  }
+
+  promote(dataFolder: string): Promise<RestoreReport> {
+    return promote({ ...this.#volume(dataFolder), progress: new SharedProgress() });
+  }
+
+  #volume(dataFolder: string): StandbyVolume {
+    const { disk, clock, random, logger } = this.broker;
+    return { disk, clock, random, logger, dataFolder, access: { environment: {}, timeoutMs: 1e9 } };
   }
 
   takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk, backup?: LogBackup): Promise<PartitionLog> {

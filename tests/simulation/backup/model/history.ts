@@ -8,7 +8,7 @@ import { cpSync, statSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { admin, pathsIn, temporaryFolder, tryAdmin } from "../../../backup/support.ts";
+import { admin, archived, pathsIn, temporaryFolder, tryAdmin } from "../../../backup/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 import { until } from "../../../support/processes/broker_process.ts";
@@ -36,6 +36,7 @@ export class History implements AsyncDisposable {
   readonly #root = temporaryFolder();
   readonly #keepsBackups: boolean;
   #names = 0;
+  #hasOwnBackup = false;
   #site!: Site;
   #folder = this.#newFolder();
   #store = this.#newFolder();
@@ -44,6 +45,9 @@ export class History implements AsyncDisposable {
   #snapshots: Moment[] = [];
   /** Oldest first. */
   #backups: (Moment & { readonly url: string })[] = [];
+  /** Increments, whose IDs are their times. */
+  #points: (Moment & { readonly url: string })[] = [];
+  #standby = this.#newFolder();
 
   constructor(seed: number) {
     this.random = new SeededRandom(seed);
@@ -170,9 +174,41 @@ export class History implements AsyncDisposable {
   async backUp(): Promise<void> {
     const { id } = await this.#admin("backup run");
     const { url } = JSON.parse((await tryAdmin("backup status --json", this.#site)).out);
+    this.#hasOwnBackup = true;
     // A run that heals makes up to three backups, and the newest ten are not thinned.
     const earlier = this.#keepsBackups ? this.#backups.filter((one) => one.id !== id).slice(-1) : [];
     this.#backups = [...earlier, { id, url, topics: structuredClone(this.#topics) }];
+  }
+
+  async archive(): Promise<void> {
+    await this.write();
+    if (!this.#keepsBackups) return await this.backUp();
+    await this.#ensureBackup();
+    const id = await archived(this.#site);
+    const point = { id, url: this.#backups.at(-1)!.url, topics: structuredClone(this.#topics) };
+    this.#points = [...this.#points.slice(-1), point];
+  }
+
+  async follow(): Promise<void> {
+    await this.#ensureBackup();
+    const command = `standby ${this.#backups.at(-1)!.url} --data ${this.#standby} --once --discard`;
+    // A backup may expire while the standby reads that backup.
+    await until(async () => (await tryAdmin(command)).code === 0, "the standby");
+  }
+
+  /** The standby may be far behind. */
+  async failOver({ isPlanned = false } = {}): Promise<void> {
+    if (pathsIn(this.#standby, /standby.json$/).length === 0) await this.follow();
+    await (isPlanned ? this.write() : this.archive().then(() => this.#site.crash()));
+    await admin(`promote --data ${this.#standby}${isPlanned ? " --planned" : ""}`);
+    await (isPlanned ? this.#site.stop() : Deno.remove(this.#folder, { recursive: true }));
+    [this.#folder, this.#standby] = [this.#standby, this.#folder];
+    await this.#start();
+    await this.#goOnWith(this.#topics);
+  }
+
+  switchOver(): Promise<void> {
+    return this.failOver({ isPlanned: true });
   }
 
   /** Resolves when two more sweeps have run from start to end. */
@@ -193,6 +229,8 @@ export class History implements AsyncDisposable {
     if (this.random.chance(0.3)) cpSync(old, this.#store, { recursive: true });
     await this.#start();
     this.#backups = [];
+    this.#points = [];
+    this.#standby = this.#newFolder();
     await until(async () => {
       await this.backUp();
       const isUsed = (path: string) => Deno.readTextFile(path).then((text) => text.includes(old), () => true);
@@ -284,6 +322,7 @@ export class History implements AsyncDisposable {
   }
 
   async jumpClock(): Promise<void> {
+    this.#points = [];
     await this.#site.stop();
     await this.#start(this.random.pick([365, -3]) * DAY_MS);
     await this.write();
@@ -311,6 +350,12 @@ export class History implements AsyncDisposable {
     const { url, id, topics } = this.#backups.at(-1)!;
     await admin(`restore ${url} --backup ${id} --data ${this.#folder}`);
     this.#site = await Site.start(this.#folder, {});
+    this.#standby = this.#newFolder();
+    await this.#goOnWith(topics);
+    this.#hasOwnBackup = false;
+  }
+
+  async #goOnWith(topics: readonly TopicModel[]): Promise<void> {
     this.#topics = structuredClone([...topics]);
     this.#deleted = [];
     this.#snapshots = [];
@@ -343,13 +388,22 @@ export class History implements AsyncDisposable {
         for (const topic of topics) await assertHolds(wire, topic);
       });
     }
+    for (const { url, id, topics } of this.#points) {
+      await this.#drill(`${url} --to-datetime ${id}`, async ({ wire }) => {
+        for (const topic of topics) await assertHolds(wire, topic);
+      });
+    }
   }
 
   #drill(from: string, check: (site: Site) => Promise<void>): Promise<void> {
     return this.#withoutNewPins(async () => {
       const folder = this.#newFolder();
       await admin(`restore ${from} --data ${folder}`);
-      const idle = { "backup.sweep.interval.ms": DAY_MS, "remote.log.manager.task.interval.ms": DAY_MS };
+      const idle = {
+        "backup.interval.ms": 0,
+        "backup.sweep.interval.ms": DAY_MS,
+        "remote.log.manager.task.interval.ms": DAY_MS,
+      };
       await using site = await Site.start(folder, { ...this.#settings, ...idle });
       await check(site);
     });
@@ -366,7 +420,9 @@ export class History implements AsyncDisposable {
   get #settings(): StaticSettings {
     return {
       "backup.url": `file://${this.#store}`,
-      "backup.interval.ms": 0,
+      // Increments ask for backups of their own, which would replace those of the model.
+      "backup.interval.ms": this.#keepsBackups ? 200 : 0,
+      "backup.base.interval.ms": 1000 * DAY_MS,
       "backup.retention.ms": this.#keepsBackups ? 7 * DAY_MS : 0,
       "backup.sweep.interval.ms": 1,
       "remote.log.manager.task.interval.ms": 500,
@@ -389,7 +445,7 @@ export class History implements AsyncDisposable {
   }
 
   async #ensureBackup(): Promise<void> {
-    if (this.#backups.length === 0) await this.backUp();
+    if (!this.#hasOwnBackup) await this.backUp();
   }
 
   #segmentFiles({ name }: TopicModel): string[] {
