@@ -20,7 +20,9 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   await new Queue(() => site.client, "q").begin();
   await member.take();
   await member.acknowledge([1, 1, "accept"]);
-  await admin("users create early", site);
+  const password = `${sites.folder()}/password`;
+  Deno.writeTextFileSync(password, "a long password");
+  await admin(`users create early --password-file ${password}`, site);
   const kept = await transaction(site, "C");
   const undone = await transaction(site, "X");
   const first = await archived(site);

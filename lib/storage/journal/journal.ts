@@ -275,7 +275,8 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
-        const { cutGate } = this.#options;
+        // An empty round is part of a takeover, which must also finish behind a closed gate.
+        const cutGate = entries.length > 0 ? this.#options.cutGate : undefined;
         while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
         for (const entry of entries) this.#apply(entry);
         if (entries.length > 0) this.#noteSynced();
