@@ -32,7 +32,7 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   await write(site, "q", "!");
   await archived(site);
   await site.deleteTopic("q");
-  await admin("users delete early --yes", site);
+  await admin("users delete early", site);
   await admin("configs alter --topic t --set retention.ms=9223372036854775807", site);
   await archived(site);
 
