@@ -24,8 +24,9 @@ import {
   recreatedTopicsAgree,
   topicsComeBack,
 } from "./healthy_cases.ts";
-import { Lab, type LabOptions, MOUNT } from "./lab/lab.ts";
+import { Lab, type LabOptions } from "./lab/lab.ts";
 import { LabCluster } from "./lab/lab_cluster.ts";
+import { STORE, switchesSitesAndBack } from "./standby_case.ts";
 
 type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
 
@@ -74,10 +75,12 @@ labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS
 
 if (Deno.env.get("KAAS_TEST_NFS") === "all") {
   labTest("Backups on NFS", {}, {
+    "a standby follows a load, and a planned switch there and back loses nothing": switchesSitesAndBack,
     "a backup reads what others lead, damage is healed, and a lost folder is restored": backupsRestore,
   }, {
-    "backup.url": `file://${MOUNT}`,
-    "backup.interval.ms": "10000",
+    "backup.url": STORE,
+    "backup.interval.ms": "1000",
+    "backup.base.interval.ms": "10000",
     "remote.log.manager.task.interval.ms": "2000",
   });
   labTest("cgroup v2", { clients: 1 }, { "a broker fits its memory limit, or refuses it": fitsCgroup }, {

@@ -44,6 +44,8 @@ export class LabBroker {
   /** The output of all its starts. */
   logs = "";
   isServing = false;
+  /** Of the next start. */
+  dataFolder = DATA;
   #exit = Promise.resolve(0);
 
   constructor(readonly guest: Guest, readonly nodeId: number, private readonly settings: Settings) {
@@ -55,7 +57,7 @@ export class LabBroker {
   async start(wrapper: readonly string[] = []): Promise<void> {
     const child = this.guest.spawn(
       ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...wrapper, ...kaasInGuest(), "broker"],
-      ...[`--data=${DATA}`, `--node-id=${this.nodeId}`, `--listen=${this.host}:${this.port}`],
+      ...[`--data=${this.dataFolder}`, `--node-id=${this.nodeId}`, `--listen=${this.host}:${this.port}`],
       ...[`--health-listen=${this.host}:${HEALTH_PORT}`, "--console-listen=none"],
       ...Object.entries(this.settings).map(([name, value]) => `--set=${name}=${value}`),
     );
