@@ -2,12 +2,14 @@
 
 import { closeSync, fsyncSync, openSync, writeFileSync } from "node:fs";
 import { resolve, sep } from "node:path";
+import { isControllerRunning } from "../../../lib/admin/operations/volume.ts";
 import type { RestoreReport } from "../../../lib/backup/restore.ts";
 import { type Divergence, OldSite } from "../../../lib/backup/standby/old_site.ts";
 import { drill, promote, type PromotionReport } from "../../../lib/backup/standby/promotion.ts";
 import { Standby } from "../../../lib/backup/standby/standby.ts";
-import { prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
-import { serveStandbyHealth } from "../../../lib/backup/standby/standby_health.ts";
+import { DivergedError, prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
+import { serveStandbyHealth, type StandbyStatus } from "../../../lib/backup/standby/standby_health.ts";
+import { settleAll } from "../../../lib/base/async/settle_all.ts";
 import { sleep, systemClock, systemRandom, until } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { HealthAddress } from "../../../lib/base/observability/health_server.ts";
@@ -31,6 +33,7 @@ import { configsOf } from "./topics_actions.ts";
 const platform = { disk: realDisk, clock: systemClock, random: systemRandom, logger: silentLogger };
 /** A promotion in the standby's container must end before the standby does. */
 const PROMOTED_MS = 2000;
+const STANDARD_OUTPUT = 1;
 
 type Options<Texts extends string, Flags extends string> =
   & { readonly [Name in "data" | Texts]?: string }
@@ -39,33 +42,44 @@ type Options<Texts extends string, Flags extends string> =
 export async function standby(
   context: CommandContext,
   store: string,
-  options: Options<"healthListen" | "interval", "once" | "discard">,
+  options: Options<"healthListen" | "interval", "once" | "discard" | "hold">,
 ): Promise<void> {
   const { terminal, environment } = context;
   const intervalMs = parseInterval("--interval", options.interval!);
-  const healthAddress = healthAddressOf(options.healthListen ?? environment.KAAS_HEALTH_LISTEN);
+  const healthAddress = options.once ? null : healthAddressOf(options.healthListen ?? environment.KAAS_HEALTH_LISTEN);
   const dataFolder = absolute(await dataFolderOf(context, options));
   const format = terminal.outIsTerminal ? "text" : "json";
   const logger = createLogger({ level: "info", format, clock: systemClock, write: terminal.out });
-  const { url, follower } = await withStores(context, {}, async (_stores, _progress, access) => {
+  let status: StandbyStatus = { pointMs: null, currentMs: systemClock.monotonicMs(), problem: null };
+  // An old site's folder may take longer to prepare than a liveness probe waits.
+  const health = healthAddress &&
+    await Promise.try(serveStandbyHealth, { ...platform, logger }, () => status, healthAddress).catch((error) => {
+      throw new CommandFailure(errorText(error, { forPeople: true }));
+    });
+  await using _ = { [Symbol.asyncDispose]: async () => await health?.close() };
+  const prepared = await withStores(context, {}, async (_stores, _progress, access) => {
     const volume = { ...platform, logger, dataFolder, access };
     const url = await prepareStandby({
       ...volume,
       url: store,
       discards: options.discard ?? false,
-      requireStopped: () => requireStopped(dataFolder),
+      requireStopped: () => requireSiteStopped(dataFolder),
     });
     return { url, follower: await Standby.open(volume, url) };
-  });
+  }).catch((error) => options.hold && error instanceof DivergedError ? error : Promise.reject(error));
+  if (prepared instanceof DivergedError) {
+    status.problem = prepared.message;
+    logger.error("not following", { problem: status.problem, health: health?.port });
+    await context.nextStopSignal();
+    throw prepared;
+  }
+  const { url, follower } = prepared;
+  status = follower;
   if (options.once) {
     await follower.follow();
     if (follower.problem !== null) throw new CommandFailure(follower.problem);
     return terminal.out(`${dataFolder} has the changes up to ${timeText(follower.pointMs!)}\n`);
   }
-  const health = healthAddress &&
-    await Promise.try(serveStandbyHealth, { ...platform, logger }, follower, healthAddress).catch((error) => {
-      throw new CommandFailure(errorText(error, { forPeople: true }));
-    });
   const stopSignal = context.nextStopSignal();
   logger.info("kaas standby started", { url, data: dataFolder, health: health?.port });
   const stopped = new AbortController();
@@ -81,7 +95,12 @@ export async function standby(
   // The mirror is usable at any moment, so nothing has to be finished.
   logger.info("stopping", await Promise.race([following(), stopSignal.then((signal) => ({ signal }))]));
   stopped.abort();
-  await health?.close();
+}
+
+/** A separate controller does not exit at a promotion, and would write into the standby's folder. @throws {CommandFailure} */
+async function requireSiteStopped(dataFolder: string): Promise<void> {
+  const [, hasController] = await settleAll([requireStopped(dataFolder), isControllerRunning(dataFolder)]);
+  if (hasController) throw new CommandFailure("a controller is running: stop all controllers first");
 }
 
 export async function promoteStandby(
@@ -133,6 +152,7 @@ export async function diverged(
     const partitions = await (options.export === undefined ? site.diverged() : exportDiverged(site, options.export));
     return { takenMs: site.promotion.takenMs, partitions };
   });
+  if (options.export === "-") return;
   printResult(context, options, report, ({ takenMs, partitions }) => {
     if (partitions.length === 0) return "The new site has all records that this site has acknowledged.\n";
     const rows = partitions.map((one) => [one.topic, one.partition, one.firstOffset, one.records, one.uncommitted]);
@@ -141,27 +161,32 @@ export async function diverged(
   });
 }
 
-/** The file is durable when this resolves. */
+/** A named file is durable when this resolves. */
 async function exportDiverged(site: OldSite, path: string): Promise<Divergence[]> {
+  if (path === "-") return await writeDiverged(site, STANDARD_OUTPUT);
   const file = await Promise.try(openSync, path, "wx", 0o600).catch((error) => {
     throw new CommandFailure(`--export: ${errorText(error, { forPeople: true })}`);
   });
   try {
-    const found = await site.diverged(({ topic, index: partition }, batch, uncommitted) => {
-      const records = recordsOf(batch);
-      if (records instanceof RecordsFault) {
-        throw new CommandFailure(`${topic}/${partition} has a batch that cannot be read`);
-      }
-      const lines = records.flatMap((record) =>
-        jsonPrinter({ topic, partition, ...record, ...uncommitted && { uncommitted } })
-      );
-      writeFileSync(file, concatenate(lines));
-    });
+    const found = await writeDiverged(site, file);
     fsyncSync(file);
     return found;
   } finally {
     closeSync(file);
   }
+}
+
+function writeDiverged(site: OldSite, file: number): Promise<Divergence[]> {
+  return site.diverged(({ topic, index: partition }, batch, uncommitted) => {
+    const records = recordsOf(batch);
+    if (records instanceof RecordsFault) {
+      throw new CommandFailure(`${topic}/${partition} has a batch that cannot be read`);
+    }
+    const lines = records.flatMap((record) =>
+      jsonPrinter({ topic, partition, ...record, ...uncommitted && { uncommitted } })
+    );
+    writeFileSync(file, concatenate(lines));
+  });
 }
 
 function healthAddressOf(text: string | undefined): HealthAddress | null {

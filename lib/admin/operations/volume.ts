@@ -27,9 +27,22 @@ const POLL_INTERVAL_MS = 100;
 export async function readVolume(dataFolder: string, { watch }: { readonly watch: boolean }): Promise<VolumeCluster> {
   return await withStoredPlacement(dataFolder, async (placement) => ({
     brokers: await placement.brokers(),
-    controller: await new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow(),
+    controller: await readLease(dataFolder),
     assignment: await readAssignment(dataFolder),
   }), { watch });
+}
+
+/** Watches the controller's lease until that is renewed, released or expired. @throws {DiskError} @throws {DamagedFileError} */
+export async function isControllerRunning(dataFolder: string): Promise<boolean> {
+  const first = await readLease(dataFolder);
+  if (first === null || first.released) return false;
+  const hasChanged = async () => JSON.stringify(await readLease(dataFolder)) !== JSON.stringify(first);
+  return await until(systemClock, hasChanged, { intervalMs: POLL_INTERVAL_MS, timeoutMs: first.durationMs }) &&
+    !(await readLease(dataFolder))?.released;
+}
+
+function readLease(dataFolder: string): Promise<LeaseRecord | null> {
+  return new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow();
 }
 
 /** Runs `run` on the cluster of a data folder. Without `watch`, all brokers seem to be down. @throws {CommandFailure} */

@@ -29,9 +29,12 @@ export interface StandbyFolderOptions extends StandbyVolume {
   readonly url: string;
   /** Whether a person has decided to give up what only an old site has. */
   readonly discards: boolean;
-  /** @throws {CommandFailure} if a broker is running on the folder */
+  /** @throws {CommandFailure} if a broker or controller is running on the folder */
   requireStopped(): Promise<unknown>;
 }
+
+/** The folder of an old site has something that the new site lacks. */
+export class DivergedError extends CommandFailure {}
 
 /** Resolves to the URL of the repository, when the folder is durably a standby's. @throws {CommandFailure} @throws {DiskError} */
 export async function prepareStandby(options: StandbyFolderOptions): Promise<string> {
@@ -88,7 +91,7 @@ async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promi
   const advice = counts.record > 0
     ? `save the records with "kaas diverged --data ${dataFolder} --export FILE", and `
     : "";
-  throw new CommandFailure(`only ${dataFolder} has ${losses.join(", ")}; ${advice}add --discard to give that up`);
+  throw new DivergedError(`only ${dataFolder} has ${losses.join(", ")}; ${advice}add --discard to give that up`);
 }
 
 /**

@@ -9,34 +9,36 @@ import { Standby } from "./standby.ts";
 /** As in the alert `KaasStandbyBehind`. */
 const BEHIND_MS = 5 * 60_000;
 
+export type StandbyStatus = Pick<Standby, "pointMs" | "currentMs" | "problem"> & Partial<Pick<Standby, "progress">>;
+
 /** @throws {Error} if the address cannot be listened on */
-export function serveStandbyHealth({ clock, logger }: Platform, standby: Standby, address: HealthAddress) {
-  const { progress } = standby;
-  const lagMs = () => clock.monotonicMs() - standby.currentMs;
+export function serveStandbyHealth({ clock, logger }: Platform, status: () => StandbyStatus, address: HealthAddress) {
+  const lagMs = () => clock.monotonicMs() - status().currentMs;
   const verdict = (...found: (string | null | false)[]) => {
     const reasons = found.filter((reason) => typeof reason === "string");
     return { ok: reasons.length === 0, reasons };
   };
-  const unready = () => standby.pointMs === null && "the first copy is not complete";
+  const unready = () => status().pointMs === null && "the first copy is not complete";
   const exported = new MetricExport(clock, logger);
   exported.add(function* () {
+    const { pointMs, progress } = status();
     yield gauge("kaas_standby_lag_seconds", "Time since the standby last had all that the store had.", lagMs() / 1000);
     yield gauge(
       "kaas_standby_point_timestamp_seconds",
       "Time of the last change that the standby has.",
-      standby.pointMs && standby.pointMs / 1000,
+      pointMs && pointMs / 1000,
     );
     yield counter(
       "kaas_standby_segment_bytes_total",
       "Bytes of segments that were downloaded or found present.",
-      progress.done,
+      progress?.done ?? 0,
     );
   });
   return serveHealth(address, {
     livez: () => verdict(),
     readyz: () => verdict(unready()),
     healthz: () =>
-      verdict(unready(), standby.problem, lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
-    details: () => ({ pointMs: standby.pointMs, lagMs: Math.round(lagMs()) }),
+      verdict(unready(), status().problem, lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
+    details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()) }),
   }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics() });
 }
