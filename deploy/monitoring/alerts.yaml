@@ -55,6 +55,18 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: "The backup is {{ $value | humanizeDuration }} overdue. Run kaas admin backup status."
+        - alert: KaasBackupBehind
+          expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lag_seconds - (kaas_backup_increment_interval_seconds > 0)) > 60
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: "Changes are {{ $value | humanizeDuration }} overdue in the store. Run kaas admin backup status."
+        - alert: KaasStandbyBehind
+          expr: kaas_standby_lag_seconds > 300
+          for: 1m
+          labels: { severity: warning }
+          annotations:
+            summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind the store. /healthz says why."
         - alert: KaasBackupDamaged
           expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lost_objects + kaas_backup_gaps) > 0
           labels: { severity: critical }

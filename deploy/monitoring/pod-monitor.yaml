@@ -1,4 +1,4 @@
-# Scrapes the brokers and controllers of this namespace, with the labels by which Strimzi's dashboards select.
+# Scrapes the brokers, controllers and standbys of this namespace, with the labels by which Strimzi's dashboards select.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,4 +1,4 @@
-/** A controller and three brokers, scraped by a real Prometheus with the files of deploy/monitoring. */
+/** A controller, three brokers and a standby, scraped by a real Prometheus with the files of deploy/monitoring. */
 
 import assert from "node:assert/strict";
 import { parse } from "yaml";
@@ -11,12 +11,15 @@ import { clusterTest } from "../support/brokers/cluster_case.ts";
 import { askAny, type TestCluster } from "../support/brokers/cluster_load.ts";
 import { batchOf, WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
+import { scratchFolder } from "../support/kubernetes/installation.ts";
 import { type BrokerProcess, until } from "../support/processes/broker_process.ts";
 import { startController } from "../support/processes/controller_process.ts";
 import { healthPortOf } from "../support/processes/health_checks.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
+import { spawnStandby } from "../support/processes/standby_process.ts";
 import { readSource } from "../support/source/source_files.ts";
+import { run } from "../unit/cli/support.ts";
 import { commit, scrapeText } from "./scrape.ts";
 
 const ignore = !isAvailable("prometheus", succeeds("promtool", "--version"));
@@ -150,16 +153,21 @@ const settings = {
   "broker.session.timeout.ms": "6000",
 };
 
+const backups = scratchFolder();
+addEventListener("unload", backups[Symbol.dispose]);
+
 clusterTest("Dashboards and alerts have data, and each fact is reported once while brokers leave", {
   ignore,
   brokerCount: 3,
   settings,
-  optionsOf: () => ({ flags: [...flags, "--set", "backup.url=file:///not/mounted"] }),
+  optionsOf: () => ({ flags: [...flags, "--set", `backup.url=file://${backups.path}`] }),
 }, async (cluster) => {
   const { brokers } = cluster;
+  assert.equal((await run(["admin", "backup", "run", "-b", brokers[0].bootstrap])).code, 0);
+  await using standby = await spawnStandby(`file://${backups.path}`, `--data=${backups.path}/standby`);
   const controller = await startController(cluster.dataFolder, [...flags, "--set", "broker.session.timeout.ms=6000"]);
   await using _ = { [Symbol.asyncDispose]: async () => void await controller.end("SIGKILL") };
-  const ports = [...brokers, controller].map(healthPortOf);
+  const ports = [...brokers, controller, standby].map(healthPortOf);
   await using prometheus = await startPrometheus(ports);
   await until(controller.isActive, "the controller to take over");
   await cluster.createTopic("t", 6);
@@ -184,7 +192,12 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
     "sum(kafka_topic_partition_replicas) == 18",
     "sum(kafka_controller_kafkacontroller_activecontrollercount) == 1",
   ];
-  const scraped = ['kafka_brokers{pod="main-3"} == 3', "sum(up) == 4", 'ALERTS{alertname="KaasConsumerBehind"}'];
+  const scraped = [
+    'kafka_brokers{pod="main-3"} == 3',
+    "sum(up) == 5",
+    "abs(time() - kaas_standby_point_timestamp_seconds) < 3600",
+    'ALERTS{alertname="KaasConsumerBehind"}',
+  ];
   for (const query of [...facts, ...scraped, ...strimziSeries]) await prometheus.finds(query);
   await promtool(["check", "config", "--lint-fatal", `${prometheus.folder}/prometheus.yml`]);
   const documented = readSource("docs/metrics.md");
@@ -223,3 +236,34 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
     if (alert !== "KaasWorkerDown") await prometheus.finds(expr.replace(/ (==|<|>) [\d.]+$/, ""));
   }
 });
+
+Deno.test(
+  "The alerts for a backup and a standby that are behind fire just above their thresholds",
+  { ignore },
+  async () => {
+    using folder = scratchFolder();
+    const backup = (lag: number, interval: number) => ({
+      kaas_backup_lag_seconds: lag,
+      kaas_backup_increment_interval_seconds: interval,
+    });
+    const cases: [Record<string, number>, ...firing: string[]][] = [
+      [backup(70, 10)],
+      [backup(71, 10), "KaasBackupBehind"],
+      [backup(3600, 0)],
+      [{ kaas_standby_lag_seconds: 300 }],
+      [{ kaas_standby_lag_seconds: 301 }, "KaasStandbyBehind"],
+    ];
+    const tests = cases.map(([gauges, ...firing]) => ({
+      interval: "1m",
+      input_series: Object.entries(gauges).map(([series, value]) => ({ series, values: `${value}+0x2` })),
+      promql_expr_test: [{
+        expr: 'count by (alertname) (ALERTS{alertstate="firing"})',
+        eval_time: "2m",
+        exp_samples: firing.map((name) => ({ labels: `{alertname="${name}"}`, value: 1 })),
+      }],
+    }));
+    await Deno.writeTextFile(`${folder.path}/rules.yml`, JSON.stringify(alerts));
+    await Deno.writeTextFile(`${folder.path}/tests.yml`, JSON.stringify({ rule_files: ["rules.yml"], tests }));
+    await promtool(["test", "rules", `${folder.path}/tests.yml`]);
+  },
+);
