@@ -130,6 +130,15 @@ backup:
   # Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a repository. Never overwrites data.
   restore: ""
 
+# Follows another site's backups onto the volume, instead of running brokers and controllers; see docs/standby.md.
+# The standby's pod takes its resources, placement and extras from broker, and its store and credentials from backup.
+standby:
+  enabled: false
+  # The name of the repository to follow, if the store has several.
+  repository: ""
+  # Gives up the records, snapshots and deleted topics that only this old site has.
+  discard: false
+
 networkPolicy:
   enabled: true
   # Pods of namespaces with these labels may be clients, beside those of the release's namespace.
@@ -140,7 +149,7 @@ networkPolicy:
   externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]
-  # Ports that brokers may reach if backup.url is set: those of the store, and 80 for container and instance roles.
+  # Ports that brokers and a standby may reach if backup.url is set: those of the store, and 80 for container and instance roles.
   backupPorts: [443, 80]
 
 # A KafkaCluster always has one for its brokers.

@@ -27,6 +27,8 @@ const samples: Record<string, Manifest[]> = {
   externalFrom: [[{ ipBlock: { cidr: "10.0.0.0/8" } }]],
   authorization: [{}, {}, {}, { type: "simple", superUsers: ["CN=admin"] }],
   backup: [{ url: "s3://bucket/a", secretName: "123" }, {}],
+  // A standby has no brokers to check.
+  standby: [{ enabled: false }, { discard: true }],
   nodePort: [30_000],
 };
 

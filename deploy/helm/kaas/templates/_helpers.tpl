@@ -34,11 +34,11 @@ app.kubernetes.io/instance: {{ include "kaas.cluster" (index . 0) | quote }}
 app.kubernetes.io/component: {{ index . 1 }}
 {{- end -}}
 
-{{/* Labels of pods. */}}
+{{/* Labels of pods. A standby has the brokers' podLabels. */}}
 {{- define "kaas.podLabels" -}}
 {{ include "kaas.selector" . }}
 kaas.dev/cluster: {{ include "kaas.cluster" (index . 0) | quote }}
-{{- with (get (index . 0).Values (index . 1)).podLabels }}
+{{- with (get (index . 0).Values (index . 1 | replace "standby" "broker")).podLabels }}
 {{ toYaml . }}
 {{- end }}
 {{- end -}}

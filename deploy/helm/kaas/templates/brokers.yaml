@@ -1,4 +1,4 @@
-{{- if eq (include "kaas.brokersBy" .) "chart" }}
+{{- if and (eq (include "kaas.brokersBy" .) "chart") (not (.Values.standby).enabled) }}
 {{- $backup := default dict .Values.backup }}
 {{- $cluster := include "kaas.cluster" . -}}
 # A broker's node id is the number of its pod. All of them mount the same volume: there are no claims of their own.

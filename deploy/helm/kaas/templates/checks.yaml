@@ -14,7 +14,8 @@
     {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade (secure implies operator), because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" (include "kaas.brokersBy" .)) }}
   {{- end }}
   {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $cluster) }}
-  {{- range dig "spec" "template" "spec" "volumes" list $controller }}
+  {{- $standby := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-standby" $cluster) }}
+  {{- range dig "spec" "template" "spec" "volumes" list (default $standby $controller) }}
     {{- $former := dig "persistentVolumeClaim" "claimName" "" . }}
     {{- if and (eq .name "data") (ne $former (include "kaas.claim" $)) (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $former) }}
       {{- fail (printf "volume.existingClaim: the cluster's data is on the claim %s, and an upgrade cannot switch to %s; if that is intended, run helm uninstall, wait until the pods are gone, then helm install" $former (include "kaas.claim" $)) }}
@@ -83,6 +84,16 @@
   {{- else if hasKey (default dict $.Values.broker.settings) "backup.url" }}
     {{- fail "broker.settings: backup.url follows from backup" }}
   {{- end }}
+{{- end }}
+
+{{- if (.Values.standby).enabled }}
+  {{- if not (or (.Values.backup).url (.Values.backup).claimName) }}
+    {{- fail "standby.enabled: needs the first site's store, as backup.url or backup.claimName" }}
+  {{- else if .Values.backup.restore }}
+    {{- fail "backup.restore: must be empty for a standby, which fills the volume itself" }}
+  {{- end }}
+{{- else if (.Values.standby).discard }}
+  {{- fail "standby.discard: turn it off together with standby.enabled, or the next switch would drop records unasked" }}
 {{- end }}
 
 {{- if and .Values.authorization (not $isOperated) }}

@@ -1,3 +1,4 @@
+{{- if not (.Values.standby).enabled }}
 {{- $cluster := include "kaas.cluster" . -}}
 {{- $shared := has "ReadWriteMany" .Values.volume.accessModes -}}
 # One replica is active, by the Lease {{ $cluster }}-controller; the others take over when that is not renewed.
@@ -98,3 +99,4 @@ spec:
         {{- with .Values.controller.extraVolumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
+{{- end }}

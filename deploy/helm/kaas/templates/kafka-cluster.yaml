@@ -1,4 +1,4 @@
-{{- if eq (include "kaas.brokersBy" .) "operator" }}
+{{- if and (eq (include "kaas.brokersBy" .) "operator") (not (.Values.standby).enabled) }}
 {{- $cluster := include "kaas.cluster" . -}}
 # The controller makes StatefulSet, Services and PodDisruptionBudget of it.
 apiVersion: kaas.dev/v1alpha1

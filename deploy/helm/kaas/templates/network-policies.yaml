@@ -60,16 +60,7 @@ spec:
         - podSelector:
             matchLabels:
               {{- include "kaas.selector" (list . "broker") | nindent 14 }}
-    - ports:
-        - port: 53
-          protocol: UDP
-        - port: 53
-          protocol: TCP
-        {{- if (.Values.backup).url }}
-        {{- range .Values.networkPolicy.backupPorts }}
-        - { port: {{ . }}, protocol: TCP }
-        {{- end }}
-        {{- end }}
+    {{- include "kaas.storeEgress" . | nindent 4 }}
 ---
 # Controllers: nobody calls them; they call the brokers, and the API server, whose address differs between clusters.
 apiVersion: networking.k8s.io/v1
@@ -101,4 +92,39 @@ spec:
           protocol: UDP
         - port: 53
           protocol: TCP
+{{- if (.Values.standby).enabled }}
+---
+# The standby: nobody calls it, and it calls only the store. The other policies stay for the pods that are still stopping.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ $cluster }}-standby
+  namespace: {{ quote .Release.Namespace }}
+  labels:
+    {{- include "kaas.labels" (list . "standby") | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "kaas.selector" (list . "standby") | nindent 6 }}
+  policyTypes:
+    - Ingress
+    - Egress
+  ingress: []
+  egress:
+    {{- include "kaas.storeEgress" . | nindent 4 }}
 {{- end }}
+{{- end }}
+
+{{/* The rule for DNS and the store of backups. */}}
+{{- define "kaas.storeEgress" -}}
+- ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+    {{- if (.Values.backup).url }}
+    {{- range .Values.networkPolicy.backupPorts }}
+    - { port: {{ . }}, protocol: TCP }
+    {{- end }}
+    {{- end }}
+{{- end -}}
