@@ -42,7 +42,19 @@ background.threads:
   type: "int"
   wanted: "at least 1"
   least: 1
+backup.base.interval.ms:
+  type: "long"
+  wanted: "at least 1"
+  least: 1
+backup.increment.retention.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
 backup.interval.ms:
+  type: "long"
+  wanted: "at least 0"
+  least: 0
+backup.max.lag.ms:
   type: "long"
   wanted: "at least 0"
   least: 0
