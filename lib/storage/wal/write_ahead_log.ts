@@ -15,7 +15,7 @@
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { finishesWithin, whenSettled } from "../../base/clock.ts";
+import { afterMicrotasks, finishesWithin, whenSettled } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
@@ -259,6 +259,8 @@ export class WriteAheadLog {
       if (this.#isAhead) await this.#attempt(this.#throttle());
       if (this.#active !== null && this.#isUsable()) await (this.#lastCommit = this.#commitTo(this.#active));
       else for (const member of this.#queue.keys()) this.withdraw(member);
+      // The logs of this commit may have further batches, which would otherwise miss the next sync.
+      await afterMicrotasks();
     }
     this.#committing = null;
   }

@@ -34,6 +34,20 @@ Deno.test("A request, or a transaction's markers, take one sync however many par
   }
 });
 
+Deno.test("Batches that arrive during a sync share the next, also in the partitions of that sync", async () => {
+  const { leader } = await WalWorld.create({ partitions: 2 });
+  await leader.write();
+  leader.disk.calls = [];
+  let later: Promise<number> | undefined;
+  leader.disk.before = (call) => {
+    if (call.startsWith("sync")) later ??= leader.write();
+    return false;
+  };
+  await leader.write([0]);
+  assert.equal(await later, 2);
+  assert.equal(leader.disk.matching(/^sync/).length, 2);
+});
+
 Deno.test("A few busy partitions, and bulk data in many, never touch the WAL", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 20, fewLogs });
   for (let round = 0; round < 20; round++) await leader.write(world.all.slice(0, fewLogs));
