@@ -16,7 +16,7 @@ import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
-import { writeTopicFiles } from "../cluster/topics/topic_store.ts";
+import { tombstoneOf, writeTopicFiles } from "../cluster/topics/topic_store.ts";
 import { overridesToJson, type TopicOverrides } from "../config/topic_config.ts";
 import { RemoteReader } from "../storage/remote/remote_reader.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
@@ -134,6 +134,11 @@ async function writeBackupState(
 ) {
   const { disk, dataFolder } = options;
   const { url, id, ancestors = [] } = source.backup;
+  // The next backup would take the topics that the increments have deleted for lost topics.
+  const deletedIds = new Set(Object.keys(source.offsets)).difference(
+    new Set(source.topics.map(({ topicId }) => topicId)),
+  );
+  await mapLimited([...deletedIds], PARTITIONS_AT_ONCE, (topicId) => tombstoneOf(disk, dataFolder, topicId).record());
   await makeDurableFolder(disk, backupFolder(dataFolder));
   await backupStateFile(disk, dataFolder).write(unfenced(disk), {
     ...newBackupState(options, clusterId),

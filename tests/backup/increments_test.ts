@@ -45,6 +45,7 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   assert.doesNotMatch((await tryAdmin("users list", late)).out, /early/);
   assert.deepEqual(pathsIn(`${late.data}/q`, /./), []);
   assert.match((await tryAdmin("topics describe t", late)).out, /9223372036854775807/);
+  await admin("backup run", late);
 
   await admin(`restore --topic t --as then --to-datetime ${first}`, site);
   await admin("restore --topic q", site);

@@ -167,7 +167,7 @@ export async function restore(
     );
   } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
   if (report === null) return printResult(context, options, null, () => `${data} holds a cluster.\n`);
-  const advice = data === undefined ? [] : await restoreAdvice(context, data, report.url);
+  const advice = data === undefined ? [] : await restoreAdvice(context, data, report);
   printResult(
     context,
     options,

@@ -20,20 +20,24 @@ interface Restored {
   readonly isSecure: boolean;
 }
 
-/** Returns lines of text. @param url the repository of the backup @throws {CommandFailure} @throws {DiskError} */
-export async function restoreAdvice(context: CommandContext, dataFolder: string, url: string): Promise<string[]> {
+/** Returns lines of text. @throws {CommandFailure} @throws {DiskError} */
+export async function restoreAdvice(
+  context: CommandContext,
+  dataFolder: string,
+  { url, isLossless }: { readonly url: string; readonly isLossless?: boolean },
+): Promise<string[]> {
   const { settings } = (await readInheritance(realDisk, dataFolder))!;
   const isSecure = settings?.isSecure ?? await exists(realDisk, secureFolder(dataFolder));
   const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure };
   const { mechanisms } = await withState(context, dataFolder, storedUsers);
   return [
-    `Every broker needs ${
-      url.startsWith("file:") ? "that folder at the same path" : "this command's AWS_* variables"
-    }.`,
+    `Every broker needs ${url.startsWith("file:") ? `${url} at the same path` : "this command's AWS_* variables"}.`,
     "",
-    "Topics, records, group offsets, settings, quotas, users, passwords, tokens and ACLs went back to that time.",
-    "Repeat later changes: a deleted user, an old password or a revoked right is valid again.",
-    "",
+    ...isLossless ? [] : [
+      "Topics, records, group offsets, settings, quotas, users, passwords, tokens and ACLs went back to that time.",
+      "Repeat later changes: a deleted user, an old password or a revoked right is valid again.",
+      "",
+    ],
     ...startAdvice(restored),
     "",
     ...loginAdvice(restored, [...mechanisms.keys()]),

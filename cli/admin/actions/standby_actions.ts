@@ -126,7 +126,7 @@ export async function promoteStandby(
         ? promote({ ...order, progress, access })
         : drill({ ...order, progress, access }, target),
   );
-  const advice = await restoreAdvice(context, target, report.url);
+  const advice = await restoreAdvice(context, target, report);
   printResult(context, options, report, () => restoreText(report, [...outcomeLines(report), ...advice]));
 }
 

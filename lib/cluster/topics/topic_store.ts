@@ -384,7 +384,7 @@ export class FolderTopicStore {
   }
 
   #tombstoneOf({ topicId }: Pick<TopicIdentity, "topicId">): Witness {
-    return new Witness(this.#options.disk, this.#options.dataFolder, `${TOMBSTONE_PREFIX}${topicId}`);
+    return tombstoneOf(this.#options.disk, this.#options.dataFolder, topicId);
   }
 
   /** Removes the leftovers of deleted and unfinished topics. Never throws: busy files are left for the next sweep. */
@@ -604,6 +604,11 @@ function topicFiles(disk: Disk, folder: string, { topicId, replicationFactor = 1
     ...idFile(disk, folder).replacements(id),
     ...hasConfig ? configFile(disk, folder).replacements(config!) : [],
   ];
+}
+
+/** Returns the witness of a topic's deletion. */
+export function tombstoneOf(disk: Disk, dataFolder: string, topicId: string): Witness {
+  return new Witness(disk, dataFolder, `${TOMBSTONE_PREFIX}${topicId}`);
 }
 
 /** Returns the file with the id of the topic in `folder`. */

@@ -352,10 +352,10 @@ export class History implements AsyncDisposable {
     this.#site = await Site.start(this.#folder, {});
     this.#standby = this.#newFolder();
     await this.#goOnWith(topics);
-    this.#hasOwnBackup = false;
   }
 
   async #goOnWith(topics: readonly TopicModel[]): Promise<void> {
+    this.#hasOwnBackup = false;
     this.#topics = structuredClone([...topics]);
     this.#deleted = [];
     this.#snapshots = [];
