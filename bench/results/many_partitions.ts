@@ -1,5 +1,6 @@
 /** The sections of `bench/results.md` on starting, stopping and losing brokers that have many partitions. */
 
+import { WAL_FOLDER } from "../../lib/partition_state.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
@@ -94,6 +95,9 @@ export const large: Measure = async ({ brokers, isSmall }) => {
     await moves(1);
     add("Create", "s", await eachTopic((topic) => createTopic(members[0], topic, 1000)));
     add("First record in each", "s", await eachTopic((topic) => writeToAll(members, topic)));
+    // The write-back of so many partitions is spread over minutes.
+    const walFiles = () => output("find", [`${members[0].dataFolder}/${WAL_FOLDER}`, "-type", "f", "-size", "+1k"]);
+    while (!isSmall && (await walFiles()).trim() !== "") await pause(1000);
     await idle("all open");
     await moves(partitions);
     const [victim, ...others] = members;

@@ -15,7 +15,7 @@
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { afterMicrotasks, finishesWithin, whenSettled } from "../../base/clock.ts";
+import { finishesWithin, whenSettled } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
@@ -51,6 +51,8 @@ const MAX_LEAD = 1 / 4;
 /** The write-back aims to end when the next file is this full. */
 const COMPLETION_TARGET = 0.9;
 const WRITE_BACKS_AT_ONCE = 16;
+/** A log gets from the end of one commit to its next within so many microtasks. */
+const REQUEUE_MICROTASKS = 8;
 const TICK_MS = 50;
 /** A write-back that takes longer is left behind. */
 const STUCK_MS = 2000;
@@ -260,7 +262,7 @@ export class WriteAheadLog {
       if (this.#active !== null && this.#isUsable()) await (this.#lastCommit = this.#commitTo(this.#active));
       else for (const member of this.#queue.keys()) this.withdraw(member);
       // The logs of this commit may have further batches, which would otherwise miss the next sync.
-      await afterMicrotasks();
+      for (let turn = 0; turn < REQUEUE_MICROTASKS; turn++) await null;
     }
     this.#committing = null;
   }
