@@ -9,7 +9,8 @@ import { Buffer } from "node:buffer";
 import { createServer, request as forward } from "node:http";
 import { parseArgs } from "node:util";
 import { decodeIncrement } from "../lib/backup/increments/increment.ts";
-import { pathsIn, temporaryFolder } from "../tests/backup/support.ts";
+import { describeLogDirsRequest, describeLogDirsResponse } from "../lib/protocol/messages/describe_log_dirs.ts";
+import { admin, pathsIn, temporaryFolder } from "../tests/backup/support.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { type BrokerOptions, kaasCommand, startBroker, until } from "../tests/support/processes/broker_process.ts";
@@ -20,6 +21,7 @@ import { cpuSeconds, findTools, kload, output, pause } from "./support/tools.ts"
 
 const DISTANCE_MS = 30;
 const WARM_UP_SECONDS = 15;
+const REPLAYED_SECONDS = 280;
 
 /** Passes requests on after a delay, and notes what they move. */
 function distantStore({ endpoint }: S3Server) {
@@ -69,22 +71,31 @@ export async function measureStandby(args: string[]): Promise<void> {
       );
       return { p99: ack_ms.p99, cpu: 100 * (cpuSeconds(pid()) - before) / seconds };
     }));
-  const writtenBytes = () =>
-    pathsIn(`${brokers[1].dataFolder}/t`, /\.log$/).reduce((sum, path) => sum + Deno.statSync(path).size, 0);
+  const writtenBytes = async () => {
+    using client = await RawClient.connect(brokers[1].port);
+    const { results: [{ topics }] } = await client.call(describeLogDirsRequest, describeLogDirsResponse, 2, {
+      topics: null,
+    });
+    return topics.flatMap(({ partitions }) => partitions).reduce((sum, { partitionSize }) => sum + partitionSize, 0);
+  };
   const row = (name: string, ...figures: number[]) =>
     console.log(`| ${name} | ${figures.map((one) => Number(one.toPrecision(3))).join("; ")} |`);
 
   await load(WARM_UP_SECONDS);
-  const before = { ...seen, writtenBytes: writtenBytes() };
+  await admin("backup run", brokers[1]);
+  const before = { ...seen, writtenBytes: await writtenBytes() };
   // Between the loads, nothing was written that could be lost.
   void pause(5000).then(() => seen.worstLossMs = 0);
   const [plain, backedUp] = await load(seconds);
+  await admin("backup run", brokers[1]);
   console.log("| | |\n|---|---|");
   row("Worst loss window, s", seen.worstLossMs / 1000);
-  row("Uploaded ÷ written", (seen.uploadedBytes - before.uploadedBytes) / (writtenBytes() - before.writtenBytes));
+  row("Uploaded ÷ written", (seen.uploadedBytes - before.uploadedBytes) / (await writtenBytes() - before.writtenBytes));
   row("PUTs/s", (seen.puts - before.puts) / seconds);
   row("CPU without; with backups, % of a core", plain.cpu, backedUp.cpu);
   row("Ack p99 without; with backups, ms", plain.p99, backedUp.p99);
+  // A promotion takes longest just before the next backup.
+  await load(Math.min(seconds, REPLAYED_SECONDS));
   await Promise.all(brokers.map((broker) => broker.kill()));
 
   seen.gets.length = 0;
