@@ -28,7 +28,7 @@ COPY --from=build --chown=65532:65532 /build/data /tmp/kafka-logs
 COPY --from=build --chown=65532:65532 /build/data /bitnami/kafka
 USER 65532:65532
 VOLUME /data
-# Kafka, and where --health-listen belongs.
-EXPOSE 9092 9980
+# Kafka, the schema registry, and where --health-listen belongs.
+EXPOSE 9092 8081 9980
 ENTRYPOINT ["/usr/local/bin/kaas"]
 CMD ["broker", "--container"]

@@ -6,6 +6,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { startConsole } from "../lib/admin/console/gateway/listener.ts";
+import { startRegistry } from "../lib/admin/schemas/listener.ts";
 import { readInheritance, reportInherited } from "../lib/backup/settings/inheritance.ts";
 import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 import { systemClock, systemRandom } from "../lib/base/clock.ts";
@@ -101,12 +102,14 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);
   }
   const webConsole = startConsole(broker, settings, logger);
-  sayStarted(broker, settings, logger, webConsole?.url);
+  const registry = startRegistry(broker, settings, logger);
+  sayStarted(broker, settings, logger, { console: webConsole?.url, registry: registry?.url });
   if (terminal.outIsTerminal && settings.logFormat !== "json") {
     const served = {
       ...broker,
       dataFolder: settings.dataFolder,
       consoleUrl: webConsole?.url ?? null,
+      registryUrl: registry?.url ?? null,
       clientFile: settings.clientFile,
     };
     terminal.out(`\n${startupBanner(served, context.invocation)}\n`);
@@ -116,6 +119,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   await webConsole?.stop();
   if ("reason" in ending) {
     logger.error("stopping: this broker was superseded and must not acknowledge writes", ending);
+    await registry?.stop();
     return false;
   }
   logger.info("stopping", ending);
@@ -124,6 +128,9 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
   } catch (error) {
     logger.error("shutdown failed", { error });
     return false;
+  } finally {
+    // Like the listeners, the registry serves until the handover has ended.
+    await registry?.stop();
   }
   logger.info("stopped");
   return true;
@@ -168,7 +175,7 @@ function sayStarted(
   broker: RunningBroker,
   settings: StartSettings,
   logger: Logger,
-  consoleUrl: string | undefined,
+  urls: Record<"console" | "registry", string | undefined>,
 ): void {
   logger.info("kaas broker started", {
     version,
@@ -180,7 +187,8 @@ function sayStarted(
     data: settings.dataFolder,
     ...settings.clientFile && { clientFile: settings.clientFile },
     ...(broker.healthPort === null ? {} : { health: broker.healthPort }),
-    ...consoleUrl && { console: consoleUrl },
+    ...urls.console && { console: urls.console },
+    ...urls.registry && { registry: urls.registry },
     topics: broker.topicCount,
     partitions: broker.partitionCount,
     ...reportKafkaSettings(settings, logger),

@@ -17,6 +17,7 @@ import { deleteRecordsCommand } from "./admin/delete_records.ts";
 import { groupsCommand } from "./admin/groups.ts";
 import { importStrimziCommand } from "./admin/import_strimzi.ts";
 import { quotasCommand } from "./admin/quotas.ts";
+import { schemasCommand } from "./admin/schemas.ts";
 import { snapshotsCommand } from "./admin/snapshots.ts";
 import { divergedCommand, promoteCommand, standbyCommand } from "./admin/standby.ts";
 import { topicsCommand } from "./admin/topics.ts";
@@ -51,7 +52,14 @@ export function addCommands(
   program.addCommand(admin);
   const parents: CommandUnknownOpts[] = args.includes("admin") ? [program, admin] : [program];
   const groups = {
-    "Topics and clients:": [topicsCommand, groupsCommand, transactionsCommand, configsCommand, deleteRecordsCommand],
+    "Topics and clients:": [
+      topicsCommand,
+      groupsCommand,
+      schemasCommand,
+      transactionsCommand,
+      configsCommand,
+      deleteRecordsCommand,
+    ],
     "Access:": [usersCommand, aclsCommand, quotasCommand, certificatesCommand, profilesCommand],
     "The cluster:": [
       healthCommand,

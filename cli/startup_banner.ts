@@ -12,11 +12,12 @@ export interface BannerInfo {
   readonly isNewCluster: boolean;
   readonly dataFolder: string;
   readonly consoleUrl: string | null;
+  readonly registryUrl: string | null;
   /** The administrator's file, with `--secure`. */
   readonly clientFile?: string | undefined;
 }
 
-/** Returns four lines. `kaas` is what the user types to run kaas. */
+/** Returns five lines. `kaas` is what the user types to run kaas. */
 export function startupBanner(served: BannerInfo, kaas = "kaas"): string {
   const addresses = served.listeners.map(({ host, port }) =>
     `${["", "0.0.0.0", "::"].includes(host) ? "localhost" : host.includes(":") ? `[${host}]` : host}:${port}`
@@ -37,5 +38,6 @@ export function startupBanner(served: BannerInfo, kaas = "kaas"): string {
   return `kaas ${version} serves Kafka clients on ${addresses.join(", ")}. Ctrl-C stops it.\n` +
     `Cluster:  ${cluster}, with ${data}\n` +
     `Console:  ${served.consoleUrl ?? "off"}\n` +
+    `Schemas:  ${served.registryUrl ?? "off"}\n` +
     `Try:      ${next}\n`;
 }

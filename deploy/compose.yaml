@@ -3,6 +3,7 @@
 #     docker compose -f deploy/compose.yaml up --build
 #
 # Clients connect to localhost:9092, or from other services to kaas-0:19092. The console is at http://localhost:9080.
+# The schema registry is at http://localhost:8081, or from other services at http://kaas-0:8081.
 # Nobody has to log in, so the ports are open to this machine only.
 name: kaas
 
@@ -29,7 +30,7 @@ services:
   kaas-0:
     <<: *broker
     hostname: kaas-0
-    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9080:9080"]
+    ports: ["127.0.0.1:9092:9092", "127.0.0.1:9080:9080", "127.0.0.1:8081:8081"]
     environment:
       <<: *settings
       KAAS_NODE_ID: "0"
@@ -37,7 +38,7 @@ services:
   kaas-1:
     <<: *broker
     hostname: kaas-1
-    ports: ["127.0.0.1:9093:9092", "127.0.0.1:9081:9080"]
+    ports: ["127.0.0.1:9093:9092", "127.0.0.1:9081:9080", "127.0.0.1:8082:8081"]
     environment:
       <<: *settings
       KAAS_NODE_ID: "1"
@@ -45,7 +46,7 @@ services:
   kaas-2:
     <<: *broker
     hostname: kaas-2
-    ports: ["127.0.0.1:9094:9092", "127.0.0.1:9082:9080"]
+    ports: ["127.0.0.1:9094:9092", "127.0.0.1:9082:9080", "127.0.0.1:8083:8081"]
     environment:
       <<: *settings
       KAAS_NODE_ID: "2"

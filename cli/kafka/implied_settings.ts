@@ -35,6 +35,11 @@ export function givenListeners(given: GivenValues["given"]): ListenerSecurity[] 
   );
 }
 
+/** Returns whether the manifests have started this broker. A new flag in them would stop the pods of 0.1.0. */
+export function isInPod(environment: GivenValues["environment"]): boolean {
+  return Boolean(environment.KUBERNETES_SERVICE_HOST && environment.POD_NAME);
+}
+
 /** Returns the defaults, and the foreign settings that went into them. */
 export function impliedSettings(
   { given, foreign, environment, isContainer }: GivenValues,
@@ -53,8 +58,8 @@ export function impliedSettings(
 
   if (isContainer) imply("log.dirs", "/data");
   if (isContainer && environment.CLUSTER_ID) imply("cluster.id", environment.CLUSTER_ID, "CLUSTER_ID");
-  // CoreDNS and the JVM cache an address for 30 s. A flag in the manifests would stop the pods of 0.1.0.
-  if (environment.KUBERNETES_SERVICE_HOST && environment.POD_NAME) imply("broker.rejoin.delay.ms", "32000", "POD_NAME");
+  // CoreDNS and the JVM cache an address for 30 s.
+  if (isInPod(environment)) imply("broker.rejoin.delay.ms", "32000", "POD_NAME");
 
   for (const [name, successors] of Object.entries(renamed)) {
     const setting = foreign.find((one) => one.name === name);

@@ -14,6 +14,9 @@ export function produceCommand(context: CommandContext) {
     .option("-p, --partition <N>", "partition (default: by key, as in Kafka's Java producer)", integerFrom(0))
     .addOption(new Option("-f, --format <FORMAT>", "layout of the input (default: '%v\\n')").conflicts("json"))
     .addOption(new Option("--whole", "each file is one record").conflicts(["format", "json"]))
+    .option("--schema <SUBJECT[:VERSION]>", "the values are JSON; encode them with this registered schema")
+    .option("--key-schema <SUBJECT[:VERSION]>", "the same for keys")
+    .option("--message <NAME>", "the Protobuf message of the values (default: the first)")
     .option("-Z, --tombstones", "write empty values as null")
     .addOption(
       new Option("-z, --compression <CODEC>", "compress the records")
@@ -52,6 +55,8 @@ export function consumeCommand(context: CommandContext) {
         "uncommitted",
       ]),
     )
+    .option("--decode", "print data with a registered schema as JSON also with --json, and fail if that is impossible")
+    .addOption(new Option("--raw", "do not decode data with a registered schema").conflicts("decode"))
     .option("--uncommitted", "include the records of open and aborted transactions")
     .option("--fail-if-empty", "exit with 1 if there was no record");
   return withClusterOptions(command, "print each record as one line of JSON")

@@ -15,6 +15,7 @@ import { DEFAULT_FORMAT, formatPrinter, type Printer } from "./format.ts";
 import { GroupMember } from "./group_member.ts";
 import { jsonPrinter } from "./json_lines.ts";
 import { parsePosition } from "./position.ts";
+import { type Decode, decoding } from "./schemas.ts";
 import { ShareMember } from "./share_member.ts";
 
 export interface ConsumeOptions extends ConnectedOptions {
@@ -25,6 +26,8 @@ export interface ConsumeOptions extends ConnectedOptions {
   readonly group?: string | undefined;
   readonly shareGroup?: string | undefined;
   readonly format?: string | undefined;
+  readonly decode?: true | undefined;
+  readonly raw?: true | undefined;
   readonly uncommitted?: true | undefined;
   readonly failIfEmpty?: true | undefined;
 }
@@ -46,6 +49,10 @@ export async function consume(context: CommandContext, names: readonly string[],
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);
   }
   await withCluster(context, options, async (client) => {
+    // JSON lines are for exact copies.
+    if (options.decode || !(options.raw || options.json)) {
+      output.decode = decoding(client, terminal, options.decode === true);
+    }
     if (options.shareGroup !== undefined) {
       const member = new ShareMember(client, options.shareGroup, await topicsAndPartitions(client, names, "TOPIC"));
       await member.begin(from);
@@ -124,6 +131,7 @@ async function consumeQueue(context: CommandContext, member: ShareMember, output
 /** Prints up to `limit` records. */
 class Output {
   count = 0;
+  decode: Decode = (record) => record;
 
   constructor(private readonly streams: Streams, private readonly printer: Printer, readonly limit: number) {}
 
@@ -133,7 +141,8 @@ class Output {
     const endMs = performance.now() + limitMs;
     let bytes = 0;
     for (const record of records) {
-      for (const piece of this.printer(record)) {
+      const decoded = this.decode(record);
+      for (const piece of this.printer(decoded instanceof Promise ? await decoded : decoded)) {
         pieces.push(piece);
         bytes += piece.length;
       }

@@ -18,8 +18,9 @@ import type { Input } from "../streams.ts";
 import { sizeText } from "../text_table.ts";
 import { DEFAULT_FORMAT, formatLayout, type InputLayout, parseHeader } from "./format.ts";
 import { jsonLayout } from "./json_lines.ts";
+import { encodingLayout, type EncodingOptions } from "./schemas.ts";
 
-export interface ProduceOptions extends ConnectedOptions {
+export interface ProduceOptions extends ConnectedOptions, EncodingOptions {
   readonly key?: string | undefined;
   readonly header?: readonly string[] | undefined;
   readonly partition?: number | undefined;
@@ -42,7 +43,7 @@ export async function produce(
   options: ProduceOptions,
 ): Promise<void> {
   const { terminal, streams } = context;
-  const layout = layoutOf(options);
+  const plainLayout = layoutOf(options);
   const inputs = await Promise.all(
     (files.length === 0 ? ["-"] : files).map((file) =>
       streams.input(file).catch((error) => {
@@ -57,6 +58,7 @@ export async function produce(
   );
   const isTyped = inputs.some(({ isTerminal }) => isTerminal);
   const count = await withCluster(context, options, async (client) => {
+    const layout = await encodingLayout(client, plainLayout, options);
     const leaders = client.leaders();
     await createIfMissing(client, leaders.clock, topic);
     await leaders.partitionsOf(topic);

@@ -1,6 +1,7 @@
 /** The brokers behind `startKaas`, all in this process. `../package/testing.d.cts` documents the methods. */
 
 import type { KaasOptions, RefusalOptions, Settings, TopicOptions } from "../../deploy/npm/package/testing.d.cts";
+import { startRegistry } from "../../lib/admin/schemas/listener.ts";
 import { systemClock, until } from "../../lib/base/clock.ts";
 import { ErrorCode, isRefusal } from "../../lib/base/errors.ts";
 import type { Logger } from "../../lib/base/observability/logger.ts";
@@ -17,6 +18,7 @@ import { SkippingClock } from "./skipping_clock.ts";
 
 const DEFAULTS: Settings = {
   "listeners": "PLAINTEXT://127.0.0.1:0",
+  "registry.listen": "127.0.0.1:0",
   "group.initial.rebalance.delay.ms": 0,
   // The brokers of one process cannot outlive each other, but a busy machine can hold them all up.
   "broker.session.timeout.ms": 60_000,
@@ -32,11 +34,12 @@ export class TestCluster {
   readonly #clock = new SkippingClock();
   readonly #refusals: ProduceErrors = new Map();
   readonly #nodes: BrokerInternals[] = [];
+  #registryUrl: string | undefined;
 
   constructor(private readonly dataFolder: string, private readonly logger: Logger) {}
 
-  /** Returns the addresses of the brokers, by node id. */
-  async start(options: Omit<KaasOptions, "signal">): Promise<string[]> {
+  /** Returns the addresses of the brokers, by node id, and that of the schema registry. */
+  async start(options: Omit<KaasOptions, "signal">): Promise<{ brokers: string[]; registryUrl: string }> {
     const { brokers = 1, topics = [], settings = {} } = only(options, "brokers", "topics", "settings");
     if (!Array.isArray(topics)) throw new Error("topics must be an array");
     if (!Number.isInteger(brokers) || brokers < 1) throw new Error("brokers must be a positive integer");
@@ -44,7 +47,7 @@ export class TestCluster {
     while (addresses.length < brokers) addresses.push(await this.#startBroker(addresses.length, settings));
     await this.#until("the brokers to meet", ({ cluster }) => cluster.nodeIds().length === brokers);
     await Promise.all(topics.map((topic) => this.createTopic(topic)));
-    return addresses;
+    return { brokers: addresses, registryUrl: this.#registryUrl ?? "" };
   }
 
   async createTopic(topic: string | TopicOptions): Promise<void> {
@@ -119,11 +122,12 @@ export class TestCluster {
       wrap: (handler, broker) => refusingWrites(handler, broker, this.#refusals),
       attach: (internals) => void this.#nodes.push(internals),
     };
-    await startBroker(resolved.config, this.logger.with({ nodeId }), {
+    const running = await startBroker(resolved.config, this.logger.with({ nodeId }), {
       instruments,
       disk: unsyncedDisk(nodeId),
       clock: { ...systemClock, wallMs: this.#clock.wallMs },
     });
+    this.#registryUrl ??= startRegistry(running, resolved, this.logger)?.url;
     const [{ advertisedHost, advertisedPort }] = this.#nodes[nodeId].broker.listeners;
     this.logger.info("kaas broker started", { nodeId, port: advertisedPort });
     return `${advertisedHost}:${advertisedPort}`;

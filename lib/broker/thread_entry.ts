@@ -15,6 +15,8 @@ export async function serveThread(): Promise<void> {
       return (await import("../volume/disk/disk_thread_entry.ts")).serveDisk();
     case "store":
       return (await import("../backup/store_thread_entry.ts")).serveStores();
+    case "schemas":
+      return (await import("../registry/schema_work.ts")).serveSchemaWork();
     default:
       return unreachable(name);
   }

@@ -1,5 +1,6 @@
 /** OAuth tokens that no honest provider would issue, HTTP credentials, and delegation tokens. */
 
+import { Rest } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
@@ -61,15 +62,17 @@ async function signer(kid: string) {
   };
 }
 
-securityTest("The console takes only the credentials of listeners that need no certificate", async (pki) => {
+securityTest("The console and the registry take only the credentials of listeners that need no certificate", async (pki) => {
   const open = await signer("open");
   const strict = await signer("strict");
+  const registry = `127.0.0.1:${freePort()}`;
   const address = `127.0.0.1:${freePort()}`;
   await using broker = await SecuredBroker.start(pki, [SASL, "SASL_SSL"], {
     ...oauthSettings(pki.write("jwks", open.jwks)),
     "listener.name.sasl_ssl.ssl.client.auth": "required",
     "listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url": `file:${pki.write("strict", strict.jwks)}`,
     "console.listen": address,
+"registry.listen": registry,
   });
   await broker.logged(/broker started/);
   const call = async (name: string, given: object) => {
@@ -78,8 +81,10 @@ securityTest("The console takes only the credentials of listeners that need no c
   };
   const session = await call("login", { authorization: `Bearer ${await open.sign()}` });
   assert.equal((await call("account", { "kaas-token": session })).user, "svc");
+  await Rest.at(`http://${registry}`, { authorization: `Bearer ${await open.sign()}` }).is("GET /subjects", []);
   for (const authorization of [`Bearer ${await strict.sign()}`, `Basic ${btoa(`alice:${PASSWORD}`)}`]) {
     assert.match((await call("login", { authorization })).error, /not valid/);
+    await Rest.at(`http://${registry}`, { authorization }).refuses(401, "GET /subjects");
   }
 });
 

@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { avroDecoder } from "../../lib/admin/console/server/messages/avro.ts";
+import { AvroSchema } from "../../lib/registry/formats/avro/avro_schema.ts";
+import { browserTest } from "./browser.ts";
+import { record, Rest } from "../support/schemas/rest.ts";
 import { startServed } from "./served.ts";
 
 const avro = (name: string, fields: object) =>
@@ -23,7 +25,7 @@ const registered: Record<string, object> = {
     schema: `syntax = "proto3"; package shop; import "city.proto"; import "google/protobuf/timestamp.proto";
       message Order { int64 order_id = 1; City to = 2; }
       message Outer { message Inner { google.protobuf.Timestamp at = 1; } }`,
-    references: [{ subject: "city.proto", version: 3 }],
+    references: [{ name: "city.proto", subject: "city.proto", version: 3 }],
   },
   "/subjects/city.proto/versions/3": { schema: 'syntax = "proto3"; package shop; message City { string name = 1; }' },
   "/schemas/ids/3": { schemaType: "JSON", schema: "{}" },
@@ -44,8 +46,8 @@ const cases: [string, string, string | RegExp][] = [
     '{"id":9007199254740993,"note":"hi","to":{"name":"Edam"},"tags":{"a":"/w=="}}',
   ],
   ["02 00 0807 12060a044564616d", "Protobuf", '{"order_id":"7","to":{"name":"Edam"}}'],
-  ["02 0807", "Protobuf", '{"order_id":"7","to":null}'],
-  ["02 040200 0a020805", "Protobuf", '{"at":{"seconds":"5","nanos":0}}'],
+  ["02 0807", "Protobuf", '{"order_id":"7"}'],
+  ["02 040200 0a020805", "Protobuf", '{"at":"1970-01-01T00:00:05Z"}'],
   ["03 7b2261223a317d", "JSON Schema", '{"a":1}'],
   ["04 040200", "Avro", "[null,null,null]"],
   ["04 feffffff0f", "binary", /more than \d+ items/],
@@ -59,7 +61,7 @@ const cases: [string, string, string | RegExp][] = [
   ["09 00", "binary", /schema 9.*404/],
 ];
 
-Deno.test("The console decodes Avro, Protobuf and JSON Schema through a registry", async () => {
+Deno.test("The console decodes Avro, Protobuf and JSON Schema through an external registry", async () => {
   await using registry = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url, headers }) => {
     const found = headers.get("authorization") === `Basic ${btoa("me:p@ss")}` && registered[new URL(url).pathname];
     return Response.json(found ?? {}, { status: found ? 200 : 404 });
@@ -89,5 +91,31 @@ Deno.test("A schema with nested defaults is bounded", () => {
     const fields = [{ name: "a", type, default: {} }, { name: "b", type: `R${depth - 1}`, default: {} }];
     type = { type: "record", name: `R${depth}`, fields };
   }
-  assert.throws(() => avroDecoder([JSON.stringify(type)])(Buffer.alloc(0)), /more than \d+ items/);
+  assert.throws(() => new AvroSchema({ type: "AVRO", text: JSON.stringify(type), imports: [] }).decode(Buffer.alloc(0)), /more than \d+ items/);
+});
+
+browserTest("The console shows subjects and their differences, and decodes with the built-in registry", async (tab) => {
+  await using broker = await startServed();
+  const rest = Rest.at(broker.registryUrl);
+  await tab.page.goto(broker.url);
+  await tab.go("Schemas");
+  await tab.sees("No subjects");
+  await rest.register("orders-value", record("Order", { id: "int", city: "string" }));
+  await rest.register("orders-value", record("Order", { id: "long", city: "string" }));
+  await rest.register("shop/city.proto", 'syntax = "proto3"; message City { string name = 1; }', { schemaType: "PROTOBUF" });
+  await broker.admin("topics create orders --partitions 1");
+  await broker.write("orders", [{ value: Buffer.from("00000000020e084564616d", "hex") }]);
+  await tab.go("Topics", "orders");
+  await tab.sees(/"city": ?"Edam"/);
+  await tab.go("Schemas");
+  await tab.sees("orders-valueAvro22", "tr");
+  await tab.inspect("schemas");
+  await tab.go("shop/city.proto");
+  await tab.sees("string name = 1;", "pre");
+  await tab.go("Schemas", "orders-value");
+  await tab.sees('"type": "int"', "del");
+  await tab.sees('"type": "long"', "ins");
+  await tab.inspect("subject");
+  await tab.fill({ Show: "Version 1", "Compared with": "Version 2" }, tab.page.locator("main"));
+  await tab.sees('"type": "int"', "ins");
 });

@@ -33,6 +33,7 @@ export async function startServed(options: BrokerOptions = {}) {
   return {
     ...broker,
     url,
+    registryUrl: String(JSON.parse(startLine()!).registry ?? ""),
     post,
     client,
     admin: (line: string) => admin(`${line} --bootstrap ${broker.bootstrap} --timeout 120`),

@@ -1,5 +1,7 @@
 /** What must hold on NFS when a machine, a link or the server fails. */
 
+import { Registrations, registryOwnerIn } from "../support/schemas/registrations.ts";
+import { Rest } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
@@ -151,4 +153,19 @@ async function assertAnswers(broker: LabBroker): Promise<void> {
   using client = await RawClient.connect(broker.port, { hostname: broker.host });
   const askMetadata = () => client.call(metadataRequest, metadataResponse, 12, request);
   await assert.rejects(askMetadata().then(askMetadata));
+}
+
+/** All machines register schemas at once, while the registry's owner loses power. */
+export async function keepsSchemaIds(cluster: LabCluster): Promise<void> {
+  const registryOf = ({ host }: LabBroker) => Rest.at(`http://${host}:8081`);
+  const all = cluster.brokers.map(registryOf);
+  const registrations = new Registrations();
+  await registrations.add(all, 3);
+  const owner = cluster.brokers[registryOwnerIn(await cluster.lab.server.sh(`cat ${DATA}/__cluster/assignment.json`)) - 1];
+  const survivors = cluster.brokers.filter((broker) => broker !== owner).map(registryOf);
+  await Promise.all([registrations.add(survivors, 10), owner.guest.turn("off")]);
+  await registrations.add(survivors, 1);
+  await owner.guest.turn("on");
+  await cluster.start();
+  await registrations.verify(all);
 }

@@ -8,6 +8,7 @@ import { clientCommand } from "../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
 import {
   exitsWithoutVolume,
+  keepsSchemaIds,
   survivesFullExport,
   survivesLossDuringReplay,
   survivesLossOf,
@@ -54,6 +55,7 @@ const everyMount: Cases = {
   "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
+  "an ID means one schema when the registry's owner loses power": keepsSchemaIds,
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
   "the controller is cut off": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "cut"),
   "a broker that is cut off exits on SIGTERM": exitsWithoutVolume,

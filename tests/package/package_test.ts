@@ -1,5 +1,6 @@
 /** The npm package as its users get it, and the shells and scripts that call its command. */
 
+import { checkRegistry } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -99,6 +100,11 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
   });
 
   await t.step("serves the console that it names", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
+
+  await t.step("serves the schema registry that it names, which the commands use", async () => {
+    await checkRegistry(/Schemas: +(\S+)/.exec(broker.log())![1]);
+    assert.equal(await says("echo 7 | kaas produce numbers --schema AVRO; kaas consume numbers"), "7\n");
+  });
 
   await t.step("pipes, helper threads and exit codes", async () => {
     await says("head -c 5000000 /dev/zero >zeros; kaas produce large --whole -z zstd zeros");

@@ -42,6 +42,17 @@ test("clusters run side by side, and leave nothing behind", async (t) => {
   }
 });
 
+test("a cluster has a schema registry", async (t) => {
+  const kaas = await startKaas({ brokers: 2 });
+  t.after(() => kaas.stop());
+  const schemas = { AVRO: '"int"', JSON: "{}", PROTOBUF: "message A {}" };
+  for (const [at, [schemaType, schema]] of Object.entries(schemas).entries()) {
+    const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ schemaType, schema }) };
+    const response = await fetch(`${kaas.registryUrl}/subjects/${schemaType}/versions`, request);
+    assert.equal((await response.json()).id, at + 1);
+  }
+});
+
 test("a misspelled setting is reported", async () => {
   await assert.rejects(startKaas({ settings: { "num.partition": 2 } }), /num\.partitions/);
 });

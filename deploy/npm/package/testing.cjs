@@ -78,10 +78,11 @@ exports.startKaas = async function startKaas({ signal, ...options } = {}) {
   };
   signal?.addEventListener("abort", stop);
   try {
-    const brokers = await cluster.call("start", [options]);
+    const { brokers, registryUrl } = await cluster.call("start", [options]);
     return {
       brokers,
       bootstrap: brokers.join(),
+      registryUrl,
       dataFolder: cluster.dataFolder,
       ...Object.fromEntries(METHODS.map((method) => [method, (...args) => cluster.call(method, args)])),
       logs: () => cluster.log,

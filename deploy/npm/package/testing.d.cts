@@ -34,6 +34,8 @@ export interface Kaas extends AsyncDisposable {
   readonly brokers: string[];
   /** The same with commas between them, for `bootstrap.servers`. */
   readonly bootstrap: string;
+  /** The schema registry, such as `http://127.0.0.1:40123`. */
+  readonly registryUrl: string;
   /** The temporary folder that holds the data. */
   readonly dataFolder: string;
   createTopic(topic: string | TopicOptions): Promise<void>;

@@ -26,6 +26,10 @@ export interface Queries {
   /** `missing` has the brokers that could not list theirs. */
   transactions(input: Nothing): { all: Transaction[]; missing: number[] };
   hangingTransactions(input: { olderThanMs: number }): HangingTransaction[];
+  subjects(input: Nothing): SubjectSummary[];
+  subject(input: { subject: string }): Subject;
+  /** Each line begins with "+", "-" or a space. */
+  schema(input: { subject: string; version: number; comparedWith: number }): SubjectSummary & { lines: string[] };
   deletedTopics(input: Nothing): DeletedTopic[];
   snapshots(input: Nothing): Snapshot[];
   users(input: Nothing): User[];
@@ -330,6 +334,20 @@ export interface HangingTransaction extends TopicPartition {
   startOffset: number;
   producerId: number;
   lastRecordAt: string;
+}
+
+/** A subject of the schema registry, at one version. */
+export interface SubjectSummary {
+  name: string;
+  type: "AVRO" | "PROTOBUF" | "JSON";
+  version: number;
+  id: number;
+  createdMs: number;
+}
+
+export interface Subject {
+  versions: number[];
+  compatibility: string;
 }
 
 export interface DeletedTopic {

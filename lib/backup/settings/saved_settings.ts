@@ -161,8 +161,8 @@ export function definitionOf(name: string): Setting | undefined {
 }
 
 function isSaved(name: string, text: string): boolean {
-  // The console's default address is on loopback, so only turning it off is safer.
-  if (name === "console.listen") return text === "none";
+  // An address belongs to one process, but a port that was turned off must stay off.
+  if (name === "console.listen" || name === "registry.listen") return text === "none";
   return !LOCAL.has(name) && definitionOf(name)?.effect !== "accepted";
 }
 

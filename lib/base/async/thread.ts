@@ -9,7 +9,7 @@ import { nextTurn } from "../clock.ts";
 const START_DESCRIPTORS = 48;
 
 /** The kinds of helper thread; see `thread_entry.ts`. */
-export type ThreadName = "cleaner" | "batches" | "disk" | "store";
+export type ThreadName = "cleaner" | "batches" | "disk" | "store" | "schemas";
 
 /** Messages from a thread: first "ready", then the results of calls. */
 export type FromThread<Failure> =

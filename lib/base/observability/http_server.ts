@@ -14,6 +14,18 @@ const RETRY_MS = 100;
 /** The limit of unfinished responses is this many for each connection that the server may have. */
 const RESPONSES_PER_CONNECTION = 2;
 
+/** A text up to this length is sent in one piece, which is several times cheaper. */
+export const SMALL_TEXT_LENGTH = 4096;
+
+/** A response whose whole body is known. */
+export interface TextResponse {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly text: string;
+  /** Called when the text has left, or the connection has closed. */
+  onSent?(): void;
+}
+
 export interface HttpOptions {
   readonly hostname: string;
   /** 0 for any free port. */
@@ -26,7 +38,7 @@ export interface HttpOptions {
     readonly decrypt?: ((socket: Deno.Conn) => Promise<Deno.Conn>) | undefined;
     onRenewal(listener: () => void): void;
   } | undefined;
-  answer(request: Request, clientHost: string): Promise<Response>;
+  answer(request: Request, clientHost: string): Promise<Response | TextResponse>;
   /** Returns the response to a request whose `answer` has failed. */
   onError(error: unknown): Response;
 }
@@ -53,6 +65,8 @@ export class HttpServer {
   readonly port: number;
   /** Ordered by the time of each connection's latest request. */
   readonly #connections = new Set<HttpConnection>();
+  /** The unfinished responses, also of connections that were closed. */
+  #responses = 0;
   readonly #accepting: Promise<void>;
   readonly #stop = new AbortController();
   #listener: Deno.TcpListener | Deno.TlsListener | null;
@@ -121,13 +135,22 @@ export class HttpServer {
       async (request, { completed }) => {
         if (connections.delete(connection)) connections.add(connection);
         connection.responses++;
-        completed.catch(() => {}).then(() => connection.responses--);
-        const busy = [...connections].filter(({ responses }) => responses > 0);
-        if (sum(busy, responsesOf) > RESPONSES_PER_CONNECTION * maxConnections) this.#evict(busy, responsesOf);
+        const finish = () => {
+          connection.responses--;
+          this.#responses--;
+        };
+        const finished = completed.then(finish, finish);
+        if (++this.#responses > RESPONSES_PER_CONNECTION * maxConnections) {
+          const busy = [...connections].filter(({ responses }) => responses > 0);
+          if (sum(busy, responsesOf) > RESPONSES_PER_CONNECTION * maxConnections) this.#evict(busy, responsesOf);
+        }
         if (closing.signal.aborted) return new Response(null, { status: 503 });
         const isHead = request.method === "HEAD";
         const response = await answer(request, clientHost);
-        return isHead ? response : paced(response);
+        if (response instanceof Response) return isHead ? response : paced(response);
+        if (response.onSent) void finished.then(response.onSent);
+        const whole = new Response(response.text, response);
+        return isHead || response.text.length <= SMALL_TEXT_LENGTH ? whole : paced(whole);
       },
       onError,
       () => {},

@@ -81,6 +81,7 @@ import { fetchHandler } from "./partitions/fetch.ts";
 import { listOffsetsHandler } from "./partitions/list_offsets.ts";
 import { offsetForLeaderEpochHandler } from "./partitions/offset_for_leader_epoch.ts";
 import { produceHandler } from "./partitions/produce.ts";
+import { callRegistryHandler, forwardRegistryCallHandler } from "./schemas/registry_calls.ts";
 import {
   administrator,
   anyone,
@@ -211,6 +212,8 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(runBackupHandler(broker), onCluster("Alter")),
     guard(verifyBackupHandler(broker), onCluster("Alter")),
     guard(restoreTopicHandler(broker), onCluster("Alter"), checkCopy),
+    guard(callRegistryHandler(broker), perItem),
+    guard(forwardRegistryCallHandler(broker), brokersOnly),
     guard(shareStateHandler(broker), brokersOnly),
     guard(verifyShareTopicHandler(broker), brokersOnly),
     guard(appendDeadLettersHandler(broker), brokersOnly),

@@ -21,6 +21,7 @@ import { downConvert, type LegacyMagic } from "../../protocol/records/legacy.ts"
 import { prepareBatch, type PrepareBatchParams } from "../../protocol/records/prepare_batch.ts";
 import { summarizeRecords } from "../../protocol/records/summary.ts";
 import { findByTime, type TimeQuery } from "../../protocol/records/time_lookup.ts";
+import { type RecordPart, schemaIdsOf } from "../../registry/schema_ids.ts";
 import { requireDescriptors } from "../../volume/disk/machine.ts";
 
 /** Slightly more than the clients' default maximum batch size. */
@@ -39,6 +40,7 @@ const kinds = {
   payloads: (maxBytes: number, batch: Uint8Array, offsets: readonly number[], limitBytes: number) =>
     payloadsOf(batch, offsets, limitBytes, maxBytes),
   summarize: (maxBytes: number, batch: Uint8Array) => summarizeRecords(batch, maxBytes),
+  schemaIds: (maxBytes: number, batch: Uint8Array, part: RecordPart) => schemaIdsOf(batch, part, maxBytes),
   findByTime: (maxBytes: number, batch: Uint8Array, query: TimeQuery) => findByTime(batch, query, maxBytes),
 };
 type Kinds = typeof kinds;

@@ -5,6 +5,8 @@
 
 import { Mutex } from "../../base/async/mutex.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import { stopOnFailure } from "../../base/lifecycle.ts";
+import { SCHEMA_ID_JUMP } from "../../cluster/membership/generation_file.ts";
 import { hasSchemaJournal } from "../../cluster/membership/shard_layout.ts";
 import { Journal, type JournalOptions } from "../../storage/journal/journal.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
@@ -26,8 +28,6 @@ export class SchemaShards extends OwnedShards<SchemaShard, never> {
 export class SchemaShard {
   /** Null until {@link open} has found or created the journal. */
   journal: Journal | null = null;
-  /** Whether opening has replaced damaged files, so that entries may be lost. */
-  wasRepaired = false;
   readonly #opening = new Mutex();
 
   /** @param options null if another broker is the owner @param loaded resolves when the previous ownership has ended */
@@ -55,15 +55,20 @@ export class SchemaShard {
       const { disk, folder } = options;
       if (!await hasSchemaJournal(disk, this.dataFolder) && !creates) return;
       await makeDurableFolder(disk, folderOf(folder));
+      const { skipIds } = await import("../../registry/store.ts");
+      let wasRepaired = false;
       const onRepaired = (path: string) => {
-        this.wasRepaired = true;
+        wasRepaired = true;
         options.onRepaired?.(path);
       };
-      this.journal = await Journal.open({ ...options, onRepaired }).catch((error) => {
+      const journal = await Journal.open({ ...options, onRepaired }).catch((error) => {
         // A new epoch also interrupts transactions, so it is requested only where nothing else helps.
         if (error instanceof KafkaError && error.code === ErrorCode.NOT_COORDINATOR) options.onFailure?.();
         throw error;
       });
+      // The damaged files may have held IDs that were handed out.
+      if (wasRepaired) await stopOnFailure({ stop: () => journal.close() }, () => skipIds(journal, SCHEMA_ID_JUMP));
+      this.journal = journal;
       this.lostFiles?.delete(folder);
     });
   }

@@ -80,6 +80,8 @@ export class RecordCursor {
   /** Length of the value, −1 for null; it starts at {@link valueStart} of {@link bytes}. */
   valueLength = -1;
   valueStart = 0;
+  /** See {@link findHeader}. */
+  headerValueStart = 0;
   /** The whole record is `bytes[start, end)`, its length field included. */
   start = 0;
   end = 0;
@@ -204,6 +206,27 @@ export class RecordCursor {
   /** Returns the record's value. */
   value(): Uint8Array | null {
     return this.valueLength < 0 ? null : this.bytes.subarray(this.valueStart, this.valueStart + this.valueLength);
+  }
+
+  /** Returns the length of the value of the last header with this key, or −1. It starts at {@link headerValueStart}. */
+  findHeader(key: Uint8Array): number {
+    const reader = this.#reader;
+    let found = -1;
+    // The headers end where the next record begins.
+    reader.at = this.#headersStart;
+    for (let left = reader.varint(); left > 0; left--) {
+      const keyLength = reader.varint();
+      let isWanted = keyLength === key.length;
+      for (let at = 0; isWanted && at < keyLength; at++) isWanted = this.bytes[reader.at + at] === key[at];
+      reader.skip(keyLength);
+      const valueLength = reader.varint();
+      if (isWanted) {
+        found = valueLength;
+        this.headerValueStart = reader.at;
+      }
+      reader.skip(valueLength);
+    }
+    return found;
   }
 
   /** Decodes the current record's first `limit` headers. */

@@ -169,6 +169,8 @@ spec:
             - name: kafka-w{{ . }}
               containerPort: {{ add 9092 (mul . 100) }}
             {{- end }}
+            - name: schema-registry
+              containerPort: 8081
             - name: health
               containerPort: 9980
           {{- include "kaas.probes" 2 | nindent 10 }}
@@ -242,4 +244,7 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    - name: schema-registry
+      port: 8081
+      targetPort: 8081
 {{- end }}

@@ -31,11 +31,12 @@ spec:
               {{- toYaml . | nindent 14 }}
         {{- end }}
       ports:
-        # Any listener, but not the health checks. 9092 is also for network plugins without port ranges.
+        # Any listener, but not the health checks. Single ports are also for network plugins without ranges.
         - { port: 9092, protocol: TCP }
         {{- range untilStep 1 (int $workers) 1 }}
         - { port: {{ add 9092 (mul . 100) }}, protocol: TCP }
         {{- end }}
+        - { port: 8081, protocol: TCP }
         - { port: 1024, endPort: 9979, protocol: TCP }
         - { port: 9981, endPort: 65535, protocol: TCP }
     - from:

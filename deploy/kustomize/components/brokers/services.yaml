@@ -34,3 +34,6 @@ spec:
     - name: kafka
       port: 9092
       targetPort: kafka
+    - name: schema-registry
+      port: 8081
+      targetPort: 8081

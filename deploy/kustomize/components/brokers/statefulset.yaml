@@ -78,6 +78,8 @@ spec:
           ports:
             - name: kafka
               containerPort: 9092
+            - name: schema-registry
+              containerPort: 8081
             - name: health
               containerPort: 9980
           startupProbe:

@@ -15,14 +15,14 @@ import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { requireDescriptors } from "../../../volume/disk/machine.ts";
-import { crossOriginProblem, protectiveHeaders } from "./browser_guard.ts";
+import { crossOriginProblem, protectiveHeaders } from "../../http/browser_guard.ts";
+import { bodyOf } from "../../http/request_body.ts";
 import { type HostBroker, jsonReply, type Reply, type Task } from "./calls.ts";
 import { Sessions } from "./sessions.ts";
 import type { ConsoleSettings, HostSettings } from "./settings.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
-const BODY_MS = 30_000;
 const MAX_AT_ONCE = 64;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
@@ -214,23 +214,5 @@ export class Gateway {
       if (!(error instanceof DiskError)) throw error;
       return jsonReply({ error: "the broker has too many open files" }, 503);
     }) as Reply;
-  }
-}
-
-async function bodyOf(request: Request, admits: (size: number) => boolean): Promise<string | null> {
-  const chunks: Uint8Array[] = [];
-  let size = 0;
-  const sink = new WritableStream<Uint8Array>({
-    write(chunk) {
-      size += chunk.length;
-      if (!admits(size)) throw new RangeError();
-      chunks.push(chunk);
-    },
-  });
-  try {
-    await request.body?.pipeTo(sink, { signal: AbortSignal.timeout(BODY_MS) });
-    return Buffer.concat(chunks).toString();
-  } catch {
-    return null;
   }
 }

@@ -1,8 +1,7 @@
 /** The console's flags. They belong to the process, so no client can read or change them. */
 
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-
-const address = /^(?:\[([\da-f:.]+)\]|([^[\]:/\s=]+)):(\d{1,5})$/i;
+import { hostFlag, httpAddressOf, listenFlag } from "../../http/address.ts";
 
 export const DEFAULT_ADDRESS = { hostname: "127.0.0.1", port: 9080 };
 
@@ -10,12 +9,9 @@ export const consoleNames = [
   {
     name: "console-listen",
     target: "console.listen",
-    form: "HOST:PORT",
-    repeatable: false,
+    ...listenFlag,
     doc: "address of the web console, or none",
     absent: `${DEFAULT_ADDRESS.hostname}:${DEFAULT_ADDRESS.port}, or a free port`,
-    convert: (text: string) =>
-      text === "none" || Number(address.exec(text)?.[3]) <= 65535 ? { text } : { wanted: "HOST:PORT or none" },
   },
   {
     name: "console-mode",
@@ -29,11 +25,8 @@ export const consoleNames = [
   {
     name: "console-host",
     target: "console.host",
-    form: "NAME",
-    repeatable: true,
+    ...hostFlag,
     doc: "another host name by which browsers reach the console",
-    absent: "none",
-    convert: (text: string) => /^[\w.-]+$/.test(text) ? { text } : { wanted: "a host name without a port" },
   },
   {
     name: "console-registry",
@@ -41,7 +34,7 @@ export const consoleNames = [
     form: "URL",
     repeatable: false,
     doc: "schema registry with which the console decodes messages",
-    absent: "none",
+    absent: "the built-in registry",
     convert: (text: string) =>
       /^https?:$/.test(URL.parse(text)?.protocol ?? "") ? { text } : { wanted: "an http or https URL" },
   },
@@ -71,9 +64,8 @@ export function takeConsoleSettings(given: Map<string, { readonly texts: readonl
   );
   for (const { target } of consoleNames) given.delete(target);
   if (listen === "none") return null;
-  const match = address.exec(listen ?? "");
   return {
-    address: match && { hostname: match[1] ?? match[2], port: Number(match[3]) },
+    address: httpAddressOf(listen),
     isReadOnly: mode === "read-only",
     hosts,
     registryUrl,

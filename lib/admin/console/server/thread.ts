@@ -15,6 +15,7 @@ import { cluster } from "./operations/cluster.ts";
 import { groups } from "./operations/groups.ts";
 import { messages, search } from "./operations/messages.ts";
 import type { Operation, Operations } from "./operations/operation.ts";
+import { schemas } from "./operations/schemas.ts";
 import { snapshots } from "./operations/snapshots.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
@@ -32,6 +33,7 @@ const operations = new Map<string, Operation<never, unknown>>(
       ...topics,
       ...messages,
       ...groups,
+      ...schemas,
       ...snapshots,
       ...backup,
       ...transactions,

@@ -6,6 +6,7 @@ import { AccountContext, link, useAccount, usePath } from "./navigation.ts";
 import { AccessPage } from "./pages/access.tsx";
 import { BrokerPage, ClusterPage } from "./pages/cluster.tsx";
 import { GroupPage, GroupsPage } from "./pages/groups.tsx";
+import { SchemasPage, SubjectPage } from "./pages/schemas.tsx";
 import { SnapshotsPage } from "./pages/snapshots.tsx";
 import { TopicPage, TopicsPage } from "./pages/topics.tsx";
 import { TransactionsPage } from "./pages/transactions.tsx";
@@ -19,6 +20,7 @@ const sections = [
   { path: "cluster", title: "Cluster", icon: "M4 4h6v6H4zM14 4h6v6h-6zM4 14h6v6H4zM14 14h6v6h-6z" },
   { path: "topics", title: "Topics", icon: "M4 6h16M4 12h11M4 18h14" },
   { path: "groups", title: "Groups", icon: "M3 12h18M9 12l5-7h7M9 12l5 7h7" },
+  { path: "schemas", title: "Schemas", icon: "M9 4H7v6l-3 2 3 2v6h2M15 4h2v6l3 2-3 2v6h-2" },
   { path: "transactions", title: "Transactions", icon: "M7 4H4v16h3M17 4h3v16h-3M8 12l3 3 5-6" },
   { path: "snapshots", title: "Snapshots", icon: "M8 8h12v12H8zM4 16V4h12" },
   { path: "access", title: "Access", icon: "M5 11h14v9H5zM8 11V8a4 4 0 0 1 8 0v3", isOperators: true },
@@ -33,6 +35,8 @@ function pageAt([section, name, tab]: string[]) {
       return name ? <TopicPage key={name} name={name} tab={tab ?? "messages"} /> : <TopicsPage />;
     case "groups":
       return name === undefined ? <GroupsPage /> : <GroupPage key={name} name={name} />;
+    case "schemas":
+      return name ? <SubjectPage key={name} name={name} /> : <SchemasPage />;
     case "transactions":
       return <TransactionsPage />;
     case "snapshots":

@@ -276,12 +276,18 @@ class Production {
     const isWanted = () =>
       reply.errorCode === ErrorCode.NONE && (this.request.acks === 0 || !this.context.signal.aborted);
     const outcome = batchThread.run("prepare", [records, prepareParams], isWanted);
-    if (!(outcome instanceof Promise)) return this.#prepared(write, target.log, outcome);
-    const prepared = outcome.then((done) => this.#prepared(write, target.log, done));
+    const prepared = outcome instanceof Promise
+      ? outcome.then((done) => this.#prepared(write, target, done))
+      : this.#prepared(write, target, outcome);
+    if (!(prepared instanceof Promise)) return;
     return this.#waitFor(unlessQueueFull(prepared, ({ code }) => this.#refuse(write, code)), write);
   }
 
-  #prepared(write: Write, log: PartitionLog, outcome: ProducedOutcome): void {
+  #prepared(
+    write: Write,
+    { topic, log }: { topic: Topic; log: PartitionLog },
+    outcome: ProducedOutcome,
+  ): void | Promise<void> {
     if (write.reply.errorCode !== ErrorCode.NONE) return;
     if (outcome.kind === "refused") {
       if (outcome.isTooLarge) limitReached(this.broker.batchThread.limitName);
@@ -290,6 +296,11 @@ class Production {
     }
     write.batch = outcome.batch;
     this.#growthBytes += outcome.batch.length - (write.records?.length ?? 0);
+    const verdict = this.broker.schemas.refusalOf(topic, outcome.batch);
+    if (verdict === null) return;
+    return andThen(verdict, (refusal) => {
+      if (refusal && write.reply.errorCode === ErrorCode.NONE) this.#refuseBatch(write, log, refusal);
+    });
   }
 
   #append(write: Write, admission: VerificationResult | null): void {

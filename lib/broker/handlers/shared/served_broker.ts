@@ -36,6 +36,7 @@ import type { FolderMoves } from "../../partitions/folder_moves.ts";
 import type { HandoverWaits } from "../../partitions/handover_waits.ts";
 import type { Partitions } from "../../partitions/partitions.ts";
 import type { ReadablePartition } from "../../partitions/readable_partition.ts";
+import type { Schemas } from "../../schemas/schemas.ts";
 import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { ProducerIds } from "../../shards/producer_ids.ts";
 import type { TransactionCoordinators } from "../../shards/transaction_coordinators.ts";
@@ -75,6 +76,7 @@ export interface Broker {
   readonly shares: SharePartitions;
   readonly transactions: TransactionCoordinators;
   readonly verificationGuards: VerificationGuards;
+  readonly schemas: Schemas;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
   readonly jobs: Jobs;

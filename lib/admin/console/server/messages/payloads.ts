@@ -4,11 +4,13 @@ import { Buffer, isUtf8 } from "node:buffer";
 import { parseExactJson } from "../../../../base/int64.ts";
 import { errorText } from "../../../../base/observability/logger.ts";
 import type { ReadRecord } from "../../../../network/client/record_reader.ts";
+import type { RecordPart } from "../../../../registry/schema_ids.ts";
+import type { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { Message, Payload } from "../../api.ts";
-import type { SchemaRegistry } from "./schema_registry.ts";
 
 /** Larger data is not parsed, since the result can take many times its size. */
 const MAX_PARSED_BYTES = 4 << 20;
+const FORMATS = { AVRO: "Avro", PROTOBUF: "Protobuf", JSON: "JSON Schema" } as const;
 const LISTED = { length: 1024, headers: 16, headerLength: 128 };
 const WHOLE = { length: Infinity, headers: Infinity, headerLength: Infinity };
 
@@ -56,22 +58,24 @@ export interface DecodedRecord extends Pick<Message, "partition" | "offset" | "t
   readonly headers: readonly (readonly [string, Content | null])[];
 }
 
-async function contentOf(bytes: Uint8Array, registry: SchemaRegistry | null): Promise<Content> {
+async function contentOf(record: ReadRecord, part: RecordPart, decoder: RecordDecoder): Promise<Content> {
+  const bytes = record[part]!;
   try {
-    return new Content(bytes, bytes.length > MAX_PARSED_BYTES ? {} : await registry?.decode(bytes));
+    const decoded = bytes.length <= MAX_PARSED_BYTES && await decoder.decode(record, part);
+    return new Content(bytes, decoded ? { format: FORMATS[decoded.type], text: decoded.json } : {});
   } catch (error) {
-    return new Content(bytes, { problem: errorText(error).slice(0, LISTED.length) });
+    return new Content(bytes, { problem: errorText(error, { forPeople: true }).slice(0, LISTED.length) });
   }
 }
 
-export async function decodeRecord(record: ReadRecord, registry: SchemaRegistry | null): Promise<DecodedRecord> {
+export async function decodeRecord(record: ReadRecord, decoder: RecordDecoder): Promise<DecodedRecord> {
   const { partition, offset, timestamp, key, value, headers } = record;
   return {
     partition,
     offset,
     timestamp: Number(timestamp),
-    key: key && await contentOf(key, registry),
-    value: value && await contentOf(value, registry),
+    key: key && await contentOf(record, "key", decoder),
+    value: value && await contentOf(record, "value", decoder),
     headers: headers.map(({ key, value }) => [key, value && new Content(value)]),
   };
 }

@@ -10,10 +10,10 @@ import { type Clock, sleep } from "../../../../base/clock.ts";
 import { CommandFailure } from "../../../../base/command_errors.ts";
 import type { Leaders } from "../../../../network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader } from "../../../../network/client/record_reader.ts";
+import type { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { Message, OffsetRange, Search, SearchEvent, TopicPartition } from "../../api.ts";
 import { recordFilter } from "./filter.ts";
 import { decodeRecord, messageOf } from "./payloads.ts";
-import type { SchemaRegistry } from "./schema_registry.ts";
 
 const PAGE = 50;
 const BUDGET = { ms: 15_000, bytes: 1 << 30 };
@@ -30,7 +30,7 @@ const TURN_MS = 100;
 
 export interface Source {
   readonly leaders: Leaders;
-  readonly registry: SchemaRegistry | null;
+  readonly decoder: RecordDecoder;
 }
 
 /** What is left to read of a partition, and the matches so far, in the order of the search. */
@@ -88,7 +88,7 @@ export async function readMessage(
       if (sizeOf(record) > MAX_OPENED_BYTES || record.headers.length > MAX_HEADERS) {
         throw new CommandFailure("the message is too large; use kaas consume");
       }
-      return messageOf(await decodeRecord(record, source.registry), "whole");
+      return messageOf(await decodeRecord(record, source.decoder), "whole");
     }
   }
   throw new CommandFailure(`${topic}/${partition} no longer has offset ${offset}`);
@@ -124,7 +124,7 @@ async function* findPage(source: Source, search: Search): AsyncGenerator<SearchE
       for (const record of forOneTurn(await reader.poll(), clock)) {
         scanned++;
         bytes += sizeOf(record);
-        const decoded = await decodeRecord(record, source.registry);
+        const decoded = await decodeRecord(record, source.decoder);
         if (isMatch(decoded)) found.get(record.partition)!.push(messageOf(decoded, "listed"));
       }
       if (clock.monotonicMs() - reportedMs < EVENT_MS) continue;
@@ -182,7 +182,7 @@ async function* follow(source: Source, search: Search): AsyncGenerator<SearchEve
     while (clock.monotonicMs() < dueMs && !isFlooded()) {
       for (const record of forOneTurn(await reader.poll(), clock)) {
         scanned++;
-        const decoded = await decodeRecord(record, source.registry);
+        const decoded = await decodeRecord(record, source.decoder);
         if (!isMatch(decoded)) continue;
         if (messages.length < PAGE) messages.push(messageOf(decoded, "listed"));
         else skipped++;

@@ -1,12 +1,13 @@
 /** Reading and writing messages. */
 
 import * as z from "zod";
-import { systemRandom } from "../../../../base/clock.ts";
+import { systemClock, systemRandom } from "../../../../base/clock.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { RecordWriter } from "../../../../network/client/record_writer.ts";
+import { RegistryClient } from "../../../schemas/client.ts";
+import { RecordDecoder } from "../../../schemas/record_decoder.ts";
 import type { SearchEvent } from "../../api.ts";
 import type { ConsoleUser } from "../console_user.ts";
-import { SchemaRegistry } from "../messages/schema_registry.ts";
 import { readMessage, searchEvents, type Source } from "../messages/search.ts";
 import { change, index, list, offset, query, text, topicPartition } from "./operation.ts";
 
@@ -27,11 +28,13 @@ const record = {
   value: z.string().nullable(),
   headers: list(z.tuple([text, z.string()])),
 };
-let registry: SchemaRegistry | null = null;
+const EXTERNAL_REGISTRY_MS = 3000;
 
 function sourceOf(client: ClusterClient, { home }: ConsoleUser): Source {
-  if (home.registryUrl !== null) registry ??= new SchemaRegistry(home.registryUrl);
-  return { leaders: client.leaders(), registry };
+  const registry = home.registryUrl === null
+    ? RegistryClient.of(client)
+    : RegistryClient.at(home.registryUrl, EXTERNAL_REGISTRY_MS);
+  return { leaders: client.leaders(), decoder: new RecordDecoder(registry, systemClock) };
 }
 
 /** Runs a search on connections of its own. */

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeConfigsHandler } from "../../../../../lib/broker/handlers/configs/describe_configs.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { topicSettings } from "../../../../../lib/config/topic_settings.ts";
+import { isKafkaTopicSetting, topicSettings } from "../../../../../lib/config/topic_settings.ts";
 import {
   describeConfigsRequest,
   describeConfigsResponse,
@@ -41,7 +41,7 @@ Deno.test("DescribeConfigs of a topic shows all its settings in every version", 
     for (let version = describeConfigsRequest.minVersion; version <= describeConfigsRequest.maxVersion; version++) {
       const { errorCode, configs } = await describe(broker, version, { type: TOPIC, name: "t" });
       assert.equal(errorCode, ErrorCode.NONE);
-      assert.deepEqual(configs.map(({ name }) => name), Object.keys(topicSettings).sort());
+      assert.deepEqual(configs.map(({ name }) => name), Object.keys(topicSettings).filter(isKafkaTopicSetting).sort());
       const retention = configs.find(({ name }) => name === "retention.ms");
       assert.equal(retention?.value, "1000");
       assert.ok(configs.every(({ readOnly, isSensitive }) => !readOnly && !isSensitive));

@@ -1,8 +1,8 @@
-/** Keeps other web pages away from the console, including pages that are open in the user's own browser. */
+/** Keeps other web pages away from the console and the registry, including pages that are open in the user's own browser. */
 
-import { isForeignHost } from "../../../base/ip_address.ts";
+import { isForeignHost } from "../../base/ip_address.ts";
 
-/** Sent with every response. Trusted Types make the browser refuse to turn any text into markup. */
+/** Sent with every response of the console. Trusted Types make the browser refuse to turn any text into markup. */
 export const protectiveHeaders = {
   "content-security-policy":
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -15,18 +15,24 @@ export const protectiveHeaders = {
 };
 
 /** Returns why a request is refused, or null. `names` are the console's own host names, in lower case. */
-export function crossOriginProblem({ method, headers, url }: Request, names: readonly string[]): string | null {
-  const { host, pathname: path } = URL.parse(url) ?? {};
+export function crossOriginProblem(request: Request, names: readonly string[]): string | null {
+  const { method, headers, url } = request;
+  const path = URL.parse(url)?.pathname;
   if (isForeignHost(url, names)) {
     return "the console does not know this host name; allow it with --console-host";
   }
   // Other sites may link to the console. Opening it changes nothing.
   if (method === "GET" && path === "/" && headers.get("sec-fetch-dest") === "document") return null;
-  const site = headers.get("sec-fetch-site") ?? "none";
-  const origin = headers.get("origin");
-  const isOwn = site === "same-origin" || (site === "none" && (origin === null || URL.parse(origin)?.host === host));
-  if (!isOwn) return "requests from other sites are refused";
+  if (isFromOtherSite(request)) return "requests from other sites are refused";
   // No page can send this type to another origin without asking first.
   const isCall = method === "POST" && headers.get("content-type") === "application/json";
   return isCall || method === "GET" ? null : "expected GET, or POST with application/json";
+}
+
+/** Returns whether a browser has sent a request for a page of another origin. */
+export function isFromOtherSite({ headers, url }: Request): boolean {
+  const site = headers.get("sec-fetch-site") ?? "none";
+  if (site !== "none") return site !== "same-origin";
+  const origin = headers.get("origin");
+  return origin !== null && URL.parse(origin)?.host !== URL.parse(url)?.host;
 }

@@ -1,0 +1,175 @@
+/** Implements `kaas schemas`. */
+
+import { Buffer } from "node:buffer";
+import { extname } from "node:path";
+import { ignoreMissing, RegistryClient, restPath } from "../../../lib/admin/schemas/client.ts";
+import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
+import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
+import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { counted } from "../../../lib/base/counted.ts";
+import type { Reference, RegisteredSchema } from "../../../lib/registry/api.ts";
+import type { CommandContext } from "../../command_context.ts";
+import { printable } from "../../terminal.ts";
+import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+
+type Options<Own> = ConnectedOptions & Readonly<Own>;
+type FileOptions = Options<{ subject: string; file: string; type?: string; reference?: Reference[]; normalize?: true }>;
+
+const TYPES: Readonly<Record<string, string>> = { ".avsc": "avro", ".proto": "protobuf", ".json": "json" };
+
+export async function list(context: CommandContext, prefix: string | undefined, options: Options<{ deleted?: true }>) {
+  const all = await withRegistry(
+    context,
+    options,
+    (registry) => Array.fromAsync(registry.latestVersions(prefix, options.deleted)),
+  );
+  const rows = all.map((
+    one,
+  ) => [one.subject + (one.deleted ? " (deleted)" : ""), one.schemaType!, one.version, one.id]);
+  printResult(
+    context,
+    options,
+    all,
+    () => all.length === 0 ? "No schemas.\n" : table(["SUBJECT", "TYPE", "#VERSION", "#ID"], rows),
+  );
+}
+
+export async function show(
+  context: CommandContext,
+  options: Options<{ subject?: string; version?: number; id?: number }>,
+) {
+  const { subject = "", version, id } = options;
+  if (id === undefined ? subject === "" : version !== undefined) {
+    throw new UsageError(["expected SUBJECT [VERSION], or --id"]);
+  }
+  const found = await withRegistry(
+    context,
+    options,
+    (registry) =>
+      id === undefined
+        ? registry.version(subject, version)
+        : registry.call<RegisteredSchema>("GET", restPath`/schemas/ids/${id}?subject=${subject}`),
+  );
+  printResult(context, options, found, () => lines(readableText(found).split(/\r?\n/)));
+}
+
+export async function register(context: CommandContext, options: FileOptions) {
+  const path = restPath`/subjects/${options.subject}/versions?normalize=${options.normalize ?? false}`;
+  const registered = await submit<RegisteredSchema>(context, options, path);
+  printResult(
+    context,
+    options,
+    registered,
+    ({ subject, version, id }) => lines([`Version ${version} of ${subject} has the ID ${id}.`]),
+  );
+}
+
+/** Resolves to whether the schema is compatible. */
+export async function check(context: CommandContext, options: FileOptions): Promise<boolean> {
+  const { subject, file, normalize = false } = options;
+  const path = restPath`/compatibility/subjects/${subject}/versions?verbose=true&normalize=${normalize}`;
+  const { messages } = await submit<{ messages: string[] }>(context, options, path);
+  const isCompatible = messages.length === 0;
+  const verdict = `${file} is ${isCompatible ? "" : "not "}compatible with ${subject}.`;
+  printResult(
+    context,
+    options,
+    { isCompatible, messages },
+    () => lines([verdict, ...messages.map((one) => `  ${one}`)]),
+  );
+  return isCompatible;
+}
+
+export async function compare(
+  context: CommandContext,
+  options: Options<{ subject: string; from?: number; to?: number }>,
+) {
+  const { subject } = options;
+  const result = await withRegistry(context, options, async (registry) => {
+    const from = options.from ?? (await registry.versions(subject)).at(-2);
+    if (from === undefined) throw new CommandFailure(`${subject} has only one version`);
+    const later = await registry.version(subject, options.to);
+    return { from, to: later.version, lines: differenceLines(await registry.version(subject, from), later) };
+  });
+  printResult(
+    context,
+    options,
+    result,
+    ({ from, to }) => lines([`--- version ${from}`, `+++ version ${to}`, ...result.lines]),
+  );
+}
+
+export async function compatibility(context: CommandContext, subject: string, options: Options<{ set?: string }>) {
+  const path = restPath`/config/${subject}?defaultToGlobal=true`;
+  const config = await withRegistry(context, options, async (registry) => {
+    if (options.set !== undefined) await registry.call("PUT", path, { compatibility: options.set });
+    return await registry.call<{ compatibilityLevel: string }>("GET", path);
+  });
+  printResult(context, options, config, () => `${config.compatibilityLevel}\n`);
+}
+
+export async function deleteSchemas(
+  context: CommandContext,
+  options: Options<{ subject: string; version?: number; permanent?: true; yes?: true }>,
+) {
+  const { subject, version, permanent } = options;
+  const what = `${version === undefined ? "all versions" : `version ${version}`} of ${subject}`;
+  const path = restPath`/subjects/${subject}` + (version === undefined ? "" : `/versions/${version}`);
+  if (
+    !options.yes && !context.confirm(`Delete ${what}${permanent ? ", so that their records cannot be decoded" : ""}?`)
+  ) {
+    throw new CommandFailure("nothing was deleted; confirm with --yes");
+  }
+  const deleted = await withRegistry(context, options, async (registry) => {
+    if (permanent) await registry.call("DELETE", path).catch(ignoreMissing);
+    return await registry.call<number | number[]>("DELETE", `${path}?permanent=${permanent ?? false}`);
+  });
+  printResult(context, options, { subject, versions: [deleted].flat() }, () => `Deleted ${what}.\n`);
+}
+
+export async function importRegistry(context: CommandContext, url: string, options: Options<{ context?: string }>) {
+  if (!/^https?:$/.test(URL.parse(url)?.protocol ?? "")) throw new UsageError(["URL: expected an http or https URL"]);
+  const copied = await withCluster(
+    context,
+    options,
+    (client) =>
+      copyRegistry({
+        from: RegistryClient.at(url, client.timeoutMs),
+        to: RegistryClient.of(client),
+        context: options.context,
+      }),
+  );
+  printResult(
+    context,
+    options,
+    copied,
+    ({ subjects, versions }) => `Imported ${counted(versions, "version")} of ${counted(subjects, "subject")}.\n`,
+  );
+}
+
+function withRegistry<T>(
+  context: CommandContext,
+  options: ConnectedOptions,
+  run: (registry: RegistryClient) => Promise<T>,
+) {
+  return withCluster(context, options, (client) => run(RegistryClient.of(client)));
+}
+
+async function submit<T>(context: CommandContext, options: FileOptions, path: string): Promise<T> {
+  const { file, type = TYPES[extname(file)], reference: references } = options;
+  if (type === undefined) {
+    throw new UsageError([`--type: needed, since ${file} does not end in .avsc, .proto or .json`]);
+  }
+  const { chunks } = await context.streams.input(file);
+  const schema = new TextDecoder().decode(Buffer.concat(await Array.fromAsync(chunks)));
+  return await withRegistry(
+    context,
+    options,
+    (registry) => registry.call("POST", path, { schema, schemaType: type.toUpperCase(), references }),
+  );
+}
+
+/** Other users have written these texts. */
+function lines(texts: readonly string[]): string {
+  return texts.map((text) => `${text.split("\t").map((piece) => printable(piece)).join("\t")}\n`).join("");
+}

@@ -1,0 +1,88 @@
+/** Binds the port of the console or the schema registry. All else is loaded with the first request, and nothing here can fail a broker. */
+
+import { formatAddress, isLoopback } from "../../base/ip_address.ts";
+import { type HttpOptions, HttpServer } from "../../base/observability/http_server.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
+import type { RunningBroker } from "../../broker/start_broker.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
+import type { HttpAddress } from "./address.ts";
+
+/** A browser opens up to six. Beyond the limit, idle connections give way. */
+const MAX_CONNECTIONS = 256;
+
+interface Answerer extends Pick<HttpOptions, "answer"> {
+  close?(): void;
+}
+
+export interface EndpointOptions {
+  /** For the log, such as "the console". */
+  readonly name: string;
+  readonly broker: RunningBroker;
+  readonly config: BrokerConfig;
+  readonly logger: Logger;
+  /** If null, the endpoint takes `defaultAddress`, or a free port if that is busy. */
+  readonly address: HttpAddress | null;
+  readonly defaultAddress: HttpAddress;
+  /** @param loginListeners the listeners whose ways of logging in the endpoint accepts */
+  load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
+  /** Returns the JSON for an unexpected failure. */
+  failureOf(message: string): unknown;
+}
+
+export interface RunningEndpoint {
+  readonly url: string;
+  stop(): Promise<void>;
+}
+
+/** Returns null if the endpoint cannot run. */
+export function startEndpoint(options: EndpointOptions): RunningEndpoint | null {
+  const { name, broker, config, logger, address } = options;
+  // A password must not open the endpoint where it would not open a listener.
+  const loginListeners = listenerSecurities(config)
+    .filter(({ hasSasl, clientAuth }) => !broker.authentication.isSecured || (hasSasl && clientAuth !== "required"));
+  try {
+    if (loginListeners.length === 0) {
+      throw new Error("it needs a SASL listener that does not require a client certificate");
+    }
+    return listen(options, loginListeners);
+  } catch (error) {
+    logger[address ? "warn" : "info"](`${name} is off`, { reason: errorText(error, { forPeople: true }) });
+    return null;
+  }
+}
+
+function listen(options: EndpointOptions, loginListeners: readonly ListenerSecurity[]): RunningEndpoint {
+  const { name, broker, logger, address } = options;
+  const { hostname, port: wantedPort } = address ?? options.defaultAddress;
+  const isLocal = isLoopback(hostname);
+  const tls = isLocal ? undefined : broker.authentication.tlsOf(loginListeners.find(({ hasTls }) => hasTls)?.name);
+  let answerer: Promise<Answerer> | undefined;
+  const onError = (error: unknown) => {
+    logger.error(`${name} failed`, { error });
+    return Response.json(options.failureOf(`${name} failed; see the broker's log`), { status: 500 });
+  };
+  const answer = async (request: Request, clientHost: string) =>
+    await (await (answerer ??= options.load(loginListeners))).answer(request, clientHost);
+  const serve = (port: number) =>
+    new HttpServer({ hostname, port, tls, maxConnections: MAX_CONNECTIONS, answer, onError });
+  let server: HttpServer;
+  try {
+    server = serve(wantedPort);
+  } catch (error) {
+    if (address !== null) throw error;
+    server = serve(0);
+  }
+  // By default, an endpoint is no more open than the listeners, of which the start line warns.
+  if (address !== null && !isLocal && !broker.authentication.isSecured) {
+    logger.warn(`anyone on the network can use ${name} without logging in`);
+  }
+  const host = ["0.0.0.0", "::"].includes(hostname) ? "localhost" : hostname;
+  return {
+    url: `${tls ? "https" : "http"}://${formatAddress({ host, port: server.port })}`,
+    async stop() {
+      await answerer?.then((one) => one.close?.(), () => {});
+      await server.close(0);
+    },
+  };
+}

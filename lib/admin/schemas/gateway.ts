@@ -1,0 +1,97 @@
+/** The schema registry over HTTP: finds out who is asking, keeps web pages away, and charges for bodies. */
+
+import { clientOf } from "../../base/client.ts";
+import { isForeignHost } from "../../base/ip_address.ts";
+import { MemoryReservation } from "../../base/memory_budget.ts";
+import { SMALL_TEXT_LENGTH, type TextResponse } from "../../base/observability/http_server.ts";
+import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
+import type { SchemaService } from "../../broker/schemas/schema_service.ts";
+import type { RunningBroker } from "../../broker/start_broker.ts";
+import type { ListenerSecurity } from "../../config/listener_security.ts";
+import { CONTENT_TYPE, MAX_REQUEST_BYTES, refuseCall, RegistryCode, replyOfRefusal } from "../../registry/api.ts";
+import type { LoginProof } from "../../security/authentication/accounts.ts";
+import { isFromOtherSite } from "../http/browser_guard.ts";
+import { bodyOf } from "../http/request_body.ts";
+import type { RegistrySettings } from "./settings.ts";
+
+/** With these, no browser takes a schema for a page or a script. */
+const HEADERS = { "content-type": CONTENT_TYPE, "x-content-type-options": "nosniff" };
+const CHALLENGE = { ...HEADERS, "www-authenticate": 'Basic realm="kaas"' };
+/** No page can send these types to another origin without asking first. */
+const BODY_TYPE = /^application\/((vnd\.schemaregistry(\.v1)?\+)?json|octet-stream) *(;[^,]*)?$/i;
+/** The names of containers and Services. Public DNS has none of them, so no foreign page can be served under them. */
+const PRIVATE_NAME = /^[^.]+$|\.(svc|local|internal|localhost)\.?$/;
+const ANONYMOUS: LoginProof = { principal: ANONYMOUS_PRINCIPAL };
+
+export class RegistryGateway {
+  readonly #hosts: readonly string[];
+  /** Spares most requests the parsing of their URL. */
+  #lastOwnOrigin = "";
+
+  constructor(
+    private readonly broker: RunningBroker,
+    private readonly service: SchemaService,
+    { hosts, address }: RegistrySettings,
+    private readonly loginListeners: readonly ListenerSecurity[],
+  ) {
+    const own = broker.advertised.map(({ host }) => host);
+    this.#hosts = [...hosts, ...own, address?.hostname ?? "localhost"].map((name) => name.toLowerCase());
+  }
+
+  async answer(request: Request, clientHost: string): Promise<TextResponse> {
+    const { authentication: { isSecured }, memory: { console: pool } } = this.broker;
+    const { method, url } = request;
+    const pathStart = url.indexOf("/", "https://".length);
+    try {
+      if (isFromOtherSite(request)) refuseCall("FOREIGN_ORIGIN", "requests from other sites are refused");
+      // A page that has pointed its own name at this address still lacks a log-in.
+      if (!isSecured) this.#requireOwnHost(url.slice(0, pathStart));
+      const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
+      const caller = { principal: proof.principal, clientHost };
+      const client = clientOf(caller);
+      const body = method === "POST" || method === "PUT" ? await this.#bodyOf(request, client) : "";
+      if (proof.isValid?.() === false) refuseCall("UNAUTHENTICATED", "Unauthorized");
+      const call = { method: method === "HEAD" ? "GET" : method, path: url.slice(pathStart), body };
+      const { status, body: text } = await this.service.call(call, caller);
+      if (text.length <= SMALL_TEXT_LENGTH) return { status, headers: HEADERS, text };
+      if (!pool.admitsBriefly(client, text.length)) refuseCall("BUSY", "too many responses have not been read");
+      pool.charge(client, text.length);
+      return { status, headers: HEADERS, text, onSent: () => pool.charge(client, -text.length) };
+    } catch (error) {
+      const { status, body: text } = replyOfRefusal(error);
+      return { status, headers: status === RegistryCode.UNAUTHENTICATED ? CHALLENGE : HEADERS, text };
+    }
+  }
+
+  #requireOwnHost(origin: string): void {
+    if (origin === this.#lastOwnOrigin) return;
+    if (isForeignHost(origin, this.#hosts) && !PRIVATE_NAME.test(URL.parse(origin)?.hostname ?? "")) {
+      refuseCall("FOREIGN_ORIGIN", "the registry does not know this host name; allow it with --registry-host");
+    }
+    this.#lastOwnOrigin = origin;
+  }
+
+  async #logIn({ headers }: Request, clientHost: string): Promise<LoginProof> {
+    const authorization = headers.get("authorization");
+    const proof = authorization &&
+      await this.broker.authentication.httpLogin(authorization, clientHost, this.loginListeners);
+    return proof || refuseCall("UNAUTHENTICATED", "Unauthorized");
+  }
+
+  async #bodyOf(request: Request, client: string): Promise<string> {
+    if (!BODY_TYPE.test(request.headers.get("content-type") ?? "")) {
+      refuseCall("WRONG_CONTENT_TYPE", `expected the Content-Type ${CONTENT_TYPE} or application/json`);
+    }
+    const pool = this.broker.memory.console;
+    const memory = new MemoryReservation(pool);
+    let hasRoom = true;
+    const body = await bodyOf(request, (size) => {
+      hasRoom = pool.admits(client, size - memory.bytes);
+      memory.resize(size, client);
+      return hasRoom && size <= MAX_REQUEST_BYTES;
+    });
+    memory.release();
+    if (!hasRoom) refuseCall("BUSY", "too many requests are being received");
+    return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
+  }
+}

@@ -1,0 +1,65 @@
+/** Turns keys and values that name a registered schema into JSON. */
+
+import type { Clock } from "../../base/clock.ts";
+import type { ReadRecord } from "../../network/client/record_reader.ts";
+import { concatenate } from "../../protocol/records/concatenate.ts";
+import { MAX_SOURCE_LENGTH, type RegisteredSchema } from "../../registry/api.ts";
+import { parseSchema } from "../../registry/formats/parse_schema.ts";
+import type { ParsedSchema, SchemaType } from "../../registry/formats/parsed_schema.ts";
+import { type RecordPart, schemaHeaderOf, type SchemaId, splitSchemaId } from "../../registry/schema_ids.ts";
+import { type RegistryClient, restPath } from "./client.ts";
+
+/** A parsed schema takes many times the size of its text, so the decoders of a thread share this many characters. */
+const MAX_CACHED_LENGTH = MAX_SOURCE_LENGTH;
+const ENTRY_LENGTH = 1024;
+/** Any binary data can look like an ID. This many recent failures suspend the lookups for a topic's keys or values. */
+const MAX_FAILURES = 20;
+const FAILURE_MS = 10_000;
+
+const cache = {
+  byDecoder: new WeakMap<RecordDecoder, Map<string, { type: SchemaType; schema: ParsedSchema }>>(),
+  length: 0,
+};
+
+/** Decodes for one user, one record at a time. */
+export class RecordDecoder {
+  readonly #failures = new Map<string, { readonly error: unknown; readonly atMs: number }>();
+
+  constructor(private readonly registry: RegistryClient, private readonly clock: Clock) {}
+
+  /** Returns null at once if the data names no schema. Rejects if the data cannot be decoded. */
+  decode(record: ReadRecord, part: RecordPart): Promise<{ type: SchemaType; json: string }> | null {
+    const bytes = record[part];
+    const header = record.headers.findLast(({ key }) => key === schemaHeaderOf(part))?.value;
+    const named = bytes && splitSchemaId(header ?? bytes);
+    if (!named?.id) return null;
+    const data = header ? concatenate([named.rest, bytes!]) : named.rest;
+    return this.#schemaOf(named.id, `${record.topic}-${part}`)
+      .then(({ type, schema }) => ({ type, json: schema.decode(data) }))
+      .catch((cause) => Promise.reject(new Error(`cannot decode with schema ${named.id}`, { cause })));
+  }
+
+  async #schemaOf(id: SchemaId, subject: string) {
+    const key = `${id} ${subject}`;
+    const known = cache.byDecoder.get(this)?.get(key);
+    if (known) return known;
+    for (const [failed, { atMs }] of this.#failures) {
+      if (this.clock.monotonicMs() - atMs > FAILURE_MS) this.#failures.delete(failed);
+    }
+    if (this.#failures.has(key)) throw this.#failures.get(key)!.error;
+    const recent = [...this.#failures.keys()].filter((failed) => failed.endsWith(` ${subject}`));
+    if (recent.length >= MAX_FAILURES) throw new Error("too many lookups have failed; try again later");
+    try {
+      const path = restPath`/schemas/${typeof id === "number" ? "ids" : "guids"}/${id}?subject=${subject}`;
+      const source = await this.registry.sourceOf(await this.registry.call<RegisteredSchema>("GET", path));
+      const parsed = { type: source.type, schema: await parseSchema(source) };
+      if (cache.length > MAX_CACHED_LENGTH) Object.assign(cache, { byDecoder: new WeakMap(), length: 0 });
+      cache.length += [source, ...source.imports].reduce((sum, { text }) => sum + text.length, ENTRY_LENGTH);
+      cache.byDecoder.set(this, (cache.byDecoder.get(this) ?? new Map()).set(key, parsed));
+      return parsed;
+    } catch (error) {
+      this.#failures.set(key, { error, atMs: this.clock.monotonicMs() });
+      throw error;
+    }
+  }
+}

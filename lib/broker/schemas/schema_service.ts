@@ -1,0 +1,198 @@
+/**
+ * The schema registry as each broker offers it. Every call runs on the owner of the journal, and no other broker keeps
+ * a copy. So what has been answered is at once true on all brokers.
+ *
+ * Calls that may parse a schema or wait for the volume are *slow*. They have their own connections and queues, so that
+ * plain lookups never wait behind them. In each queue, a client has one call under way.
+ */
+
+import { Buffer } from "node:buffer";
+import { KeyedMutex } from "../../base/async/mutex.ts";
+import { Backoff } from "../../base/async/retry.ts";
+import { unlessHung } from "../../base/async/unless_hung.ts";
+import { clientOf, runAsClient } from "../../base/client.ts";
+import { sleep } from "../../base/clock.ts";
+import { ErrorCode, KafkaError } from "../../base/errors.ts";
+import type { MemoryBudget } from "../../base/memory_budget.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
+import { errorText } from "../../base/observability/logger.ts";
+import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
+import { SCHEMA_HOST } from "../../cluster/membership/shard_layout.ts";
+import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../protocol/messages/schema_registry.ts";
+import {
+  refuseCall,
+  type RegistryCall,
+  RegistryCode,
+  RegistryError,
+  type RegistryReply,
+  replyOfRefusal,
+} from "../../registry/api.ts";
+import { Registry } from "../../registry/registry.ts";
+import { answerCall } from "../../registry/routes.ts";
+import { SchemaThread } from "../../registry/schema_thread.ts";
+import { SchemaStore } from "../../registry/store.ts";
+import type { Authorizer, Caller } from "../../security/authorization/authorizer.ts";
+import type { Journal } from "../../storage/journal/journal.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { SchemaShard, SchemaShards } from "../shards/schema_shard.ts";
+
+/** How long a call waits for an owner, in session timeouts. */
+const FAILOVER_SESSIONS = 3;
+const FORWARD_MS = 60_000;
+const MAX_PATH_LENGTH = 10_000;
+/** What a waiting call is charged besides its text. */
+const CALL_BYTES = 4096;
+const PROBE: RegistryCall = { method: "GET", path: "/", body: "" };
+
+export interface SchemaServiceOptions extends Platform {
+  readonly nodeId: number;
+  readonly dataFolder: string;
+  readonly sessionMs: number;
+  readonly cluster: Cluster;
+  readonly shards: SchemaShards;
+  readonly authorizer: Authorizer;
+  readonly memory: MemoryBudget;
+  readonly reportLimit?: ReportLimit;
+  readonly threadModule: string | null;
+  /** Returns a new set of connections to the other brokers. */
+  connect(): BrokerLinks;
+}
+
+export class SchemaService {
+  readonly #lanes: Record<"quick" | "slow", { readonly links: BrokerLinks; readonly queues: KeyedMutex }>;
+  readonly #thread: SchemaThread;
+  readonly #registries = new WeakMap<Journal, Promise<Registry>>();
+  #isStopped = false;
+
+  constructor(private readonly options: SchemaServiceOptions) {
+    const lane = () => ({ links: options.connect(), queues: new KeyedMutex() });
+    this.#lanes = { quick: lane(), slow: lane() };
+    this.#thread = new SchemaThread(options.clock, options.threadModule);
+  }
+
+  /** Has the owner answer a call, and waits for a failover if necessary. A change is durable when it is answered. */
+  async call(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
+    const { clock, sessionMs, memory: { console: pool } } = this.options;
+    const { links, queues } = this.#lanes[isSlow(call) ? "slow" : "quick"];
+    const client = clientOf(caller);
+    const bytes = CALL_BYTES + call.path.length + 2 * call.body.length;
+    const deadlineMs = clock.monotonicMs() + FAILOVER_SESSIONS * sessionMs;
+    if (call.path.length > MAX_PATH_LENGTH) {
+      return new RegistryError(RegistryCode.TOO_LARGE, "the path is too long").reply;
+    }
+    if (!pool.admitsBriefly(client, bytes)) {
+      return new RegistryError(RegistryCode.BUSY, "too many calls are waiting").reply;
+    }
+    pool.charge(client, bytes);
+    try {
+      return await queues.run(client, () => this.#route(call, caller, links, deadlineMs));
+    } catch (error) {
+      return replyOfRefusal(error);
+    } finally {
+      pool.charge(client, -bytes);
+    }
+  }
+
+  /** Answers a call. Resolves to null if this broker is not the owner. */
+  async answerAsOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
+    const { shards, authorizer, reportLimit, logger } = this.options;
+    const shard = shards.ofShard(0);
+    try {
+      if (shard.journal === null) await shard.open({ creates: call.method !== "GET" });
+      if (shard.availability !== ErrorCode.NONE) return null;
+      const registry = await this.#registryOf(shard);
+      const access = authorizer.accessOf(caller, "SchemaRegistry");
+      return {
+        status: 200,
+        body: await runAsClient(clientOf(caller), () => answerCall(registry, access, call), reportLimit),
+      };
+    } catch (error) {
+      if (!(error instanceof KafkaError || error instanceof DiskError)) return replyOfRefusal(error);
+      if (isRepeatable(call) && shards.ofShard(0) !== shard) return null;
+      logger.error("the schema registry cannot use its journal", { error: errorText(error) });
+      return new RegistryError(RegistryCode.STORAGE, "the registry cannot use the volume; see the brokers' logs").reply;
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#thread.close();
+    for (const { links } of Object.values(this.#lanes)) links.close();
+  }
+
+  async #route(call: RegistryCall, caller: Caller, links: BrokerLinks, deadlineMs: number): Promise<RegistryReply> {
+    const { clock, shards } = this.options;
+    if (!isRepeatable(call)) await this.#route(PROBE, caller, links, deadlineMs);
+    const backoff = new Backoff({ minMs: 10, maxMs: 250 });
+    do {
+      const reply =
+        await (shards.owned.size > 0 ? this.answerAsOwner(call, caller) : this.#forward(call, caller, links));
+      if (reply !== null) return reply;
+      await sleep(clock, backoff.nextMs());
+    } while (!this.#isStopped && clock.monotonicMs() < deadlineMs);
+    return refuseCall("NO_OWNER", "the broker that owns the registry does not respond, or is of version 0.1.0");
+  }
+
+  /** Resolves to null if the call should be made again. */
+  async #forward(
+    call: RegistryCall,
+    { principal, clientHost }: Caller,
+    links: BrokerLinks,
+  ): Promise<RegistryReply | null> {
+    const { clock, cluster, nodeId } = this.options;
+    const ownerNow = () => cluster.coordinatorOf(SCHEMA_HOST.topic, SCHEMA_HOST.partition);
+    const owner = ownerNow();
+    if (owner === null || owner === nodeId) return null;
+    const request = {
+      ...call,
+      body: Buffer.from(call.body),
+      user: principal.name,
+      isBroker: principal.isBroker,
+      clientHost,
+    };
+    const asking = links.call(owner, forwardRegistryCallRequest, forwardRegistryCallResponse, 0, request, FORWARD_MS);
+    const reply = await unlessHung(clock, () => ownerNow() !== owner, asking) ? await asking : null;
+    if (reply === null && !isRepeatable(call)) {
+      refuseCall("NO_OWNER", "the owner was lost; the deletion may have happened");
+    }
+    return reply?.errorCode === ErrorCode.NONE
+      ? { status: reply.status, body: Buffer.from(reply.body).toString() }
+      : null;
+  }
+
+  #registryOf({ journal }: SchemaShard): Registry | Promise<Registry> {
+    const { clock, memory } = this.options;
+    if (journal === null) return new Registry(new SchemaStore(null, memory.coordinators), this.#thread, clock);
+    if (!this.#registries.has(journal)) {
+      const loading = this.#load(journal);
+      this.#registries.set(journal, loading);
+      loading.catch(() => this.#registries.delete(journal));
+    }
+    return this.#registries.get(journal)!;
+  }
+
+  async #load(journal: Journal): Promise<Registry> {
+    const { disk, clock, dataFolder, memory } = this.options;
+    const store = new SchemaStore(
+      journal,
+      memory.coordinators,
+      skippedSchemaIds(await readGeneration(disk, dataFolder)),
+    );
+    await store.load();
+    journal.onChange = () => journal.failure && store.release();
+    journal.onChange();
+    return new Registry(store, this.#thread, clock);
+  }
+}
+
+function isSlow({ method, path }: RegistryCall): boolean {
+  return method !== "GET" || (path.includes("?") && new URLSearchParams(path.slice(path.indexOf("?"))).has("format"));
+}
+
+/** A second deletion of the version `latest` would take another version. */
+function isRepeatable({ method }: RegistryCall): boolean {
+  return method !== "DELETE";
+}

@@ -1,0 +1,37 @@
+/** The APIs of kaas that carry calls of the schema registry's REST API. */
+
+import { bool, bytes, int16, message, string } from "../schema.ts";
+
+const only = { versions: "0", flexible: "0+" } as const;
+/** The path includes the query. */
+const call = { method: string(), path: string(), body: bytes() };
+const reply = { errorCode: int16().default(0), status: int16(), body: bytes() };
+
+/** Lets the commands and the console use the registry through their connection to any broker. */
+export const callRegistryRequest = message(
+  { name: "CallRegistryRequest", apiKey: 950, type: "request", ...only },
+  call,
+);
+export const callRegistryResponse = message(
+  { name: "CallRegistryResponse", apiKey: 950, type: "response", ...only },
+  reply,
+);
+
+/** Passes a call to the registry's owner. Any other broker responds with NOT_COORDINATOR. */
+export const forwardRegistryCallRequest = message({
+  name: "ForwardRegistryCallRequest",
+  apiKey: 951,
+  type: "request",
+  ...only,
+}, {
+  ...call,
+  user: string(),
+  isBroker: bool(),
+  clientHost: string(),
+});
+export const forwardRegistryCallResponse = message({
+  name: "ForwardRegistryCallResponse",
+  apiKey: 951,
+  type: "response",
+  ...only,
+}, reply);

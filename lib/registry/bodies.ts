@@ -1,0 +1,73 @@
+/** The bodies of requests. Null means the same as an absent field. */
+
+import * as z from "zod";
+import { MAX_IMPORTS, refuseCall, type RegistryCode } from "./api.ts";
+import { MAX_NAME_LENGTH, schemaTypes } from "./formats/parsed_schema.ts";
+
+/** Bounds a body without the text of its schema, since the event loop works through the rest. */
+const MAX_STRUCTURE_LENGTH = 256 << 10;
+const MAX_VALUES = 10_000;
+
+const LEVELS = ["NONE", ...["BACKWARD", "FORWARD", "FULL"].flatMap((one) => [one, `${one}_TRANSITIVE`])];
+const MODES = ["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"];
+
+const name = z.string().max(MAX_NAME_LENGTH);
+const word = (words: string[]) => z.string().toUpperCase().pipe(z.enum(words));
+const texts = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]).transform(String));
+const metadata = z.object({ tags: z.record(z.string(), name.array()), properties: texts, sensitive: name.array() })
+  .partial();
+const rules = z.object({ name: name.optional() }).catchall(z.union([z.string(), z.boolean(), name.array(), texts]))
+  .array();
+const ruleSet = z.object({ migrationRules: rules, domainRules: rules, encodingRules: rules, enableAt: name }).partial();
+
+const schemaBody = z.object({
+  schema: z.string(),
+  schemaType: z.enum([...schemaTypes, ""]),
+  references: z.object({ name, subject: name, version: z.int32() }).array().max(MAX_IMPORTS),
+  metadata,
+  ruleSet,
+  id: z.int32(),
+  version: z.int32(),
+  guid: z.guid().or(z.literal("")),
+}).partial();
+export type SchemaBody = z.infer<typeof schemaBody>;
+
+const configBody = z.object({
+  compatibility: word(LEVELS),
+  compatibilityGroup: name,
+  alias: name,
+  normalize: z.boolean(),
+  defaultMetadata: metadata,
+  overrideMetadata: metadata,
+  defaultRuleSet: ruleSet,
+  overrideRuleSet: ruleSet,
+}).partial();
+export type Config = z.infer<typeof configBody>;
+
+/** Each throws `RegistryError`. */
+export const parseBody = {
+  schema: parser(schemaBody, "INVALID_SCHEMA"),
+  config: parser(configBody, "INVALID_LEVEL"),
+  mode: parser(z.object({ mode: word(MODES) }), "INVALID_MODE"),
+};
+
+function parser<T>(shape: z.ZodType<T>, code: keyof typeof RegistryCode): (body: string) => T {
+  return (body) => {
+    const { data, error } = shape.safeParse(jsonOf(body));
+    if (error) refuseCall(code, `${error.issues[0].path.join(".") || "the body"}: ${error.issues[0].message}`);
+    if (JSON.stringify({ ...data, schema: "" }).length > MAX_STRUCTURE_LENGTH) {
+      refuseCall("TOO_LARGE", `references, metadata and rules may take ${MAX_STRUCTURE_LENGTH >> 10} KiB together`);
+    }
+    return data;
+  };
+}
+
+function jsonOf(body: string): unknown {
+  const tokens = body.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[,[{]/g);
+  if (!tokens.drop(MAX_VALUES).next().done) refuseCall("TOO_LARGE", "the body has too many values");
+  try {
+    return JSON.parse(body, (_, value) => value ?? undefined);
+  } catch (error) {
+    return refuseCall("BAD_REQUEST", `the body is not JSON: ${(error as Error).message}`);
+  }
+}

@@ -1,0 +1,55 @@
+import { problemTexts } from "../comparison.ts";
+import { parseJson } from "../json_text.ts";
+import type { ParsedSchema, SchemaSource, TextForm } from "../parsed_schema.ts";
+import { decodeAvro } from "./decoder.ts";
+import { AvroEncoder } from "./encoder.ts";
+import { printAvro } from "./printer.ts";
+import { resolutionProblems } from "./resolution.ts";
+import { AvroParser, type AvroType, nameOf } from "./types.ts";
+
+/** An Avro schema. Confluent's serializers write a schema of plain `bytes` without a length. */
+export class AvroSchema implements ParsedSchema {
+  readonly #parser = new AvroParser();
+  readonly #imported: ReadonlySet<string>;
+  readonly #root: AvroType;
+
+  constructor({ text, imports }: SchemaSource) {
+    for (const one of imports) this.#parser.parse(one.text);
+    this.#imported = new Set(this.#parser.named.keys());
+    this.#root = this.#parser.parse(text);
+  }
+
+  get recordNames(): string[] {
+    return [nameOf(this.#root)];
+  }
+
+  print(form: TextForm): string {
+    return printAvro(this.#root, form === "resolved" ? [] : this.#imported, form === "normalized");
+  }
+
+  checkAsNew(): void {
+    const encoder = new AvroEncoder(true);
+    for (const [fullName, record] of this.#parser.named) {
+      if (record.kind !== "record" || this.#imported.has(fullName)) continue;
+      for (const { name, type, json: { default: value } } of record.fields) {
+        if (value !== undefined) {
+          encoder.add(type, { value, isDefault: true, path: `the default of ${fullName}.${name}` });
+        }
+      }
+    }
+  }
+
+  problemsReading(writer: this): string[] {
+    return problemTexts(nameOf(this.#root), resolutionProblems(this.#root, writer.#root));
+  }
+
+  decode(data: Uint8Array): string {
+    return this.#root.kind === "bytes" ? `"${data.toBase64()}"` : decodeAvro(this.#root, data);
+  }
+
+  encode(json: string): Uint8Array {
+    if (this.#root.kind === "bytes") return Uint8Array.fromBase64(JSON.parse(json));
+    const datum = { value: parseJson(json), isDefault: false, path: nameOf(this.#root) };
+    return new AvroEncoder().add(this.#root, datum).bytes();
+  }
+}

@@ -1,0 +1,68 @@
+/** What the three formats have in common. Schemas come from clients, so all work on them is bounded, and none is compiled. */
+
+export const schemaTypes = ["AVRO", "JSON", "PROTOBUF"] as const;
+export type SchemaType = (typeof schemaTypes)[number];
+
+/** A schema with all that it refers to. */
+export interface SchemaSource {
+  readonly type: SchemaType;
+  readonly text: string;
+  /** Each comes after those that it uses. `name` is that of the reference. */
+  readonly imports: readonly { readonly name: string; readonly text: string }[];
+}
+
+/**
+ * `plain` evens out white space, and `normalized` also order and spelling. `resolved` includes the referenced types of
+ * Avro, and has the full names of Protobuf. `serialized` is Protobuf's FileDescriptorProto in base64.
+ */
+export type TextForm = "plain" | "normalized" | "resolved" | "serialized";
+
+/** A valid schema. Methods throw {@link SchemaError}. */
+export interface ParsedSchema {
+  /** The names by which RecordNameStrategy knows the schema's records. */
+  readonly recordNames: readonly string[];
+  /** A form that the format lacks is printed as `plain`. */
+  print(form: TextForm): string;
+  /** Makes the checks that a new schema must pass, and an imported schema need not. */
+  checkAsNew?(): void;
+  /** Returns why this schema cannot read all data of `writer`, each as `FIELD: REASON`. */
+  problemsReading(writer: this): readonly string[];
+  /** Converts the bytes after a record's schema ID to JSON. */
+  decode(data: Uint8Array): string;
+  /** The reverse of {@link decode}. `message` selects a Protobuf message other than the first. */
+  encode(json: string, message?: string): Uint8Array;
+}
+
+/** A schema is invalid, or data does not fit its schema. */
+export class SchemaError extends Error {
+  override readonly name = "SchemaError";
+}
+
+/** The deepest nesting of brackets in a schema. */
+export const MAX_DEPTH = 200;
+/** Full names repeat their prefix, so long names would multiply the size of a schema. */
+export const MAX_NAME_LENGTH = 1000;
+/** The characters of a schema once its names are written in full. */
+export const MAX_EXPANDED_LENGTH = 8 << 20;
+/** A comparison reports no more problems than this. */
+export const MAX_PROBLEMS = 20;
+
+const MAX_STEPS = 1 << 20;
+
+/** Returns a function that counts work, and throws {@link SchemaError} at the limit. `unit` is a plural. */
+export function workLimit(unit: string, limit = MAX_STEPS): (count?: number) => void {
+  let left = limit;
+  return (count = 1) => {
+    if ((left -= count) < 0) throw new SchemaError(`more than ${limit} ${unit}`);
+  };
+}
+
+/** Returns a function that passes on the full names of one schema, and throws {@link SchemaError} if they are too long. */
+export function nameLimit(): (name: string) => string {
+  const spend = workLimit("characters in full names", MAX_EXPANDED_LENGTH);
+  return (name) => {
+    if (name.length > MAX_NAME_LENGTH) throw new SchemaError(`${name.slice(0, 80)}…: a full name has at most ${MAX_NAME_LENGTH} characters`);
+    spend(name.length);
+    return name;
+  };
+}

@@ -1,0 +1,96 @@
+/**
+ * A Protobuf schema. Data begins with the position of its message in the file: a count and indexes, or 0 for the first
+ * message. JSON is Protobuf's own, with the field names of the schema.
+ */
+
+import { countFields } from "./field_count.ts";
+import {
+  type DescFile,
+  type DescMessage,
+  type FileRegistry,
+  fromBinary,
+  fromJsonString,
+  toBinary,
+  toJsonString,
+} from "@bufbuild/protobuf";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
+import {
+  MAX_PROBLEMS,
+  type ParsedSchema,
+  SchemaError,
+  type SchemaSource,
+  type TextForm,
+  workLimit,
+} from "../parsed_schema.ts";
+import { evolutionProblems, messagesOf } from "./evolution.ts";
+import { Linker } from "./linker.ts";
+import type { ProtoFile } from "./parser.ts";
+import { printProto } from "./printer.ts";
+
+/** What Confluent's clients call the file of a schema. */
+const ROOT_NAME = "default";
+
+export class ProtobufSchema implements ParsedSchema {
+  readonly #file: ProtoFile;
+  readonly #registry: FileRegistry;
+  readonly #root: DescFile;
+
+  constructor({ text, imports }: SchemaSource) {
+    const { file, registry } = new Linker(imports).linkRoot(ROOT_NAME, text);
+    this.#file = file;
+    this.#registry = registry;
+    this.#root = registry.getFile(ROOT_NAME)!;
+  }
+
+  get recordNames(): string[] {
+    return messagesOf(this.#root).map(({ typeName }) => typeName);
+  }
+
+  print(form: TextForm): string {
+    if (form === "serialized") return toBinary(FileDescriptorProtoSchema, this.#file.proto).toBase64();
+    return printProto(this.#file, this.#registry, form);
+  }
+
+  problemsReading(writer: this): string[] {
+    return evolutionProblems(this.#root, writer.#root).take(MAX_PROBLEMS).toArray();
+  }
+
+  decode(data: Uint8Array): string {
+    const registry = this.#registry;
+    const reader = new BinaryReader(data);
+    // The serializer of KafkaJS writes no position. Its data starts with a field's tag, which is at least 8.
+    const indexed = indexedMessage(this.#root, reader);
+    const type = indexed ?? (data[0] < 8 ? undefined : this.#root.messages[0]);
+    if (!type) throw new SchemaError("the schema has no such message type");
+    const bytes = data.subarray(indexed ? reader.pos : 0);
+    countFields(type, new BinaryReader(bytes), registry, workLimit("fields"));
+    return toJsonString(type, fromBinary(type, bytes), { registry, useProtoFieldName: true, alwaysEmitImplicit: true });
+  }
+
+  encode(json: string, message?: string): Uint8Array {
+    const type = messagesOf(this.#root).find(({ name, typeName }) => [undefined, name, typeName].includes(message));
+    if (!type) throw new SchemaError(`the schema has no message ${message ?? "type"}`);
+    const indexes: number[] = [];
+    for (let one: DescMessage | undefined = type; one; one = one.parent) {
+      indexes.unshift((one.parent?.proto.nestedType ?? one.file.proto.messageType).indexOf(one.proto));
+    }
+    const writer = new BinaryWriter();
+    for (const number of `${indexes}` === "0" ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
+    return writer.raw(toBinary(type, fromJsonString(type, json, { registry: this.#registry }))).finish();
+  }
+}
+
+function indexedMessage(file: DescFile, reader: BinaryReader): DescMessage | undefined {
+  const next = () => reader.pos < reader.len ? reader.sint32() : -1;
+  const depth = next();
+  let type: DescMessage | undefined = file.messages[depth > 0 ? next() : depth];
+  for (let level = 1; type && level < depth; level++) {
+    const index = next();
+    const { proto, nestedMessages }: DescMessage = type;
+    // Some serializers count the entries of maps, and others do not.
+    type = nestedMessages.find((one) => one.proto === proto.nestedType[index]) ?? nestedMessages[index];
+  }
+  return type;
+}
+

@@ -1,0 +1,405 @@
+/**
+ * The rules of the registry, on the broker that owns its journal. Subjects are qualified, and rights have been checked.
+ *
+ * A change holds the lock of its scope throughout, so a new version follows the versions that it was compared with. It
+ * holds the commit lock only to check what involves other subjects, and to write. So a slow schema blocks only its subject.
+ */
+
+import { KeyedMutex, Mutex } from "../base/async/mutex.ts";
+import { type Clock, nextTurn } from "../base/clock.ts";
+import {
+  type Contract,
+  MAX_IMPORTS,
+  MAX_SOURCE_LENGTH,
+  type Reference,
+  refuseCall,
+  type SchemaContent,
+} from "./api.ts";
+import type { Config, SchemaBody } from "./bodies.ts";
+import { contractHashOf, guidOf, hashOf, mergedContract, withVersion } from "./contracts.ts";
+import type { SchemaSource, TextForm } from "./formats/parsed_schema.ts";
+import type { SchemaThread } from "./schema_thread.ts";
+import {
+  isSameSchema,
+  type SchemaStore,
+  type ScopeSettings,
+  type StoredSchema,
+  type StoredVersion,
+  versionKey,
+} from "./store.ts";
+import { GLOBAL_SCOPE, referencedSubject, splitSubject } from "./subjects.ts";
+
+export const LATEST = -1;
+const MAX_INT32 = 2 ** 31 - 1;
+/** Bounds the comparisons with all earlier versions. */
+const COMPARISONS_MS = 30_000;
+
+/** A schema that a client has sent for a subject. */
+export interface Submission {
+  readonly subject: string;
+  readonly body: SchemaBody;
+  readonly normalizes: boolean;
+}
+
+/** A submission that has been parsed. */
+interface Candidate {
+  readonly content: SchemaContent;
+  readonly source: SchemaSource;
+  readonly referenced: readonly StoredVersion[];
+  /** The hash to store comes first. A stored schema with any of these is the same. */
+  readonly textHashes: readonly string[];
+  readonly recordNames: readonly string[];
+}
+
+/** Methods throw `RegistryError`. Changes are durable when they resolve, and throw `KafkaError` if the journal fails. */
+export class Registry {
+  readonly #scopes = new KeyedMutex();
+  readonly #commits = new Mutex();
+
+  constructor(readonly store: SchemaStore, private readonly thread: SchemaThread, private readonly clock: Clock) {}
+
+  /** Returns the config in effect. */
+  configOf(scope: string): Config & { compatibility: string } {
+    const configs = this.#settingsFor(scope).map(({ config }) => config).reverse();
+    return Object.assign({ compatibility: "BACKWARD" }, ...configs);
+  }
+
+  /** Returns the mode in effect. */
+  modeOf(scope: string): string {
+    const modes = this.#settingsFor(scope).flatMap(({ mode }) => mode ?? []);
+    return modes.find((mode) => mode === "READONLY_OVERRIDE") ?? modes[0] ?? "READWRITE";
+  }
+
+  /** Returns the versions that are not deleted, oldest first. */
+  liveVersions(subject: string): StoredVersion[] {
+    return this.store.versionsOf(subject).filter(({ isDeleted }) => !isDeleted);
+  }
+
+  /** Returns at least one version, oldest first. */
+  versions(subject: string, withDeleted: boolean): readonly StoredVersion[] {
+    const versions = withDeleted ? this.store.versionsOf(subject) : this.liveVersions(subject);
+    return versions.length > 0 ? versions : refuseCall("NO_SUBJECT", `Subject '${subject}' not found.`);
+  }
+
+  version(subject: string, number: number, withDeleted: boolean): StoredVersion {
+    return pick(this.versions(subject, withDeleted), number) ??
+      refuseCall("NO_VERSION", `Version ${number} not found.`);
+  }
+
+  print(version: StoredVersion, form: TextForm): Promise<string> {
+    const source = this.#sourceOf(version.subject, this.store.contentOf(version.schema));
+    return this.thread.run(source.type, "print", source, form);
+  }
+
+  /** Returns the latest version that has the submitted schema. */
+  async lookUp(submission: Submission, withDeleted: boolean): Promise<StoredVersion> {
+    const { subject, body } = submission;
+    this.versions(subject, withDeleted);
+    const candidate = await this.#examine(submission);
+    return matching(this.versions(subject, withDeleted), candidate, [body, this.#contractOf(submission)]) ??
+      refuseCall("NO_SCHEMA", "Schema not found");
+  }
+
+  /** Returns why a schema is incompatible with one version, or else with those that a registration would look at. */
+  async check(submission: Submission, number?: number): Promise<string[]> {
+    const { subject } = submission;
+    const live = this.liveVersions(subject);
+    const versions = number === undefined || (number === LATEST && live.length === 0)
+      ? live
+      : [pick(live, number) ?? refuseCall("NO_VERSION", `Version ${number} not found.`)];
+    return await this.#problems(subject, await this.#examine(submission), this.#contractOf(submission), versions);
+  }
+
+  /** Returns the version that has the schema, and adds that version if there is none. */
+  register(submission: Submission): Promise<{ version: StoredVersion; isNew: boolean }> {
+    const { subject, body } = submission;
+    const { id = -1, version: wanted = 0 } = body;
+    return this.#scopes.run(subject, async () => {
+      if (id > 0) return await this.#import(submission, id);
+      const live = this.liveVersions(subject);
+      const contract = this.#contractOf(submission);
+      const candidate = await this.#examine(submission);
+      const eligible = wanted === 0 ? live : [pick(live, wanted) ?? []].flat();
+      const known = matching(eligible, candidate, [body, contract]);
+      if (known) return { version: known, isNew: false };
+      this.#requireMode(subject, "READWRITE");
+      const number = this.#nextVersion(subject);
+      if (wanted > 0 && wanted !== number) refuseCall("INVALID_SCHEMA", `version: the next version is ${number}`);
+      const problems = await this.#problems(subject, candidate, contract, live);
+      if (problems.length > 0) {
+        refuseCall(
+          "INCOMPATIBLE",
+          `The schema is incompatible with an earlier schema of "${subject}": ${problems.join("; ")}`,
+        );
+      }
+      const content = { ...candidate.content, ...withVersion(contract, number, wanted !== 0) };
+      return await this.#commit({ subject, version: number }, { ...candidate, content }, null);
+    });
+  }
+
+  /** Deletes one version, or else all. Returns their numbers. */
+  delete(subject: string, number: number | undefined, isPermanent: boolean): Promise<number[]> {
+    const { store } = this;
+    return this.#change(subject, async () => {
+      this.#requireWritable(subject);
+      const chosen = number === undefined
+        ? this.versions(subject, true)
+        : [this.version(subject, number, isPermanent || number !== LATEST)];
+      const doomed = new Set(chosen.filter(({ isDeleted }) => isDeleted === isPermanent));
+      const kind = number === undefined ? "SUBJECT" : "VERSION";
+      const what = `Subject '${subject}'${number === undefined ? "" : ` version ${chosen[0].version}`}`;
+      if (isPermanent && doomed.size < chosen.length) {
+        refuseCall(`${kind}_NOT_SOFT_DELETED`, `${what} must be soft deleted first.`);
+      }
+      if (doomed.size === 0) {
+        refuseCall(`${kind}_SOFT_DELETED`, `${what} was soft deleted; only permanent deletion is left.`);
+      }
+      for (const version of doomed) {
+        // The records of a soft-deleted schema must stay readable.
+        const referrer = store.referrersOf(version).find((one) => !doomed.has(one) && (isPermanent || !one.isDeleted));
+        if (referrer) {
+          refuseCall("REFERENCED", `Schema ${referrer.schema.id} has a reference to ${versionKey(version)}.`);
+        }
+      }
+      await (isPermanent ? store.remove([...doomed]) : store.softDelete([...doomed]));
+      if (!isPermanent && this.liveVersions(subject).length === 0) await store.setSettings(subject, {});
+      return Array.from(doomed, ({ version }) => version);
+    });
+  }
+
+  /** Sets the given fields of a scope's config. Without `changes`, removes the config. */
+  configure(scope: string, changes: Config | undefined): Promise<void> {
+    return this.#change(scope, () => {
+      this.#requireWritable(scope);
+      const { config, mode } = this.store.settingsOf(scope);
+      return this.store.setSettings(scope, { mode, config: changes && { ...config, ...changes } });
+    });
+  }
+
+  /** Sets or removes a scope's mode. */
+  setMode(scope: string, mode: string | undefined, isForced: boolean): Promise<void> {
+    return this.#change(scope, () => {
+      if (mode === "IMPORT" && !isForced && this.modeOf(scope) !== mode) {
+        const subjects = splitSubject(scope).name === "" ? this.store.subjects : [scope];
+        if (subjects.some((subject) => scopesOf(subject).includes(scope) && this.liveVersions(subject).length > 0)) {
+          refuseCall("NOT_PERMITTED", "Cannot import while there are subjects, except with force=true");
+        }
+      }
+      return this.store.setSettings(scope, { ...this.store.settingsOf(scope), mode });
+    });
+  }
+
+  #change<T>(scope: string, change: () => Promise<T>): Promise<T> {
+    return this.#scopes.run(scope, () => this.#commits.run(change));
+  }
+
+  #settingsFor(scope: string): ScopeSettings[] {
+    return scopesOf(scope).map((one) => this.store.settingsOf(one));
+  }
+
+  #requireWritable(scope: string): void {
+    if (this.modeOf(scope).startsWith("READONLY")) {
+      refuseCall("NOT_PERMITTED", `${scope || "The registry"} is in read-only mode`);
+    }
+  }
+
+  #requireMode(subject: string, mode: "READWRITE" | "IMPORT"): void {
+    this.#requireWritable(subject);
+    if (this.modeOf(subject) === mode) return;
+    const rule = mode === "IMPORT"
+      ? "is not in import mode, so it takes no id"
+      : "is in import mode, which needs an id";
+    refuseCall("NOT_PERMITTED", `Subject ${subject} ${rule}`);
+  }
+
+  #nextVersion(subject: string): number {
+    return (this.store.versionsOf(subject).at(-1)?.version ?? 0) + 1;
+  }
+
+  #latestContent(subject: string): SchemaContent | undefined {
+    const latest = this.liveVersions(subject).at(-1);
+    return latest && this.store.contentOf(latest.schema);
+  }
+
+  #contractOf({ subject, body }: Submission): Contract {
+    return mergedContract(body, this.#latestContent(subject), this.configOf(subject));
+  }
+
+  /** An import keeps the text byte for byte, and can be repeated. */
+  async #import(submission: Submission, id: number) {
+    const { subject, body: { schema, metadata, ruleSet, guid, version: wanted = 0 } } = submission;
+    const candidate = await this.#examine(submission);
+    const present = this.store.versionsOf(subject)
+      .findLast((one) => wanted > 0 ? one.version === wanted : one.schema.id === id && !one.isDeleted);
+    if (present?.schema.id === id && matching([present], candidate, [submission.body])) {
+      return { version: present, isNew: false };
+    }
+    this.#requireMode(subject, "IMPORT");
+    if (present) refuseCall("NOT_PERMITTED", `${versionKey(present)} already has another schema or ID`);
+    const content = { ...candidate.content, ...schema && { schema }, metadata, ruleSet };
+    const version = wanted > 0 ? wanted : this.#nextVersion(subject);
+    return await this.#commit({ subject, version }, { ...candidate, content }, { id, guid });
+  }
+
+  #commit(
+    place: Pick<StoredVersion, "subject" | "version">,
+    candidate: Candidate,
+    imported: Pick<SchemaBody, "id" | "guid"> | null,
+  ) {
+    const { store, clock } = this;
+    return this.#commits.run(async () => {
+      this.#requireMode(place.subject, imported ? "IMPORT" : "READWRITE");
+      const gone = candidate.referenced.find((one) =>
+        !one.schema.versions.includes(one) || (one.isDeleted && !imported)
+      );
+      if (gone) refuseCall("INVALID_SCHEMA", `Invalid schema: the reference ${versionKey(gone)} has been deleted`);
+      const schema = this.#schemaFor(splitSubject(place.subject).context, candidate, imported ?? {});
+      if (Math.max(schema.id, place.version) > MAX_INT32) {
+        refuseCall("NOT_PERMITTED", "the IDs or versions are used up");
+      }
+      const version = { ...place, schema, createdMs: clock.wallMs(), isDeleted: false };
+      await store.add(version, candidate.content, candidate.recordNames);
+      return { version, isNew: true };
+    });
+  }
+
+  /** Returns the stored schema that a candidate equals, or else a schema with an unused ID. */
+  #schemaFor(
+    context: string,
+    { content, textHashes, referenced }: Candidate,
+    given: Pick<SchemaBody, "id" | "guid">,
+  ): StoredSchema {
+    const { store } = this;
+    const identity = { textHash: textHashes[0], contractHash: contractHashOf(content) };
+    const known = given.id === undefined ? store.schemaLike(context, identity) : store.schemaAt(context, given.id);
+    if (known && !isSameSchema(known, identity)) {
+      refuseCall("NOT_PERMITTED", `ID ${known.id} belongs to another schema`);
+    }
+    if (known) return known;
+    // The same text means another schema if its references do, and MD5 collisions can be made.
+    const guids = given.guid
+      ? [given.guid.toLowerCase()]
+      : [identity.contractHash, hashOf(identity)].map((salt) => guidOf(content, salt));
+    const guid = guids.find((one) => store.schemasWith(one).every((other) => isSameSchema(other, identity))) ??
+      refuseCall("NOT_PERMITTED", `GUID ${guids[0]} belongs to another schema`);
+    return {
+      ...identity,
+      context,
+      id: given.id ?? store.nextId(context),
+      guid,
+      uses: referenced.map(versionKey),
+      versions: [],
+    };
+  }
+
+  async #examine({ subject, body, normalizes: isAsked }: Submission): Promise<Candidate> {
+    const normalizes = isAsked || this.configOf(subject).normalize === true;
+    // New metadata or rules may come without the schema.
+    const given = body.schema?.trim() ? body : (body.metadata ?? body.ruleSet) && this.#latestContent(subject);
+    if (!given?.schema) refuseCall("INVALID_SCHEMA", "Invalid schema: the schema is empty");
+    const references = (given.references ?? []).map((one) => ({
+      ...one,
+      version: this.#referenced(one, subject).version,
+    }));
+    const sorted = references.toSorted((a, b) => a.name < b.name ? -1 : 1);
+    const referenced = sorted.map((one) => this.#referenced(one, subject));
+    const schemaType = given.schemaType || "AVRO";
+    const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references });
+    const { text, hashes, recordNames } = await this.thread.run(schemaType, "examine", source, normalizes);
+    const content = { schemaType, ...references.length > 0 && { references }, schema: text };
+    // The reprinted text must be within the limits too.
+    this.#sourceOf(subject, content);
+    const textHashes = hashes.map((hash) =>
+      hashOf([schemaType, hash, sorted, referenced.map((one) => one.schema.textHash)])
+    );
+    return { content, source, referenced, textHashes, recordNames };
+  }
+
+  #referenced({ name, subject: given, version }: Reference, referrer: string): StoredVersion {
+    const subject = referencedSubject(given, referrer);
+    return pick(version === LATEST ? this.liveVersions(subject) : this.store.versionsOf(subject), version) ??
+      refuseCall(
+        "INVALID_SCHEMA",
+        `Invalid schema: the reference ${name} names ${subject}/${version}, which does not exist`,
+      );
+  }
+
+  #sourceOf(subject: string, root: SchemaContent): SchemaSource {
+    const imports: { name: string; text: string }[] = [];
+    const seen = new Set<string>();
+    let length = root.schema.length;
+    const visit = (referrer: string, { references = [] }: SchemaContent) => {
+      if (seen.size > MAX_IMPORTS || length > MAX_SOURCE_LENGTH) {
+        refuseCall(
+          "INVALID_SCHEMA",
+          `Invalid schema: it may use ${MAX_IMPORTS} others, with ${MAX_SOURCE_LENGTH >> 20} MiB in all`,
+        );
+      }
+      for (const reference of references) {
+        const key = `${reference.name}\n${referencedSubject(reference.subject, referrer)}\n${reference.version}`;
+        if (seen.has(key)) continue;
+        seen.add(key);
+        const version = this.#referenced(reference, referrer);
+        const text = this.store.contentText(version.schema);
+        const content: SchemaContent = JSON.parse(text);
+        length += text.length;
+        visit(version.subject, content);
+        imports.push({ name: reference.name, text: content.schema });
+      }
+    };
+    visit(subject, root);
+    return { type: root.schemaType!, text: root.schema, imports };
+  }
+
+  /** Returns the problems with the latest of `versions` that has any, as far back as the subject's level looks. */
+  async #problems(
+    subject: string,
+    { source }: Candidate,
+    contract: Contract,
+    versions: readonly StoredVersion[],
+  ): Promise<string[]> {
+    await this.thread.run(source.type, "checkAsNew", source);
+    const { compatibility: level, compatibilityGroup } = this.configOf(subject);
+    const groupOf = ({ metadata }: Contract) => compatibilityGroup && metadata?.properties?.[compatibilityGroup];
+    const deadlineMs = this.clock.monotonicMs() + COMPARISONS_MS;
+    for (const { version, schema } of level === "NONE" ? [] : versions.toReversed()) {
+      if (this.clock.monotonicMs() > deadlineMs) {
+        refuseCall("INVALID_SCHEMA", `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`);
+      }
+      const content = this.store.contentOf(schema);
+      if (groupOf(content) !== groupOf(contract)) {
+        await nextTurn();
+        continue;
+      }
+      const old = this.#sourceOf(subject, content);
+      const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) =>
+        (await this.thread.run(source.type, "problems", { reader, writer })).map((one) =>
+          `${one} (${level}: ${roles})`
+        );
+      const problems = [
+        ...level.startsWith("FORWARD") ? [] : await compare(source, old, `the new schema reads version ${version}`),
+        ...level.startsWith("BACKWARD") ? [] : await compare(old, source, `version ${version} reads the new schema`),
+      ];
+      if (problems.length > 0 || !level.endsWith("TRANSITIVE")) return problems;
+    }
+    return [];
+  }
+}
+
+/** Returns a scope, and those that it falls back on. */
+function scopesOf(scope: string): string[] {
+  return [scope, referencedSubject("", scope), GLOBAL_SCOPE];
+}
+
+function pick(versions: readonly StoredVersion[], number: number): StoredVersion | undefined {
+  return versions.findLast(({ version }) => number === LATEST || version === number);
+}
+
+/** Serializers know nothing of a version's metadata and rules, so a first contract that has neither matches any. */
+function matching(versions: readonly StoredVersion[], { textHashes }: Candidate, contracts: readonly Contract[]) {
+  const isAny = !contracts[0].metadata && !contracts[0].ruleSet;
+  const hashes = contracts.map(contractHashOf);
+  return versions.findLast(({ schema }) =>
+    textHashes.includes(schema.textHash) && (isAny || hashes.includes(schema.contractHash))
+  );
+}

@@ -1,0 +1,63 @@
+/** All work on the texts of schemas, and the helper thread that does it. See `schema_thread.ts`. */
+
+import type { FromThread } from "../base/async/thread.ts";
+import { hashOf } from "./contracts.ts";
+import { parseSchema } from "./formats/parse_schema.ts";
+import { MAX_NAME_LENGTH, type SchemaSource, type TextForm } from "./formats/parsed_schema.ts";
+
+/** The names are stored with the schema. */
+const MAX_RECORD_NAMES = 1000;
+
+export const schemaWork = {
+  /** Loads the libraries of a format. */
+  load: (type: SchemaSource["type"]) => parseSchema({ type, text: "", imports: [] }).then(() => {}, () => {}),
+
+  /** Returns the text to store, and its hash. With `normalizes`, the hash of the plain text follows. */
+  async examine(source: SchemaSource, normalizes: boolean) {
+    const schema = await parseSchema(source);
+    const text = schema.print(normalizes ? "normalized" : "plain");
+    // People write the names of Protobuf types short, and serializers in full.
+    const plain = schema.print(source.type === "PROTOBUF" ? "resolved" : "plain");
+    const recordNames = schema.recordNames.filter(({ length }) => length <= MAX_NAME_LENGTH).slice(0, MAX_RECORD_NAMES);
+    return { text, recordNames, hashes: (normalizes ? [text, plain] : [plain]).map(hashOf) };
+  },
+
+  checkAsNew: async (source: SchemaSource) => (await parseSchema(source)).checkAsNew?.(),
+
+  print: async (source: SchemaSource, form: TextForm) => (await parseSchema(source)).print(form),
+
+  async problems({ reader, writer }: Record<"reader" | "writer", SchemaSource>) {
+    if (reader.type !== writer.type) {
+      return [`schemaType: the writer's ${writer.type} cannot be read as ${reader.type}`];
+    }
+    return (await parseSchema(reader)).problemsReading(await parseSchema(writer));
+  },
+};
+
+export interface SchemaTask {
+  readonly kind: keyof typeof schemaWork;
+  readonly parameters: readonly unknown[];
+}
+
+/** Any error is blamed on the schema: libraries throw plain errors, and a long chain of types overflows the stack. */
+export async function runSchemaTask(
+  { kind, parameters }: SchemaTask,
+): Promise<{ value: unknown } | { failure: string }> {
+  try {
+    return { value: await Reflect.apply(schemaWork[kind], null, parameters) };
+  } catch (error) {
+    return { failure: (error as Error).message.slice(0, 2 * MAX_NAME_LENGTH) };
+  }
+}
+
+/** The thread's global scope. */
+declare const self: {
+  onmessage: (event: MessageEvent<SchemaTask & { id: number }>) => void;
+  postMessage(message: FromThread<string>): void;
+};
+
+/** Serves calls from the main thread until this thread is terminated. */
+export function serveSchemaWork(): void {
+  self.onmessage = async ({ data }) => self.postMessage({ id: data.id, ...await runSchemaTask(data) });
+  self.postMessage("ready");
+}

@@ -1,0 +1,317 @@
+/**
+ * The registry's state: entries in a journal, and indexes of them in memory. Texts stay in the journal, and no schema is
+ * parsed here, so none can keep the state from loading.
+ *
+ * Invariants:
+ * - the indexes show only what is durable;
+ * - an ID keeps its entry for ever; the permanent deletion of its last version erases only the content;
+ * - a crash may keep just the first entries of a change, so a counter precedes its schema, and a schema its version.
+ */
+
+import { Buffer } from "node:buffer";
+import { currentClient, limitReached, NO_CLIENT } from "../base/client.ts";
+import { yieldToEventLoop } from "../base/clock.ts";
+import { type MemoryPool, MemoryReservation } from "../base/memory_budget.ts";
+import { array, bool, bytes, int32, int64, string } from "../protocol/schema.ts";
+import { entryType } from "../storage/journal/entry_type.ts";
+import type { Journal, JournalEntry } from "../storage/journal/journal.ts";
+import { refuseCall, type SchemaContent } from "./api.ts";
+import type { Config } from "./bodies.ts";
+import { splitSubject } from "./subjects.ts";
+
+const schemaEntry = entryType(0, "Schema", { context: string(), id: int32() }, {
+  guid: string(),
+  textHash: string(),
+  contractHash: string(),
+  uses: array(string()),
+  recordNames: array(string()),
+  /** JSON; empty once it is erased. */
+  content: bytes(),
+});
+const versionEntry = entryType(1, "Version", { subject: string(), version: int32() }, {
+  id: int32(),
+  isDeleted: bool(),
+  createdMs: int64(),
+});
+const settingsEntry = entryType(2, "Settings", { scope: string() }, { json: bytes() });
+/** The highest ID of a context, less the IDs that had been skipped by then. */
+const counterEntry = entryType(3, "Counter", { context: string() }, { count: int64() });
+/** The IDs that repairs have skipped. */
+const repairsEntry = entryType(4, "Repairs", {}, { count: int64() });
+
+/** The memory of an entry in the journal's map and in the indexes, beyond its own bytes. */
+const ENTRY_BYTES = 500;
+/** Schemas never expire, so they must leave room for groups and transactions. */
+const PART_OF_POOL = 1 / 2;
+const ENTRIES_PER_TURN = 1000;
+
+/** What makes two schemas the same. */
+export interface Identity {
+  /** Of the type, the reprinted text and the references. */
+  readonly textHash: string;
+  /** Of the metadata and the rules. */
+  readonly contractHash: string;
+}
+
+export interface StoredSchema extends Identity {
+  readonly context: string;
+  readonly id: number;
+  readonly guid: string;
+  /** The {@link versionKey} of each reference. */
+  readonly uses: readonly string[];
+  /** Empty if all were deleted permanently. */
+  readonly versions: StoredVersion[];
+}
+
+export interface StoredVersion {
+  readonly subject: string;
+  readonly version: number;
+  readonly schema: StoredSchema;
+  readonly createdMs: number;
+  isDeleted: boolean;
+}
+
+/** What a scope sets itself. */
+export interface ScopeSettings {
+  readonly config?: Config;
+  readonly mode?: string;
+}
+
+export function versionKey({ subject, version }: Pick<StoredVersion, "subject" | "version">): string {
+  return `${subject}/${version}`;
+}
+
+/** Changes are durable when they resolve, and must not overlap. They throw `KafkaError` or `RegistryError`. */
+export class SchemaStore {
+  /** Each subject's versions, oldest first. */
+  readonly #bySubject = new Index<string, StoredVersion>();
+  readonly #byId = new Index<number, StoredSchema>();
+  readonly #byGuid = new Index<string, StoredSchema>();
+  readonly #byText = new Index<string, StoredSchema>();
+  readonly #byUse = new Index<string, StoredSchema>();
+  readonly #settings = new Map<string, ScopeSettings>();
+  readonly #counters = new Map<string, number>();
+  readonly #memory: MemoryReservation;
+  #subjects: readonly string[] = [];
+  #skippedByRepairs = 0;
+
+  /** @param journal null for an empty store that takes no changes */
+  constructor(
+    private readonly journal: Journal | null,
+    private readonly pool: MemoryPool,
+    private readonly skippedByRestores = 0,
+  ) {
+    this.#memory = new MemoryReservation(pool);
+  }
+
+  /** Builds the indexes. The journal lists its keys in the order of their creation. */
+  async load(): Promise<void> {
+    let count = 0;
+    let total = 0;
+    for (const entry of this.journal!.entries()) {
+      this.#loadEntry(entry);
+      total += sizeOf(entry);
+      if (++count % ENTRIES_PER_TURN === 0) await yieldToEventLoop();
+    }
+    this.#subjects = [...this.#bySubject.keys()].sort();
+    this.#memory.resize(total, NO_CLIENT);
+  }
+
+  /** Gives the memory back to the pool. */
+  release(): void {
+    this.#memory.release();
+  }
+
+  /** All subjects in order, also soft-deleted subjects. Later changes do not show in the result. */
+  get subjects(): readonly string[] {
+    return this.#subjects;
+  }
+
+  /** Oldest first, with the soft-deleted versions. */
+  versionsOf(subject: string): readonly StoredVersion[] {
+    return this.#bySubject.of(subject);
+  }
+
+  /** Returns the schemas with this ID or GUID, in all contexts. */
+  schemasWith(id: number | string): readonly StoredSchema[] {
+    return typeof id === "number" ? this.#byId.of(id) : this.#byGuid.of(id);
+  }
+
+  schemaAt(context: string, id: number): StoredSchema | undefined {
+    return this.#byId.of(id).find((one) => one.context === context);
+  }
+
+  /** Returns the schema of this identity, if that has a version. */
+  schemaLike(context: string, identity: Identity): StoredSchema | undefined {
+    return this.#byText.of(identity.textHash)
+      .find((one) => one.context === context && isSameSchema(one, identity) && one.versions.length > 0);
+  }
+
+  /** Returns the versions that refer to a version. */
+  referrersOf(version: StoredVersion): StoredVersion[] {
+    return this.#byUse.of(versionKey(version)).flatMap(({ versions }) => versions);
+  }
+
+  settingsOf(scope: string): ScopeSettings {
+    return this.#settings.get(scope) ?? {};
+  }
+
+  /** Returns a {@link SchemaContent} as JSON. @throws {RegistryError} if the content has been erased */
+  contentText(schema: StoredSchema): string {
+    return utf8.decode(this.#stored(schema).content) || refuseCall("NO_SCHEMA", `Schema ${schema.id} not found`);
+  }
+
+  contentOf(schema: StoredSchema): SchemaContent {
+    return JSON.parse(this.contentText(schema));
+  }
+
+  recordNamesOf(schema: StoredSchema): readonly string[] {
+    return this.#stored(schema).recordNames;
+  }
+
+  /** Returns an ID above all that the context has had, also in a part of the journal that is lost. */
+  nextId(context: string): number {
+    let id = (this.#counters.get(context) ?? 0) + this.#skipped + 1;
+    // The loss of generation.json lowers the skipped count.
+    while (this.schemaAt(context, id)) id++;
+    return id;
+  }
+
+  /** Adds a version, and its schema unless that has other versions. */
+  async add(version: StoredVersion, content: SchemaContent, recordNames: readonly string[]): Promise<void> {
+    const { schema, subject } = version;
+    const count = Math.max(this.#counters.get(schema.context) ?? 0, schema.id - this.#skipped);
+    const entries = [
+      ...schema.versions.length > 0 ? [] : [
+        counterEntry.encode(schema, { count }),
+        schemaEntry.encode(schema, { ...schema, recordNames, content: Buffer.from(JSON.stringify(content)) }),
+      ],
+      versionEntry.encode(version, { ...version, id: schema.id }),
+    ];
+    await this.#append(entries);
+    // The sort takes linear time, since only the last name is out of order.
+    if (!this.#bySubject.has(subject)) this.#subjects = [...this.#subjects, subject].sort();
+    for (const entry of entries) this.#loadEntry(entry);
+  }
+
+  async softDelete(versions: readonly StoredVersion[]): Promise<void> {
+    await this.#append(versions.map((one) => versionEntry.encode(one, { ...one, id: one.schema.id, isDeleted: true })));
+    for (const version of versions) version.isDeleted = true;
+  }
+
+  /** Removes versions of one subject permanently. */
+  async remove(versions: readonly StoredVersion[]): Promise<void> {
+    const [{ subject }] = versions;
+    const removed = new Set(versions);
+    const unused = new Set(
+      versions.map(({ schema }) => schema).filter((one) => one.versions.every((own) => removed.has(own))),
+    );
+    await this.#append([
+      ...versions.map((one) => versionEntry.encode(one, null)),
+      ...Array.from(unused, (one) => schemaEntry.encode(one, { ...one, recordNames: [], content: new Uint8Array() })),
+    ]);
+    for (const one of versions) one.schema.versions.splice(one.schema.versions.indexOf(one), 1);
+    const left = this.versionsOf(subject).filter((one) => !removed.has(one));
+    if (left.length > 0) return void this.#bySubject.set(subject, left);
+    this.#bySubject.delete(subject);
+    this.#subjects = this.#subjects.filter((one) => one !== subject);
+  }
+
+  async setSettings(scope: string, settings: ScopeSettings): Promise<void> {
+    const isEmpty = settings.config === undefined && settings.mode === undefined;
+    if (isEmpty && !this.#settings.has(scope)) return;
+    await this.#append([
+      settingsEntry.encode({ scope }, isEmpty ? null : { json: Buffer.from(JSON.stringify(settings)) }),
+    ]);
+    if (isEmpty) this.#settings.delete(scope);
+    else this.#settings.set(scope, settings);
+  }
+
+  get #skipped(): number {
+    return this.skippedByRestores + this.#skippedByRepairs;
+  }
+
+  #stored(schema: StoredSchema) {
+    return schemaEntry.decode(this.journal!.get(schemaEntry.encode(schema, null).key)!)!.value;
+  }
+
+  async #append(entries: readonly JournalEntry[]): Promise<void> {
+    const { pool, journal } = this;
+    const growth = entries.reduce((sum, entry) => sum + sizeOf(entry) - sizeOf(journal!.get(entry.key)), 0);
+    const isFull = growth > 0 && this.#memory.bytes + growth > PART_OF_POOL * pool.limitBytes;
+    if (isFull) limitReached("client.memory.max.bytes");
+    if (isFull || !pool.admits(currentClient(), growth)) {
+      refuseCall("NOT_PERMITTED", "the registry is full: delete schemas permanently, or raise client.memory.max.bytes");
+    }
+    await journal!.append(entries);
+    if (journal!.failure === null) this.#memory.resize(this.#memory.bytes + growth);
+  }
+
+  #loadEntry(entry: JournalEntry): void {
+    const schema = schemaEntry.decode(entry);
+    if (schema) return this.#indexSchema(schema.key, schema.value);
+    const version = versionEntry.decode(entry);
+    if (version) return this.#indexVersion(version.key, version.value);
+    const settings = settingsEntry.decode(entry);
+    if (settings) this.#settings.set(settings.key.scope, JSON.parse(utf8.decode(settings.value.json)));
+    const counter = counterEntry.decode(entry);
+    if (counter) this.#counters.set(counter.key.context, counter.value.count);
+    this.#skippedByRepairs = repairsEntry.decode(entry)?.value.count ?? this.#skippedByRepairs;
+  }
+
+  #indexSchema(
+    { context, id }: Pick<StoredSchema, "context" | "id">,
+    { guid, textHash, contractHash, uses }: Identity & Pick<StoredSchema, "guid" | "uses">,
+  ): void {
+    // An import may bring back an erased schema.
+    if (this.schemaAt(context, id)) return;
+    const schema = { context, id, guid, textHash, contractHash, uses, versions: [] };
+    this.#byId.add(id, schema);
+    this.#byGuid.add(guid, schema);
+    this.#byText.add(textHash, schema);
+    for (const key of uses) this.#byUse.add(key, schema);
+  }
+
+  #indexVersion(
+    { subject, version }: Pick<StoredVersion, "subject" | "version">,
+    { id, isDeleted, createdMs }: { id: number; isDeleted: boolean; createdMs: number },
+  ): void {
+    const schema = this.schemaAt(splitSubject(subject).context, id);
+    // A repair has lost the schema.
+    if (!schema) return;
+    const stored = { subject, version, schema, createdMs, isDeleted };
+    const isInOrder = (this.versionsOf(subject).at(-1)?.version ?? 0) < version;
+    schema.versions.push(stored);
+    this.#bySubject.add(subject, stored);
+    if (!isInOrder) this.#bySubject.get(subject)!.sort((a, b) => a.version - b.version);
+  }
+}
+
+/** Durably leaves out the next IDs of all contexts, in a journal that no store has loaded yet. @throws {KafkaError} */
+export function skipIds(journal: Journal, count: number): Promise<void> {
+  const former = journal.get(repairsEntry.encode({}, null).key);
+  return journal.append([
+    repairsEntry.encode({}, { count: count + (former ? repairsEntry.decode(former)!.value.count : 0) }),
+  ]);
+}
+
+export function isSameSchema(a: Identity, b: Identity): boolean {
+  return a.textHash === b.textHash && a.contractHash === b.contractHash;
+}
+
+const utf8 = new TextDecoder();
+
+function sizeOf(entry: JournalEntry | undefined): number {
+  return entry?.value ? ENTRY_BYTES + entry.key.length + entry.value.length : 0;
+}
+
+/** A map with several values for a key. */
+class Index<Key, Value> extends Map<Key, Value[]> {
+  of(key: Key): readonly Value[] {
+    return this.get(key) ?? [];
+  }
+
+  add(key: Key, value: Value): void {
+    if (!this.get(key)?.push(value)) this.set(key, [value]);
+  }
+}
