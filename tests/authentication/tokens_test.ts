@@ -1,6 +1,5 @@
 /** OAuth tokens that no honest provider would issue, HTTP credentials, and delegation tokens. */
 
-import { Rest } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT, UnsecuredJWT } from "jose";
@@ -37,6 +36,7 @@ import { stateOptions } from "../support/brokers/cluster_state.ts";
 import type { RawClient } from "../support/clients/raw_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { Rest } from "../support/schemas/rest.ts";
 import { getsIn, isServed, loggedIn, scram, tryLogIn } from "../support/security/sasl_steps.ts";
 import { assertNoSecret, PASSWORD, SecuredBroker, securityTest } from "../support/security/secured_broker.ts";
 
@@ -62,31 +62,34 @@ async function signer(kid: string) {
   };
 }
 
-securityTest("The console and the registry take only the credentials of listeners that need no certificate", async (pki) => {
-  const open = await signer("open");
-  const strict = await signer("strict");
-  const registry = `127.0.0.1:${freePort()}`;
-  const address = `127.0.0.1:${freePort()}`;
-  await using broker = await SecuredBroker.start(pki, [SASL, "SASL_SSL"], {
-    ...oauthSettings(pki.write("jwks", open.jwks)),
-    "listener.name.sasl_ssl.ssl.client.auth": "required",
-    "listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url": `file:${pki.write("strict", strict.jwks)}`,
-    "console.listen": address,
-"registry.listen": registry,
-  });
-  await broker.logged(/broker started/);
-  const call = async (name: string, given: object) => {
-    const request = { method: "POST", body: "{}", headers: { "content-type": "application/json", ...given } };
-    return await (await fetch(`http://${address}/api/${name}`, request)).json();
-  };
-  const session = await call("login", { authorization: `Bearer ${await open.sign()}` });
-  assert.equal((await call("account", { "kaas-token": session })).user, "svc");
-  await Rest.at(`http://${registry}`, { authorization: `Bearer ${await open.sign()}` }).is("GET /subjects", []);
-  for (const authorization of [`Bearer ${await strict.sign()}`, `Basic ${btoa(`alice:${PASSWORD}`)}`]) {
-    assert.match((await call("login", { authorization })).error, /not valid/);
-    await Rest.at(`http://${registry}`, { authorization }).refuses(401, "GET /subjects");
-  }
-});
+securityTest(
+  "The console and the registry take only the credentials of listeners that need no certificate",
+  async (pki) => {
+    const open = await signer("open");
+    const strict = await signer("strict");
+    const registry = `127.0.0.1:${freePort()}`;
+    const address = `127.0.0.1:${freePort()}`;
+    await using broker = await SecuredBroker.start(pki, [SASL, "SASL_SSL"], {
+      ...oauthSettings(pki.write("jwks", open.jwks)),
+      "listener.name.sasl_ssl.ssl.client.auth": "required",
+      "listener.name.sasl_ssl.sasl.oauthbearer.jwks.endpoint.url": `file:${pki.write("strict", strict.jwks)}`,
+      "console.listen": address,
+      "registry.listen": registry,
+    });
+    await broker.logged(/broker started/);
+    const call = async (name: string, given: object) => {
+      const request = { method: "POST", body: "{}", headers: { "content-type": "application/json", ...given } };
+      return await (await fetch(`http://${address}/api/${name}`, request)).json();
+    };
+    const session = await call("login", { authorization: `Bearer ${await open.sign()}` });
+    assert.equal((await call("account", { "kaas-token": session })).user, "svc");
+    await Rest.at(`http://${registry}`, { authorization: `Bearer ${await open.sign()}` }).is("GET /subjects", []);
+    for (const authorization of [`Bearer ${await strict.sign()}`, `Basic ${btoa(`alice:${PASSWORD}`)}`]) {
+      assert.match((await call("login", { authorization })).error, /not valid/);
+      await Rest.at(`http://${registry}`, { authorization }).refuses(401, "GET /subjects");
+    }
+  },
+);
 
 securityTest("An OAuth token needs the right signature, issuer, audience, times, scope and user", async (pki) => {
   const { jwks, sign } = await signer("one");

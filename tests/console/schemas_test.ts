@@ -3,8 +3,8 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { AvroSchema } from "../../lib/registry/formats/avro/avro_schema.ts";
-import { browserTest } from "./browser.ts";
 import { record, Rest } from "../support/schemas/rest.ts";
+import { browserTest } from "./browser.ts";
 import { startServed } from "./served.ts";
 
 const avro = (name: string, fields: object) =>
@@ -91,7 +91,10 @@ Deno.test("A schema with nested defaults is bounded", () => {
     const fields = [{ name: "a", type, default: {} }, { name: "b", type: `R${depth - 1}`, default: {} }];
     type = { type: "record", name: `R${depth}`, fields };
   }
-  assert.throws(() => new AvroSchema({ type: "AVRO", text: JSON.stringify(type), imports: [] }).decode(Buffer.alloc(0)), /more than \d+ items/);
+  assert.throws(
+    () => new AvroSchema({ type: "AVRO", text: JSON.stringify(type), imports: [] }).decode(Buffer.alloc(0)),
+    /more than \d+ items/,
+  );
 });
 
 browserTest("The console shows subjects and their differences, and decodes with the built-in registry", async (tab) => {
@@ -102,7 +105,9 @@ browserTest("The console shows subjects and their differences, and decodes with 
   await tab.sees("No subjects");
   await rest.register("orders-value", record("Order", { id: "int", city: "string" }));
   await rest.register("orders-value", record("Order", { id: "long", city: "string" }));
-  await rest.register("shop/city.proto", 'syntax = "proto3"; message City { string name = 1; }', { schemaType: "PROTOBUF" });
+  await rest.register("shop/city.proto", 'syntax = "proto3"; message City { string name = 1; }', {
+    schemaType: "PROTOBUF",
+  });
   await broker.admin("topics create orders --partitions 1");
   await broker.write("orders", [{ value: Buffer.from("00000000020e084564616d", "hex") }]);
   await tab.go("Topics", "orders");

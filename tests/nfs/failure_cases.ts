@@ -1,7 +1,5 @@
 /** What must hold on NFS when a machine, a link or the server fails. */
 
-import { Registrations, registryOwnerIn } from "../support/schemas/registrations.ts";
-import { Rest } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
@@ -11,6 +9,8 @@ import { RawClient } from "../support/clients/raw_client.ts";
 import { goesOn, verifyLog } from "../support/clients/written_records.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { ClientProcess } from "../support/processes/client_process.ts";
+import { Registrations, registryOwnerIn } from "../support/schemas/registrations.ts";
+import { Rest } from "../support/schemas/rest.ts";
 import { deleteTopic } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
 import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
@@ -161,7 +161,8 @@ export async function keepsSchemaIds(cluster: LabCluster): Promise<void> {
   const all = cluster.brokers.map(registryOf);
   const registrations = new Registrations();
   await registrations.add(all, 3);
-  const owner = cluster.brokers[registryOwnerIn(await cluster.lab.server.sh(`cat ${DATA}/__cluster/assignment.json`)) - 1];
+  const owner =
+    cluster.brokers[registryOwnerIn(await cluster.lab.server.sh(`cat ${DATA}/__cluster/assignment.json`)) - 1];
   const survivors = cluster.brokers.filter((broker) => broker !== owner).map(registryOf);
   await Promise.all([registrations.add(survivors, 10), owner.guest.turn("off")]);
   await registrations.add(survivors, 1);

@@ -1,6 +1,5 @@
 /** The npm package as its users get it, and the shells and scripts that call its command. */
 
-import { checkRegistry } from "../support/schemas/rest.ts";
 import assert from "node:assert/strict";
 import { installedFolder } from "../support/clients/toolchain.ts";
 import { until } from "../support/processes/broker_process.ts";
@@ -8,6 +7,7 @@ import { checkConsole } from "../support/processes/console_check.ts";
 import { NpmProject } from "../support/processes/npm_package.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../support/processes/programs.ts";
+import { checkRegistry } from "../support/schemas/rest.ts";
 import { readSource, repositoryFolder } from "../support/source/source_files.ts";
 
 const runners = installedFolder("test-runners");

@@ -47,7 +47,11 @@ test("a cluster has a schema registry", async (t) => {
   t.after(() => kaas.stop());
   const schemas = { AVRO: '"int"', JSON: "{}", PROTOBUF: "message A {}" };
   for (const [at, [schemaType, schema]] of Object.entries(schemas).entries()) {
-    const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ schemaType, schema }) };
+    const request = {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ schemaType, schema }),
+    };
     const response = await fetch(`${kaas.registryUrl}/subjects/${schemaType}/versions`, request);
     assert.equal((await response.json()).id, at + 1);
   }

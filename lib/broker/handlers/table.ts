@@ -212,7 +212,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(runBackupHandler(broker), onCluster("Alter")),
     guard(verifyBackupHandler(broker), onCluster("Alter")),
     guard(restoreTopicHandler(broker), onCluster("Alter"), checkCopy),
-    guard(callRegistryHandler(broker), perItem),
+    guard(callRegistryHandler(broker), anyone),
     guard(forwardRegistryCallHandler(broker), brokersOnly),
     guard(shareStateHandler(broker), brokersOnly),
     guard(verifyShareTopicHandler(broker), brokersOnly),

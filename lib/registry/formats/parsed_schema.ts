@@ -61,7 +61,9 @@ export function workLimit(unit: string, limit = MAX_STEPS): (count?: number) => 
 export function nameLimit(): (name: string) => string {
   const spend = workLimit("characters in full names", MAX_EXPANDED_LENGTH);
   return (name) => {
-    if (name.length > MAX_NAME_LENGTH) throw new SchemaError(`${name.slice(0, 80)}…: a full name has at most ${MAX_NAME_LENGTH} characters`);
+    if (name.length > MAX_NAME_LENGTH) {
+      throw new SchemaError(`${name.slice(0, 80)}…: a full name has at most ${MAX_NAME_LENGTH} characters`);
+    }
     spend(name.length);
     return name;
   };

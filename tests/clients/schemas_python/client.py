@@ -53,11 +53,25 @@ def descriptors(schema, imports=()):
     return files and text_of(files.SerializeToString())
 
 
-def protobuf_round_trips(reader, writer, values):
-    """Returns whether each value is unchanged after the reader has parsed and written it."""
+def contents_of(value):
+    """Returns what a program sees, without the differences between compatible types."""
+    if hasattr(value, "ListFields"):
+        return [{field.number: contents_of(one) for field, one in value.ListFields()}]
+    if hasattr(value, "items"):
+        return {key: contents_of(one) for key, one in value.items()}
+    if hasattr(value, "extend"):
+        return [contents_of(one)[0] for one in value]
+    return [value.encode() if isinstance(value, str) else value]
+
+
+def protobuf_reads(reader, writer, values):
+    """Returns whether the reader sees what was written, in all fields that it has."""
     read, written = message_class(reader), message_class(writer)
-    messages = [json_format.ParseDict(value, written()) for value in values]
-    return all(written.FromString(read.FromString(one.SerializeToString()).SerializeToString()) == one for one in messages)
+    for message in (json_format.ParseDict(value, written()) for value in values):
+        sent = {number: one for number, one in contents_of(message)[0].items() if number in read.DESCRIPTOR.fields_by_number}
+        if contents_of(read.FromString(message.SerializeToString())) != [sent]:
+            return False
+    return True
 
 
 def json_counterexamples(pairs, values):

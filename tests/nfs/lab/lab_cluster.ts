@@ -58,7 +58,11 @@ export class LabBroker {
     const child = this.guest.spawn(
       ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...wrapper, ...kaasInGuest(), "broker"],
       ...[`--data=${this.dataFolder}`, `--node-id=${this.nodeId}`, `--listen=${this.host}:${this.port}`],
-      ...[`--health-listen=${this.host}:${HEALTH_PORT}`, "--console-listen=none", `--registry-listen=${this.host}:8081`],
+      ...[
+        `--health-listen=${this.host}:${HEALTH_PORT}`,
+        "--console-listen=none",
+        `--registry-listen=${this.host}:8081`,
+      ],
       ...Object.entries(this.settings).map(([name, value]) => `--set=${name}=${value}`),
     );
     const from = this.logs.length;

@@ -51,8 +51,8 @@ function matches(reader: AvroType, writer: AvroType): boolean {
 function* fieldProblems(read: readonly AvroField[], written: readonly AvroField[], comparison: Comparison) {
   const byName = new Map(written.map((field) => [field.name, field]));
   for (const { name, aliases, type, json } of read) {
-    const [source, other] = [...new Set([name, ...aliases])].flatMap((one) => byName.get(one) ?? []);
-    if (other) yield problem(`both ${source.name} and ${other.name} of the writer match this field`, `.${name}`);
+    const [source, other] = [name, ...new Set(aliases)].flatMap((one) => byName.get(one) ?? []);
+    if (other) yield problem(`the alias ${other.name} is a second match among the writer's fields`, `.${name}`);
     else if (source) yield* below(`.${name}`, resolutionProblems(type, source.type, comparison));
     else if (json.default === undefined) {
       yield problem("the writer lacks this field, and the reader has no default for it", `.${name}`);

@@ -73,8 +73,7 @@ export class AvroParser {
       case "fixed":
         return this.#define(json, namespace, where);
       default:
-        return this.named.get(this.#qualified(json.type, namespace)) ?? this.named.get(json.type) ??
-          this.#declare(this.#qualified(json.type, namespace), where);
+        return this.#reference(json.type, namespace, where);
     }
   }
 
@@ -87,6 +86,13 @@ export class AvroParser {
     const branches = given.map((one) => this.#type(one, namespace, where));
     requireDistinct(branches.map(nameOf), where);
     return { kind: "union", json: {}, branches };
+  }
+
+  /** A short name may also mean a type without a namespace, once the definition of that type is complete. */
+  #reference(name: string, namespace: string, where: string): AvroType {
+    const fullName = this.#qualified(name, namespace);
+    const unqualified = this.named.get(name);
+    return this.named.get(fullName) ?? (unqualified?.kind ? unqualified : this.#declare(fullName, where));
   }
 
   #declare(fullName: string, where: string): AvroType {

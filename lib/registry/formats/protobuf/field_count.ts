@@ -31,7 +31,10 @@ export function countFields(
         countFields(message, new BinaryReader(value), registry, spend);
       }
     }
-    spend((reader.pos - start) * enumWeightOf(field?.enum) + (field?.kind === "extension" ? weightOf({ name: field.typeName }) : 0));
+    spend(
+      (reader.pos - start) * enumWeightOf(field?.enum) +
+        (field?.kind === "extension" ? weightOf({ name: field.typeName }) : 0),
+    );
   }
 }
 
@@ -62,6 +65,11 @@ function weightOf({ name }: { readonly name: string }): number {
 
 function enumWeightOf(type: DescEnum | undefined): number {
   if (!type) return 0;
-  if (!enumWeights.has(type)) enumWeights.set(type, type.values.reduce((most, one) => Math.max(most, weightOf(one)), 0));
+  if (!enumWeights.has(type)) {
+    enumWeights.set(
+      type,
+      type.values.reduce((most, one) => Math.max(most, weightOf(one)), 0),
+    );
+  }
   return enumWeights.get(type)!;
 }

@@ -116,7 +116,8 @@ class Printer {
     const message = outer.messages[outer.printed++];
     const scope = new Scope(`${outer.fullName}.${message.name}`, message.nestedType);
     const implying = message.field.filter((field) => scope.impliedBy(field) >= 0).values();
-    const fields = this.#ordered(message.field, ({ number }) => number)
+    const hasGroups = message.field.some(({ type }) => type === FieldType.GROUP);
+    const fields = this.#ordered(message.field, ({ number }) => hasGroups ? 0 : number)
       .map((field) => scope.impliedBy(field) >= 0 ? implying.next().value! : field);
     this.#block(head, message, () => {
       this.#reserved(message, 1);

@@ -3,7 +3,6 @@
  * message. JSON is Protobuf's own, with the field names of the schema.
  */
 
-import { countFields } from "./field_count.ts";
 import {
   type DescFile,
   type DescMessage,
@@ -24,6 +23,7 @@ import {
   workLimit,
 } from "../parsed_schema.ts";
 import { evolutionProblems, messagesOf } from "./evolution.ts";
+import { countFields } from "./field_count.ts";
 import { Linker } from "./linker.ts";
 import type { ProtoFile } from "./parser.ts";
 import { printProto } from "./printer.ts";
@@ -93,4 +93,3 @@ function indexedMessage(file: DescFile, reader: BinaryReader): DescMessage | und
   }
   return type;
 }
-

@@ -1,0 +1,137 @@
+/** The commands for schemas, and topics that validate them. */
+
+import assert from "node:assert/strict";
+import { startRegistry } from "../../lib/admin/schemas/listener.ts";
+import { ErrorCode } from "../../lib/base/errors.ts";
+import { silentLogger } from "../../lib/base/observability/logger.ts";
+import { BrokerConfig } from "../../lib/config/broker_config.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
+import { buildBatch, type RecordInput } from "../../lib/protocol/records/record.ts";
+import { MAX_SCHEMAS_PER_BATCH, withSchemaId } from "../../lib/registry/schema_ids.ts";
+import { WireBroker } from "../support/brokers/wire_broker.ts";
+import { startCommand } from "../support/clients/record_commands.ts";
+import { record, Rest, submitted } from "../support/schemas/rest.ts";
+
+function commandsOf({ broker }: WireBroker) {
+  return (line: string, input: unknown = "") =>
+    startCommand(`127.0.0.1:${broker.listeners[0].port}`, line, [submitted(input).schema]);
+}
+
+Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce and consume speak JSON", async () => {
+  await using wire = await WireBroker.start();
+  const kaas = commandsOf(wire);
+  const order = (id: string) => record("Order", { id, to: "City" });
+  const file = "orders-value - --type avro --reference City=city";
+  await kaas("schemas register city - --type avro", record("City", { name: "string" })).output();
+  await kaas("schemas register orders-key - --type json", { type: "integer" }).output();
+  await kaas(`schemas check ${file}`, order("int")).output();
+  assert.equal(
+    await kaas(`schemas register ${file}`, order("int")).output(),
+    "Version 1 of orders-value has the ID 3.\n",
+  );
+  const { code, out } = await kaas(`schemas check ${file}`, order("string")).ended;
+  assert.equal(code, 1);
+  assert.match(out, /Order\.id: the writer's int cannot be read as string/);
+  assert.equal(await kaas("schemas compatibility orders-value --set none").output(), "NONE\n");
+  await kaas(`schemas register ${file}`, order("string")).output();
+  assert.match(await kaas("schemas list ord").output(), /ID\norders-key +JSON +1 +2\norders-value +AVRO +2 +4\n$/);
+  assert.deepEqual(JSON.parse(await kaas("schemas show --id 3").output()), order("int"));
+  assert.match(await kaas("schemas compare orders-value").output(), /\n- +"type": "int"\n\+ +"type": "string"\n/);
+
+  const value = '{"id":1,"to":{"name":"Edam"}}';
+  await kaas("produce orders --schema orders-value:1 --key-schema orders-key -k 7", value).output();
+  assert.match(
+    (await kaas("produce orders --schema orders-value", value).ended).err,
+    /record 1: .*Order\.id: expected string/,
+  );
+  assert.match((await kaas("produce orders --schema orders-key", "1.5").ended).err, /integer/);
+  assert.equal(await kaas("consume orders -f %k=%v").output(), `7=${value}`);
+  assert.equal(JSON.parse(await kaas("consume orders --json --decode").output()).value, value);
+  const raw = "\0\0\0\0\x03\x02\x08Edam\n";
+  await kaas("produce copy --json", await kaas("consume orders --json").output()).output();
+  assert.equal(await kaas("consume copy --raw").output(), raw);
+
+  assert.equal((await kaas("schemas delete orders-value").ended).code, 1);
+  await kaas("schemas delete orders-value 1 --yes").output();
+  assert.equal(await kaas("consume orders").output(), `${value}\n`);
+  await kaas("schemas delete orders-value --permanent --yes").output();
+  assert.equal(await kaas("consume orders").output(), raw);
+  assert.match((await kaas("consume orders --decode").ended).err, /Schema 3 not found/);
+});
+
+Deno.test("kaas schemas import copies IDs, references, deletions and configs, and can be repeated", async () => {
+  await using source = await WireBroker.start();
+  await using target = await WireBroker.start();
+  const registry = { address: { hostname: "127.0.0.1", port: 0 }, hosts: [], isContainer: false };
+  const { url, stop } = startRegistry(source.broker, { config: BrokerConfig.of(), registry }, silentLogger)!;
+  await using _endpoint = { [Symbol.asyncDispose]: stop };
+  const [from, to] = [source, target].map(({ broker }) => Rest.of(broker));
+  const kaas = commandsOf(target);
+  await from.register("z", record("Z"), { metadata: { properties: { owner: "me" } } });
+  await from.register("a", ["Z"], { references: [{ name: "Z", subject: "z", version: 1 }] });
+  await from.ok("PUT /config/a", { compatibility: "NONE" });
+  await from.register("a", {}, { schemaType: "JSON" });
+  await from.register(":.c:a/b", "message A {}", { schemaType: "PROTOBUF" });
+  for (const path of ["a/versions/1", "z"]) await from.ok(`DELETE /subjects/${path}`);
+  const allOf = async (rest: Rest) =>
+    (await rest.ok("GET /schemas?subjectPrefix=:*:&deleted=true")).map((one: object) => ({ ...one, ts: 0 }));
+  for (const _ of [1, 2]) {
+    assert.equal(await kaas(`schemas import ${url}`).output(), "Imported 4 versions of 3 subjects.\n");
+    assert.deepEqual(await allOf(to), await allOf(from));
+  }
+  assert.equal(await to.register("a", '"int"'), await from.register("b", '"long"'));
+  assert.match((await kaas(`schemas import ${url}`).ended).err, /ID 4 belongs to another schema; --context/);
+  await kaas(`schemas import ${url} --context old`).output();
+  await to.is("GET /schemas/ids/4/schema?subject=b", "long");
+});
+
+Deno.test("A topic with schema validation takes only records that name a schema of its subject", async () => {
+  await using wire = await WireBroker.start();
+  const rest = Rest.of(wire.broker);
+  const named = (id: number) => withSchemaId(id, new Uint8Array());
+  const produce = async (topic: string, records: RecordInput[], refusal?: RegExp) => {
+    await wire.opened(topic);
+    const reply = await wire.produce(topic, buildBatch({ records, compression: Compression.gzip }));
+    assert.equal(reply.errorCode, refusal ? ErrorCode.INVALID_RECORD : ErrorCode.NONE, `${reply.errorMessage}`);
+    if (refusal) assert.match(Object.values(reply.recordErrors[0]).join(), refusal);
+  };
+  await wire.createTopic("t", { "confluent.value.schema.validation": "true" });
+  await produce("t", [{ value: named(1) }], /^0,Schema 1 is not a version of the subject t-value/);
+  const { guid } = await rest.ok("POST /subjects/t-value/versions", submitted(record("A")));
+  await rest.register(":.c:k-shop.B", record("shop.B"));
+  await rest.register("other", record("C"));
+  const headersOf = (
+    hex: string,
+  ) => [{ key: "__value_schema_id", value: Uint8Array.fromHex(hex) }, { key: "a", value: null }];
+  const good = [{ key: "k", value: named(1) }, { value: "", headers: headersOf(`01${guid.replaceAll("-", "")}`) }, {
+    value: null,
+  }];
+  await produce("t", good);
+  for (const value of ["", "plain text", named(1).subarray(0, 4)]) {
+    await produce("t", [...good, { value }], /^3,.*no schema ID/);
+  }
+  await produce("t", [...good, { value: named(2) }], /^3,Schema 2/);
+  await produce("t", [{ value: named(1), headers: headersOf("01".repeat(17)) }], /^0,Schema 01010101-/);
+  const many = Array.from({ length: MAX_SCHEMAS_PER_BATCH + 1 }, (_, id) => ({ value: named(id) }));
+  await produce("t", many, /256 schemas/);
+  await produce("t", many.slice(1), /^1,Schema 2/);
+  assert.equal((await wire.fetch("t", 0)).highWatermark, good.length);
+
+  await wire.createTopic("k", {
+    "confluent.key.schema.validation": "true",
+    "confluent.key.subject.name.strategy": "io.confluent.kafka.serializers.subject.TopicRecordNameStrategy",
+    "confluent.schema.validation.context.name": "c",
+  });
+  await produce("k", [{ key: named(1), value: "plain" }]);
+  await produce("k", [{ key: named(await rest.register(":.c:k-key", record("D"))) }], /Schema 2/);
+});
+
+Deno.test("A full registry refuses schemas until some are deleted", async () => {
+  await using wire = await WireBroker.start({ "client.memory.max.bytes": 16 << 20 });
+  const rest = Rest.of(wire.broker);
+  const large = (name: string) => ({ ...record(name), doc: "x".repeat(1_000_000) });
+  for (const name of "ABCD") await rest.register(name, large(name));
+  await rest.refuses(42205, "POST /subjects/E/versions", submitted(large("E")), /client\.memory\.max\.bytes/);
+  for (const query of ["", "?permanent=true"]) await rest.ok(`DELETE /subjects/A${query}`);
+  await rest.register("E", large("E"));
+});
