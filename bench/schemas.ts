@@ -22,8 +22,8 @@ import { cpuSeconds, median, pause } from "./support/tools.ts";
 
 const SUBJECTS = 1000;
 const VERSIONS = 100_000;
-const STARTS = 15;
-const LOOKUPS = 30_000;
+const STARTS = 9;
+const LOOKUPS = 20_000;
 const CLIENTS = 8;
 
 /** Much faster than registering, since the subjects share their syncs. */
@@ -130,7 +130,7 @@ await measureStarts([
   ["100,000 versions", kaasCommand(), full],
 ]);
 
-const [barePort, ...ports] = [freePort(), freePort(), freePort()];
+const ports = [freePort(), freePort()];
 const pids = await Array.fromAsync(
   ports,
   async (port, nodeId) =>
@@ -146,11 +146,22 @@ console.log(
     Math.round(residentMiB(pids[owner]))
   } MiB.\n`,
 );
-const server = `Deno.serve({ hostname: "127.0.0.1", port: ${barePort}, onListen() {} }, () => new Response(${
-  JSON.stringify(body)
-}))`;
-const bare = stack.use(new Deno.Command(Deno.execPath(), { args: ["eval", server] }).spawn());
 console.log(`| lookup by ID | µs for one client | CPU µs with ${CLIENTS} clients |\n|---|---|---|`);
-await measureLookups("Deno.serve", barePort, [bare.pid]);
+const handlers = {
+  "Deno.serve": "() => new Response(body)",
+  // What the runtime takes for the defences against web pages and unread responses.
+  "Deno.serve, with headers and completion": `async ({ method, url, headers }, { completed }) => {
+    completed.then(() => {});
+    headers.get("origin");
+    return new Response(body, { headers: { "content-type": "application/json", "x-content-type-options": "nosniff" } });
+  }`,
+};
+for (const [name, handler] of Object.entries(handlers)) {
+  const port = freePort();
+  const server =
+    `const [body] = Deno.args; Deno.serve({ hostname: "127.0.0.1", port: ${port}, onListen() {} }, ${handler})`;
+  await using bare = new Deno.Command(Deno.execPath(), { args: ["eval", server, body] }).spawn();
+  await measureLookups(name, port, [bare.pid]);
+}
 await measureLookups("the owner", ports[owner], [pids[owner]]);
 await measureLookups("another broker", ports[1 - owner], pids);

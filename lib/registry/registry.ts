@@ -18,7 +18,7 @@ import {
 import type { Config, SchemaBody } from "./bodies.ts";
 import { contractHashOf, guidOf, hashOf, mergedContract, withVersion } from "./contracts.ts";
 import type { SchemaSource, TextForm } from "./formats/parsed_schema.ts";
-import type { SchemaThread } from "./schema_thread.ts";
+import { type SchemaThread, TASK_MS } from "./schema_thread.ts";
 import {
   isSameSchema,
   type SchemaStore,
@@ -305,7 +305,10 @@ export class Registry {
     const referenced = sorted.map((one) => this.#referenced(one, subject));
     const schemaType = given.schemaType || "AVRO";
     const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references });
-    const { text, hashes, recordNames } = await this.thread.run(schemaType, "examine", source, normalizes);
+    const { text, hashes, recordNames } = await this.thread.run(schemaType, "examine", source, {
+      normalizes,
+      maxParts: this.thread.maxParts,
+    });
     const content = { schemaType, ...references.length > 0 && { references }, schema: text };
     // The reprinted text must be within the limits too.
     this.#sourceOf(subject, content);
@@ -361,9 +364,9 @@ export class Registry {
     await this.thread.run(source.type, "checkAsNew", source);
     const { compatibility: level, compatibilityGroup } = this.configOf(subject);
     const groupOf = ({ metadata }: Contract) => compatibilityGroup && metadata?.properties?.[compatibilityGroup];
-    const deadlineMs = this.clock.monotonicMs() + COMPARISONS_MS;
+    let spentMs = 0;
     for (const { version, schema } of level === "NONE" ? [] : versions.toReversed()) {
-      if (this.clock.monotonicMs() > deadlineMs) {
+      if (spentMs > COMPARISONS_MS) {
         refuseCall("INVALID_SCHEMA", `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`);
       }
       const content = this.store.contentOf(schema);
@@ -371,6 +374,7 @@ export class Registry {
         await nextTurn();
         continue;
       }
+      const startMs = this.clock.monotonicMs();
       const old = this.#sourceOf(subject, content);
       const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) =>
         (await this.thread.run(source.type, "problems", { reader, writer })).map((one) =>
@@ -381,6 +385,8 @@ export class Registry {
         ...level.startsWith("BACKWARD") ? [] : await compare(old, source, `version ${version} reads the new schema`),
       ];
       if (problems.length > 0 || !level.endsWith("TRANSITIVE")) return problems;
+      // A longer time is a pause of the process, or the turn of other clients.
+      spentMs += Math.min(this.clock.monotonicMs() - startMs, 2 * TASK_MS);
     }
     return [];
   }

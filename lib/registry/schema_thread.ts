@@ -12,20 +12,31 @@ import { refuseCall, RegistryCode, RegistryError } from "./api.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
 import { runSchemaTask, type SchemaTask, type schemaWork } from "./schema_work.ts";
 
-const TASK_MS = 6000;
+const MAX_PARTS = 100_000;
+/** Even the smallest broker takes a schema of a few thousand fields. */
+const MIN_SCALE = 0.1;
+export const TASK_MS = 6000;
+/** Time is counted in ticks, so that a pause of the whole process is not blamed on a schema. */
+const TICK_MS = 250;
 const IDLE_MS = 60_000;
 
 type Work = typeof schemaWork;
 
 export class SchemaThread {
+  /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
+  readonly maxParts: number;
   readonly #thread: Thread<SchemaTask & { id: number }, string> | null;
   readonly #turns = new FairMutex();
   readonly #loaded = new Set<SchemaType>();
   #idle: Timer | undefined;
   #isClosed = false;
 
-  /** @param module the program's main module. If null, tasks run on the calling thread, without a time limit. */
-  constructor(private readonly clock: Clock, module: string | null) {
+  /**
+   * @param module the program's main module. If null, tasks run on the calling thread, without a time limit.
+   * @param scale the part of their full size that the broker's buffers have
+   */
+  constructor(private readonly clock: Clock, module: string | null, scale = 1) {
+    this.maxParts = Math.floor(Math.max(scale, MIN_SCALE) * MAX_PARTS);
     this.#thread = module === null
       ? null
       : new Thread({ name: "schemas", module, requireDescriptors, errorOf: invalid });
@@ -55,7 +66,9 @@ export class SchemaThread {
     if (!this.#loaded.has(type)) await thread.call((id) => ({ id, kind: "load", parameters: [type] }));
     this.#loaded.add(type);
     const running = thread.call((id) => ({ id, ...task }));
-    if (await finishesWithin(this.clock, TASK_MS, running)) return await running;
+    for (let spentMs = 0; spentMs < TASK_MS; spentMs += TICK_MS) {
+      if (await finishesWithin(this.clock, TICK_MS, running)) return await running;
+    }
     this.#end();
     limitReached("the bound on the time for a schema");
     throw invalid(`checking it takes more than ${TASK_MS / 1000} s`);

@@ -1,21 +1,26 @@
 /** All work on the texts of schemas, and the helper thread that does it. See `schema_thread.ts`. */
 
 import type { FromThread } from "../base/async/thread.ts";
+import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
 import { parseSchema } from "./formats/parse_schema.ts";
-import { MAX_NAME_LENGTH, type SchemaSource, type TextForm } from "./formats/parsed_schema.ts";
+import { BASE64, MAX_NAME_LENGTH, type SchemaSource, type TextForm, workLimit } from "./formats/parsed_schema.ts";
 
 /** The names are stored with the schema. */
 const MAX_RECORD_NAMES = 1000;
+/** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
+const PROTOBUF_PARTS = 4;
 
 export const schemaWork = {
   /** Loads the libraries of a format. */
   load: (type: SchemaSource["type"]) => parseSchema({ type, text: "", imports: [] }).then(() => {}, () => {}),
 
   /** Returns the text to store, and its hash. With `normalizes`, the hash of the plain text follows. */
-  async examine(source: SchemaSource, normalizes: boolean) {
+  async examine(source: SchemaSource, { normalizes, maxParts }: { normalizes: boolean; maxParts: number }) {
+    requireFewParts(source, maxParts);
     const schema = await parseSchema(source);
     const text = schema.print(normalizes ? "normalized" : "plain");
+    requireFewParts({ ...source, text }, maxParts);
     // People write the names of Protobuf types short, and serializers in full.
     const plain = schema.print(source.type === "PROTOBUF" ? "resolved" : "plain");
     const recordNames = schema.recordNames.filter(({ length }) => length <= MAX_NAME_LENGTH).slice(0, MAX_RECORD_NAMES);
@@ -33,6 +38,15 @@ export const schemaWork = {
     return (await parseSchema(reader)).problemsReading(await parseSchema(writer));
   },
 };
+
+/** A part takes up to 1 KiB once it is parsed, however short its text is. @throws {SchemaError} */
+function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number): void {
+  const spend = workLimit("parts, with those of its references", maxParts);
+  for (const one of [text, ...imports.map(({ text }) => text)]) {
+    if (type === "PROTOBUF" && BASE64.test(one)) spend(one.length / PROTOBUF_PARTS);
+    for (const _ of one.matchAll(/[{[<,;]/g)) spend(type === "PROTOBUF" ? PROTOBUF_PARTS : 1);
+  }
+}
 
 export interface SchemaTask {
   readonly kind: keyof typeof schemaWork;
@@ -58,6 +72,9 @@ declare const self: {
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveSchemaWork(): void {
-  self.onmessage = async ({ data }) => self.postMessage({ id: data.id, ...await runSchemaTask(data) });
+  self.onmessage = async ({ data }) => {
+    self.postMessage({ id: data.id, ...await runSchemaTask(data) });
+    collectGarbageIfGrown();
+  };
   self.postMessage("ready");
 }

@@ -104,13 +104,20 @@ export class SchemaStore {
     this.#memory = new MemoryReservation(pool);
   }
 
-  /** Builds the indexes. The journal lists its keys in the order of their creation. */
+  /** Builds the indexes. */
   async load(): Promise<void> {
+    const versions = [];
     let count = 0;
     let total = 0;
     for (const entry of this.journal!.entries()) {
-      this.#loadEntry(entry);
+      const version = versionEntry.decode(entry);
+      if (version) versions.push(version);
+      else this.#loadEntry(entry);
       total += sizeOf(entry);
+      if (++count % ENTRIES_PER_TURN === 0) await yieldToEventLoop();
+    }
+    for (const { key, value } of versions) {
+      this.#indexVersion(key, value);
       if (++count % ENTRIES_PER_TURN === 0) await yieldToEventLoop();
     }
     this.#subjects = [...this.#bySubject.keys()].sort();

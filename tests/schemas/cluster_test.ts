@@ -72,3 +72,19 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
     former = ids;
   }
 });
+
+Deno.test("A promoted standby has the schemas that only increments hold, and hands out no ID again", async () => {
+  await using stack = new AsyncDisposableStack();
+  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  await Deno.mkdir(`${folder}/store`);
+  const old = stack.use(await start(`${folder}/old`, 0, { "backup.url": `file://${folder}/store` }));
+  await old.admin("backup run");
+  await admin(`standby file://${folder}/store --data ${folder}/new --once`);
+  const registrations = new Registrations();
+  await registrations.add([Rest.at(old.registryUrl)], 10);
+  await admin(`promote --planned --data ${folder}/new`);
+  await using promoted = await start(`${folder}/new`);
+  const rest = Rest.at(promoted.registryUrl);
+  await registrations.verify([rest]);
+  assert.ok(await rest.register("late", '"int"') > 1_000_000);
+});

@@ -57,6 +57,8 @@ export interface SchemaServiceOptions extends Platform {
   readonly memory: MemoryBudget;
   readonly reportLimit?: ReportLimit;
   readonly threadModule: string | null;
+  /** See `bufferScale`. */
+  readonly scale?: number;
   /** Returns a new set of connections to the other brokers. */
   connect(): BrokerLinks;
 }
@@ -70,7 +72,7 @@ export class SchemaService {
   constructor(private readonly options: SchemaServiceOptions) {
     const lane = () => ({ links: options.connect(), queues: new KeyedMutex() });
     this.#lanes = { quick: lane(), slow: lane() };
-    this.#thread = new SchemaThread(options.clock, options.threadModule);
+    this.#thread = new SchemaThread(options.clock, options.threadModule, options.scale);
   }
 
   /** Has the owner answer a call, and waits for a failover if necessary. A change is durable when it is answered. */

@@ -17,6 +17,9 @@ export interface SchemaSource {
  */
 export type TextForm = "plain" | "normalized" | "resolved" | "serialized";
 
+/** Tells a serialized descriptor from the text of a Protobuf schema. */
+export const BASE64 = /^[A-Za-z\d+/]+=*$/;
+
 /** A valid schema. Methods throw {@link SchemaError}. */
 export interface ParsedSchema {
   /** The names by which RecordNameStrategy knows the schema's records. */

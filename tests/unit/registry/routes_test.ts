@@ -260,7 +260,10 @@ registryTest("A Protobuf schema is the same as text and as a descriptor", async 
   }
 });
 
-registryTest("References and metadata are bounded", async (rest) => {
+registryTest("Parts, references and metadata are bounded", async (rest) => {
+  const withParts = (count: number) => ({ type: "int", list: Array(count - 2).fill(0) });
+  await rest.register("parts", withParts(100_000));
+  await rest.refuses(42201, "POST /subjects/s/versions", submitted(withParts(100_001)), /100000 parts/);
   await rest.register("leaf", '"int"');
   const references = Array.from({ length: MAX_IMPORTS }, (_, at) => ({ name: `${at}`, subject: "leaf", version: 1 }));
   await rest.register("wide", '"int"', { references });

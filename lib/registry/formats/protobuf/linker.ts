@@ -11,7 +11,7 @@ import {
 } from "@bufbuild/protobuf";
 import { fromText } from "@bufbuild/protobuf/txtpb";
 import * as wkt from "@bufbuild/protobuf/wkt";
-import { nameLimit, SchemaError, type SchemaSource } from "../parsed_schema.ts";
+import { BASE64, nameLimit, SchemaError, type SchemaSource } from "../parsed_schema.ts";
 import { checkPart, defaultValueOf } from "./checks.ts";
 import { type Declaration, declarationsOf, optionsSchemaOf, parentOf, type Part } from "./declarations.ts";
 import { FieldType, parseProto, type ProtoFile, type WrittenOption } from "./parser.ts";
@@ -67,7 +67,7 @@ export class Linker {
 
   #link(name: string, text: string): ProtoFile {
     this.#begun.add(name);
-    const file = parseProto(/^[A-Za-z\d+/]+=*$/.test(text) ? this.#textOfDescriptor(name, text) : text);
+    const file = parseProto(BASE64.test(text) ? this.#textOfDescriptor(name, text) : text);
     const { proto } = file;
     proto.name = name;
     this.#add(proto);

@@ -230,7 +230,7 @@ Deno.test("Each worker has its ports and its address, until the last pod with th
   await world.make({ ...spec, listeners, workers: 2 });
   assert.match(JSON.stringify(await world.set()), /"--workers=2".*"name":"lb-w1","containerPort":9194/);
   assert.equal(await ports("kaas-brokers"), "plain:9092 plain-w1:9192");
-  assert.equal(await ports("kaas-bootstrap"), "plain:9092");
+  assert.equal(await ports("kaas-bootstrap"), "plain:9092 8081:8081");
   assert.equal(await ports("kaas-node-0"), "node:31000 node-w1:31100");
   const balancer = (await world.api.get(services, "kaas-lb-0"))!;
   await world.api.replaceStatus(services, { ...balancer, status: { loadBalancer: { ingress: [{ ip: "1.2.3.4" }] } } });
