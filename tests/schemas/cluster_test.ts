@@ -32,7 +32,6 @@ Deno.test("Three brokers register at once, while the owner is killed, paused and
       fault === "pause" ? Deno.kill(owner.pid(), "SIGCONT") : owner.restart()
     );
     await adding;
-    await until(() => all[nodeId].ok("GET /").then(Boolean, () => false), "the registry's port");
   }
   await registrations.verify(all);
 

@@ -46,10 +46,11 @@ export class Registrations {
   }
 }
 
-/** Like the serializers, tries again after a server's error, and after nothing else. */
+/** Like the serializers, tries again after a server's error or a lost connection, and after nothing else. */
 async function patiently(broker: Rest, line: string, input?: object) {
   let reply!: Awaited<ReturnType<Rest["call"]>>;
-  await until(async () => (reply = await broker.call(line, input)).status < 500, line, PATIENCE_MS);
+  const attempt = () => broker.call(line, input).catch((error) => ({ status: 503, json: error }));
+  await until(async () => (reply = await attempt()).status < 500, line, PATIENCE_MS);
   assert.equal(reply.status, 200, reply.json.message);
   return reply.json;
 }
