@@ -93,7 +93,9 @@ export function jsonSchema(pick: Pick, place = ""): object {
       }),
       () => ({ properties: { a: child("a") }, additionalProperties: child("z") }),
       () => ({ patternProperties: { [choose("pattern", "^a", "b")]: child("p") } }),
-      () => ({ [choose("single", "items", "additionalProperties", "contains", "propertyNames")]: child("s") }),
+      () => ({ [choose("single", "additionalProperties", "contains", "propertyNames")]: child("s") }),
+      // Python's validator fails on `items: false` beside `additionalItems`.
+      () => ({ items: child("s"), additionalItems: undefined }),
       () => ({ items: [child("s")], additionalItems: child("z") }),
       () => ({ [choose("list", "anyOf", "oneOf", "allOf")]: [...choose("count", "x", "xy", "yxw")].map(inner) }),
       () => ({ oneOf: [...choose("count", "x", "xy", "yxw")].map(inner) }),

@@ -31,7 +31,7 @@ export function SchemasPage() {
               { title: "Type", value: (one) => TYPES[one.type] },
               { title: "Version", value: (one) => one.version, format: String },
               { title: "ID", value: (one) => one.id, format: String, class: "wide" },
-              { title: "Registered", value: (one) => one.createdMs, format: dateTime, class: "wide" },
+              { title: "Registered", value: (one) => dateTime(one.createdMs), class: "wide" },
             ]}
           />
         )}
