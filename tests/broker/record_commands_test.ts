@@ -7,6 +7,7 @@ import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { until } from "../support/processes/broker_process.ts";
+import { start } from "../support/processes/broker_task.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 
@@ -185,7 +186,7 @@ Deno.test("Completion knows commands, flags, and the cluster's topics, groups an
   await says("consume orders -g billing");
   await says("consume orders -g bell\x07");
   const cases = {
-    "pro": "produce profiles",
+    "pro": "produce profiles promote",
     "admin topics de": "delete deleted describe",
     "consume --fo": "--follow --format",
     "consume -f '%k %v' ": "__consumer_offsets orders",

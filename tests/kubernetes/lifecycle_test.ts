@@ -1,6 +1,7 @@
 /** The life of an installation, with helm, kubectl and the commands of deploy/README.md. */
 import assert from "node:assert/strict";
 import { parse } from "yaml";
+import { version } from "../../lib/base/version.ts";
 import {
   claims,
   kafkaClusters,
@@ -107,11 +108,11 @@ async function upgradeRelease(world: World, guide: Guide): Promise<void> {
   await guide.run(/deploy\/crds/);
   await upgrade(world, "image.tag=faulty");
   await guide.run(/helm rollback/);
-  await brokersAre(kube, 3, "0.1.0");
+  await brokersAre(kube, 3, version);
   await guide.run(/scale statefulset/);
   await upgrade(world, "image.tag=reused");
   await guide.run(/helm upgrade/);
-  await brokersAre(kube, 5, "0.1.1");
+  await brokersAre(kube, 5, "0.2.1");
   assert.equal((await objectWhen(kube, claims, "kaas-data")).spec.volumeName, "kaas-data.kaas");
 }
 
@@ -125,11 +126,11 @@ async function refuseReleases(world: World): Promise<void> {
     await assert.rejects(helm(world, "install", name), /clusterName: /);
   }
   assert.equal((await kube.api.list(deployments)).items.length, 1);
-  await brokersAre(kube, 5, "0.1.1");
+  await brokersAre(kube, 5, "0.2.1");
   const other = { ...world, kube: await bareKube("other") };
   await helm(other, "install", "kaas", "--create-namespace", "--set=volume.nfs.server=nfs,volume.nfs.path=/other");
   await upgrade(other, "broker.replicas=0");
-  await brokersAre(other.kube, 0, "0.1.0");
+  await brokersAre(other.kube, 0, version);
 }
 
 async function reinstall(world: World, guide: Guide): Promise<void> {
@@ -172,7 +173,7 @@ async function scaleOperated(world: World, guide: Guide): Promise<void> {
   await using _controller = await deployedController(kube, "kaas", cluster.dataFolder);
   await guide.run(/scale kafkacluster.*=5/);
   await guide.run(/helm upgrade/);
-  await brokersAre(kube, 5, "0.1.1");
+  await brokersAre(kube, 5, "0.2.1");
   await assert.rejects(upgrade(world, "brokersBy=chart"), /brokersBy: .*helm uninstall/);
   await guide.run(/--replicas=0/);
   await upgrade(world, "image.tag=asleep");
@@ -249,7 +250,7 @@ async function useManifests({ kube, cluster, folder }: World, guide: Guide): Pro
   await guide.run(/helm install.*ReadWriteOnce|helm uninstall/s);
   await clear(kube);
   await guide.run(/overlays\/single/);
-  await brokersAre(kube, 1, "0.1.0");
+  await brokersAre(kube, 1, version);
   await clear(kube);
   await kube.api.delete(deployments, "kaas-controller");
 
@@ -307,7 +308,7 @@ Deno.test("A KafkaCluster in an overlay with its own namespace and prefix", opti
       await until(async () => /Forbidden/.test(await kube.kubectl(["get", "events"])), "an event");
       await kube.kubectl(["scale", `kaasc/${NAME}`, "--replicas=2"]);
       await kube.kubectl(["apply", "--server-side", "-k", folder]);
-      await brokersAre(kube, 2, "0.1.0", NAME);
+      await brokersAre(kube, 2, version, NAME);
       await healthSays(process, "/healthz", /"healthy":true/);
     },
     "a claim that cannot grow blocks nothing else": () => growClaim(world),

@@ -26,6 +26,7 @@ for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
     assert.equal(await says("consume clicks"), "1\n2\n3\n4\n");
     assert.equal(await says("consume clicks -g billing"), "3\n4\n");
     assert.equal(await says("consume prices -f %o:%k=%v,"), "1:edam=2,2:brie=3,3:feta=4,");
+    if (name !== "0.1.0.tar.gz") assert.equal(await says("consume late"), "4\n");
     await pay("later", "commit");
     await until(async () => await says("consume payments") === "committed\nlater\n", "the committed payments");
     await says("backup run");

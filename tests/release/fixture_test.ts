@@ -30,6 +30,10 @@ for (const { name } of Deno.readDirSync(FIXTURES)) {
         assert.equal(await says("consume gone"), "back\n");
         await says("topics clone orders old --snapshot before");
         assert.equal(await says("consume old"), "none\ngzip\nsnappy\nlz4\nzstd\n");
+        if (name !== "0.1.0.tar.gz") {
+          assert.match(await says("schemas show notes-value"), /"string"/);
+          assert.equal(await says("consume wide"), "x\n".repeat(100));
+        }
         assert.doesNotMatch(broker.logs(), /damaged|corrupt/i);
       }),
   );

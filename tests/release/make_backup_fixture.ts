@@ -1,8 +1,8 @@
-/** Part of `deno task fixture`: keeps a backup of this version, made while a transaction is open. */
+/** Part of `deno task fixture`: keeps a backup and increments of this version, made while a transaction is open. */
 
 import { execFileSync } from "node:child_process";
 import { version } from "../../lib/base/version.ts";
-import { pathsIn } from "../backup/support.ts";
+import { archived, pathsIn } from "../backup/support.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { withFolder } from "../support/processes/broker_task.ts";
 import { BACKUP_FIXTURES, serveFixture } from "./fixture.ts";
@@ -11,7 +11,7 @@ await withFolder(async (folder) => {
   await Deno.mkdir(`${folder}/store`);
   await using served = await serveFixture(`${folder}/data`, {
     "backup.url": `file://${folder}/store`,
-    "backup.interval.ms": "0",
+    "backup.interval.ms": "100",
     "remote.log.manager.task.interval.ms": "100",
     "log.cleaner.backoff.ms": "100",
   });
@@ -29,7 +29,11 @@ await withFolder(async (folder) => {
   await until(() => pathsIn(`${folder}/data/clicks`, /\.remote$/).length === 3, "tiering");
   await until(async () => await says("consume prices") === "2\n3\n4\n", "compaction");
   await pay("committed", "commit");
-  await pay("open", "commit", () => says("backup run"));
-  await Deno.mkdir(BACKUP_FIXTURES, { recursive: true });
-  execFileSync("tar", ["-czf", `${BACKUP_FIXTURES}/${version}.tar.gz`, "-C", folder, "store"]);
+  await pay("open", "commit", async () => {
+    await says("backup run");
+    await says(`produce late -K: ${folder}/input`);
+    await archived(served.broker);
+    await Deno.mkdir(BACKUP_FIXTURES, { recursive: true });
+    execFileSync("tar", ["-czf", `${BACKUP_FIXTURES}/${version}.tar.gz`, "-C", folder, "store"]);
+  });
 });

@@ -1,7 +1,9 @@
 /** `deno task fixture`: keeps a data folder of this version, after a clean restart and then a crash. */
 
+import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { version } from "../../lib/base/version.ts";
+import { pathsIn } from "../backup/support.ts";
 import { withFolder } from "../support/processes/broker_task.ts";
 import { FIXTURES, PASSWORD, serveFixture } from "./fixture.ts";
 
@@ -27,10 +29,14 @@ await withFolder(async (folder) => {
   await withFile("users create alice --consume prices --password-file", PASSWORD);
   await says("quotas alter --user alice --set producer_byte_rate=12345");
   await says("configs alter --all-brokers --set message.max.bytes=88888");
+  await withFile("schemas register notes-value", '"string"');
+  await says("topics create wide --partitions 12");
   await broker.terminate();
   await broker.restart();
   await withFile("produce orders -k k -H a=b", "last");
+  await withFile("produce wide -K:", Array.from({ length: 100 }, (_, key) => `${key}:x`).join("\n"));
   await broker.kill();
+  assert.notDeepEqual(pathsIn(`${folder}/data/wide`, /\.wal$/), [], "no record is in the write-ahead log");
   await Deno.mkdir(FIXTURES, { recursive: true });
   execFileSync("tar", ["-czf", `${FIXTURES}/${version}.tar.gz`, "--exclude=.ballast*", "-C", folder, "data"]);
 });
