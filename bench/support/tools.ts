@@ -94,8 +94,8 @@ export async function dropPages(dataFolder: string, topic: string): Promise<stri
 }
 
 /** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
-export async function kload(tools: Tools, brokers: string, scenario: string) {
-  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
+export async function kload(tools: Tools, brokers: string, scenario: string, timeoutSeconds = 170) {
+  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", `${timeoutSeconds}s`, "--keep"];
   const line = await output(tools.kload, args, { mayFail: true });
   const result = JSON.parse(line);
   if (!result.ok) throw new Error(`kload failed: ${line}`);
