@@ -67,7 +67,8 @@ export async function measureStandby(args: string[]): Promise<void> {
       const { ack_ms } = await kload(
         tools,
         bootstrap,
-        `latency ${KEYED} --topic t --keep --partitions 1000 --rate 1000 --duration ${seconds}s`,
+        `latency ${KEYED} --topic t --partitions 1000 --rate 1000 --duration ${seconds}s`,
+        seconds + 170,
       );
       return { p99: ack_ms.p99, cpu: 100 * (cpuSeconds(pid()) - before) / seconds };
     }));

@@ -1,5 +1,14 @@
 /** Access to the programs in `bench/tools/`, and small helpers for measuring. */
 
+import os, pathlib, sys
+for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
+    if any(part == sys.argv[2] or part.startswith(sys.argv[2] + "-") for part in path.parts):
+        file = os.open(path, os.O_RDONLY)
+        os.fdatasync(file)
+        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.close(file)
+        print(path)
+`;
 import { kafkaLauncher } from "../../tests/support/processes/broker_process.ts";
 import { KAFKA_TOOLS, requireTools } from "../../tests/support/processes/required_tools.ts";
 
@@ -78,15 +87,6 @@ export async function touchMemory(folder: string, wantedBytes = TOUCHED_BYTES): 
 
 /** Both brokers keep a topic's files in folders whose paths hold its name. */
 const DROP_PAGES = `
-import os, pathlib, sys
-for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
-    if any(part == sys.argv[2] or part.startswith(sys.argv[2] + "-") for part in path.parts):
-        file = os.open(path, os.O_RDONLY)
-        os.fdatasync(file)
-        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
-        os.close(file)
-        print(path)
-`;
 
 /** Drops a topic's segments from the page cache, and returns their paths. */
 export async function dropPages(dataFolder: string, topic: string): Promise<string[]> {
@@ -94,8 +94,8 @@ export async function dropPages(dataFolder: string, topic: string): Promise<stri
 }
 
 /** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
-export async function kload(tools: Tools, brokers: string, scenario: string) {
-  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", "170s", "--keep"];
+export async function kload(tools: Tools, brokers: string, scenario: string, timeoutSeconds = 170) {
+  const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", `${timeoutSeconds}s`, "--keep"];
   const line = await output(tools.kload, args, { mayFail: true });
   const result = JSON.parse(line);
   if (!result.ok) throw new Error(`kload failed: ${line}`);

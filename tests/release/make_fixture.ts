@@ -29,7 +29,7 @@ await withFolder(async (folder) => {
   await withFile("users create alice --consume prices --password-file", PASSWORD);
   await says("quotas alter --user alice --set producer_byte_rate=12345");
   await says("configs alter --all-brokers --set message.max.bytes=88888");
-  await withFile("schemas register notes-value", '"string"');
+  await withFile("schemas register notes-value --type avro", '"string"');
   await says("topics create wide --partitions 12");
   await broker.terminate();
   await broker.restart();
