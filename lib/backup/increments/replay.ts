@@ -88,7 +88,9 @@ export class Replay {
         if (kind === EntryKind.journal) journalEntries.push([bytes, states[index]]);
         if (kind === EntryKind.file) this.#files.get(files[index].path)?.push(new Uint8Array(bytes));
       });
-      for (const [bytes, state] of journalEntries) await applyBatches(bytes, state);
+      for (const [bytes, state] of journalEntries) {
+        if (await applyBatches(bytes, state) < bytes.length) throw new DiskError("io", "replay a journal of", part.key);
+      }
       this.#unwrittenBytes += part.object.length;
       if (this.#unwrittenBytes < UNWRITTEN_BYTES) continue;
       await mapLimited([...this.#tails.values()], REQUESTS_AT_ONCE, (tail) => tail.write());

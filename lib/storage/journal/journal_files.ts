@@ -212,7 +212,8 @@ export function* batchesOf(
     const records: RecordInput[] = [];
     for (let bytes = 0; !next.done && bytes < MAX_BATCH_BYTES; next = source.next()) {
       const { key, value, timestamp, offset } = next.value;
-      if (offset - baseOffset > MAX_OFFSET_DELTA) break;
+      // Entries outside the feed use up no offsets, so the next write may begin at a lower offset.
+      if (offset < baseOffset || offset - baseOffset > MAX_OFFSET_DELTA) break;
       records.push({ key, value, timestamp, offsetDelta: offset - baseOffset });
       bytes += bytesOf(next.value);
     }

@@ -48,7 +48,7 @@ export class BackupWorld {
     private readonly topicStore: FolderTopicStore,
     readonly stores: Stores,
     readonly resources: FolderResources,
-    context: IncrementContext,
+    readonly context: IncrementContext,
   ) {
     const member = new IncrementMember(context);
     this.archiver = new Archiver(context, {

@@ -1,0 +1,35 @@
+/** Increments where stores, brokers and partitions are in trouble. */
+
+import assert from "node:assert/strict";
+import { backupKey } from "../../../lib/backup/repository/repository.ts";
+import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
+import { Journal } from "../../../lib/storage/journal/journal.ts";
+import { SeededRandom } from "../machine/seeded_random.ts";
+import { SimulatedClock } from "../machine/simulated_clock.ts";
+import { SimulatedDisk } from "../machine/simulated_disk.ts";
+import { BackupWorld } from "./backup_world.ts";
+
+/** Returns a world with a backup of two records, and an increment. */
+async function archivedWorld() {
+  const clock = new SimulatedClock();
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), clock });
+  const world = await BackupWorld.open(disk, clock, 1);
+  await world.append();
+  const { id } = await world.backUp();
+  await world.archive();
+  return { world, clock, disk, backup: await world.stores.backup(world.keeper.state!.url!, backupKey(id)) };
+}
+
+Deno.test("An increment keeps journal entries that fill several batches", async () => {
+  const { world, disk, backup } = await archivedWorld();
+  const path = "__cluster/transactions/0";
+  const journal = new Map(ownedJournals(world.context)).get(path)!;
+  const entry = (key: number) => ({ key: Uint8Array.of(key), value: new Uint8Array(200_000) });
+  await journal.append([1, 2, 3, 4].map(entry));
+  await journal.append([entry(5)]);
+  const { number: last } = await world.archiver.archive();
+  await disk.makeFolder("copy/__cluster/transactions");
+  await world.stores.replay(backup, { last, topics: [], root: "copy", tailsFolder: "copy" });
+  const copy = await Journal.open({ disk, folder: `copy/${path}`, epoch: 2 });
+  assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
+});
