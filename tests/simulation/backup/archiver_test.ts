@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { backupKey } from "../../../lib/backup/repository/repository.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
+import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
 import { Journal } from "../../../lib/storage/journal/journal.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
@@ -32,4 +34,20 @@ Deno.test("An increment keeps journal entries that fill several batches", async 
   await world.stores.replay(backup, { last, topics: [], root: "copy", tailsFolder: "copy" });
   const copy = await Journal.open({ disk, folder: `copy/${path}`, epoch: 2 });
   assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
+});
+
+Deno.test("A backup brings a partition back into the chain, also while increments go on", async () => {
+  const { world } = await archivedWorld();
+  const log = await world.log();
+  await world.append();
+  log.read = () => ({ kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR });
+  await world.archive();
+  assert.deepEqual(Object.values(world.archiver.gaps), ["unreadable"]);
+  Reflect.deleteProperty(log, "read");
+  await getOrCreateTopic(world.broker, "other");
+  await world.backUp();
+  const end = await world.append();
+  await world.archive();
+  assert.deepEqual(world.archiver.gaps, {});
+  await world.assertRestores(0, end);
 });

@@ -233,7 +233,7 @@ export class Archiver implements BackupChain, CutTiming {
       (nodeId, window) => this.#ask(nodeId, { ...request, ...window }, onCut),
     );
     const metadata = await comparing;
-    const plan = planIncrement(end, cuts, metadata);
+    const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
     if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });
     const leftOut = Object.keys(end.gaps);
     chain.hasSeenAll = true;

@@ -16,8 +16,16 @@ export interface IncrementPlan {
   readonly isEmpty: boolean;
 }
 
-/** @throws {KafkaError} unless each partition and each journal was cut exactly once */
-export function planIncrement(end: ChainEnd, cuts: readonly IncrementReply[], metadata: MetadataChange): IncrementPlan {
+/**
+ * @param retriesGaps whether a backup may have closed the gaps of the last increment
+ * @throws {KafkaError} unless each partition and each journal was cut exactly once
+ */
+export function planIncrement(
+  end: ChainEnd,
+  cuts: readonly IncrementReply[],
+  metadata: MetadataChange,
+  { retriesGaps }: { readonly retriesGaps: boolean },
+): IncrementPlan {
   if (cuts.reduce((sum, { checksum }) => sum + checksum, 0) !== metadata.checksum) {
     throw unavailable("partitions are moving, or have no leader");
   }
@@ -32,7 +40,7 @@ export function planIncrement(end: ChainEnd, cuts: readonly IncrementReply[], me
     logs: cut.logs.flatMap((log) => {
       const { key } = log;
       const known = end.logs.get(key) ?? EMPTY_LOG;
-      if (awaitsBackup(end.gaps[key])) gaps[key] = end.gaps[key];
+      if (!retriesGaps && awaitsBackup(end.gaps[key])) gaps[key] = end.gaps[key];
       if (gaps[key] || isUnchanged(log, known)) return [];
       // A backup also has the records that were still being synced.
       const endOffset = Math.max(log.endOffset, known.endOffset);
