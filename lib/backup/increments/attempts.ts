@@ -12,7 +12,7 @@ const attemptsSchema = z.object({
   /** The last increment that is known to be in the store. */
   number: z.int(),
   id: z.string().nullable(),
-  /** The latest attempts at the next. */
+  /** The last attempt of each writer at the next; see {@link isAmongAttempts}. */
   nextIds: z.array(z.string()),
 });
 export type Attempts = z.infer<typeof attemptsSchema>;
@@ -28,5 +28,14 @@ export async function isOwnIncrement(
 ): Promise<boolean> {
   const { kind, value } = await attemptsFile(disk, dataFolder).read();
   if (value?.origin !== origin) return kind === "damaged";
-  return number < value.number || [value.id, ...value.nextIds].includes(id);
+  return number < value.number || id === value.id || isAmongAttempts(id ?? "", value.nextIds);
+}
+
+/**
+ * An ID is `<writer>.<count>`, and stands for that writer's earlier attempts too. A write that has seemed to fail may be in
+ * the store, however many attempts have followed.
+ */
+export function isAmongAttempts(id: string, lastIds: readonly string[]): boolean {
+  const [writer, count] = id.split(".");
+  return lastIds.map((last) => last.split(".")).some((last) => last[0] === writer && Number(count) <= Number(last[1]));
 }

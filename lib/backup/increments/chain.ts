@@ -6,6 +6,7 @@ import { ignoreLost, isLost, type ObjectStore, StoreError } from "../../storage/
 import { readTopics, renamedAsLost } from "../repository/layout.ts";
 import type { Promotion } from "../repository/promotions.ts";
 import { type Backup, backupKey, Repository } from "../repository/repository.ts";
+import { isAmongAttempts } from "./attempts.ts";
 import {
   type Changes,
   decodeIncrement,
@@ -137,7 +138,9 @@ export class Chain {
         if (readsAll) { for await (const _ of increment.readParts()); }
         topics = topicsAfter(topics, increment);
         const isWanted = topic === undefined || topics.some(({ name }) => name === topic);
-        if (isWanted && !backup.chain.earlierIds.includes(increment.id)) point = { number, takenMs, gaps, topics };
+        if (isWanted && !isAmongAttempts(increment.id, backup.chain.earlierIds)) {
+          point = { number, takenMs, gaps, topics };
+        }
       }
       return point;
     } catch (error) {

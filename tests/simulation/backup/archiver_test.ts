@@ -6,6 +6,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
 import { Journal } from "../../../lib/storage/journal/journal.ts";
+import { StoreError } from "../../../lib/storage/remote/object_store.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
 import { SimulatedClock } from "../machine/simulated_clock.ts";
 import { SimulatedDisk } from "../machine/simulated_disk.ts";
@@ -49,5 +50,20 @@ Deno.test("A backup brings a partition back into the chain, also while increment
   const end = await world.append();
   await world.archive();
   assert.deepEqual(world.archiver.gaps, {});
+  await world.assertRestores(0, end);
+});
+
+Deno.test("A cluster keeps its repository if a long outage of the store begins with a lost answer", async () => {
+  const { world, world: { stores, archiver, keeper }, backup: { url } } = await archivedWorld();
+  const append = stores.append.bind(stores);
+  const fail = () => Promise.reject(new StoreError("unavailable", url));
+  await world.append();
+  stores.append = (...args) => append(...args).then(stores.append = fail);
+  for (let attempts = 0; attempts < 100; attempts++) await assert.rejects(archiver.archive(), StoreError);
+  stores.append = append;
+  await keeper.checkOwnership();
+  assert.equal(keeper.state!.url, url);
+  const end = await world.append();
+  await world.archive();
   await world.assertRestores(0, end);
 });

@@ -10,7 +10,7 @@
 
 import type { BackupChain } from "../../../backup/backup_keeper.ts";
 import { type BackupState, repositoryUrl } from "../../../backup/backup_state.ts";
-import { attemptsFile, isOwnIncrement } from "../../../backup/increments/attempts.ts";
+import { attemptsFile, isAmongAttempts, isOwnIncrement } from "../../../backup/increments/attempts.ts";
 import { advance, type ChainEnd } from "../../../backup/increments/chain_end.ts";
 import { EntryKind, type Increment, incrementKey } from "../../../backup/increments/increment.ts";
 import { backupFolder } from "../../../backup/paths.ts";
@@ -39,7 +39,7 @@ import { PartWriter } from "./part_writer.ts";
 
 /** A restore or promotion replays the increments after the latest backup. So many bytes call for the next backup. */
 const MAX_REPLAYED_BYTES = 512 << 20;
-const MAX_NOTED_ATTEMPTS = 64;
+const MAX_NOTED_WRITERS = 64;
 /** Limits the steps that wait for the volume or the store. */
 const LONG_STEP_MS = 10 * 60_000;
 
@@ -71,6 +71,8 @@ export class Archiver implements BackupChain, CutTiming {
   readonly #running = new Mutex();
   readonly #planner: CutPlanner;
   readonly #metadata: MetadataChanges;
+  readonly #writerId: string;
+  #attemptCount = 0;
   #chain: OpenChain | null = null;
   /** The ID of a backup whose chain cannot be continued. */
   #brokenId: string | null = null;
@@ -81,6 +83,7 @@ export class Archiver implements BackupChain, CutTiming {
     const readClock = async (nodeId: number) => (await this.#ask(nodeId, { step: "clock" })).monotonicMs;
     this.#planner = new CutPlanner({ clock: context.clock, nodeId: context.nodeId, readClock });
     this.#metadata = new MetadataChanges(context);
+    this.#writerId = context.random.uuid();
   }
 
   get firstBackupId(): string | undefined {
@@ -215,9 +218,9 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to whether all brokers were frozen at the cut. */
   async #extend(chain: OpenChain): Promise<boolean> {
-    const { clock, random } = this.context;
+    const { clock } = this.context;
     const { end } = chain;
-    const id = random.uuid();
+    const id = `${this.#writerId}.${++this.#attemptCount}`;
     const nodeIds = memberIds(this.context);
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
     const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
@@ -260,7 +263,8 @@ export class Archiver implements BackupChain, CutTiming {
     const key = incrementKey({ timeline, number });
     const maxInlineBytes = Math.floor(OBJECT_BYTES / nodeIds.length);
     const request = { step: "save", id, repository, key, maxInlineBytes };
-    const nextIds = chain.nextIds = [...chain.nextIds, id].slice(-MAX_NOTED_ATTEMPTS);
+    const ofOthers = chain.nextIds.filter((earlier) => !isAmongAttempts(earlier, [id]));
+    const nextIds = chain.nextIds = [...ofOthers, id].slice(-MAX_NOTED_WRITERS);
     const [saved, files] = await settleAll([
       settleAll(nodeIds.map((nodeId, at) => this.#ask(nodeId, { ...request, ...plan.orders[at] }))),
       this.#saveFiles(url, key, metadata),
