@@ -67,3 +67,12 @@ Deno.test("A cluster keeps its repository if a long outage of the store begins w
   await world.archive();
   await world.assertRestores(0, end);
 });
+
+Deno.test("A partition that is hung only at the moment of the cut keeps its records", async () => {
+  const { world } = await archivedWorld();
+  const end = await world.append();
+  let looks = 0;
+  Object.defineProperty(world.broker.partitions.get("t", 0), "isHung", { get: () => looks++ === 0 });
+  await world.archive();
+  await world.assertRestores(0, end);
+});

@@ -67,6 +67,7 @@ interface Cut {
   readonly isFrozen: boolean;
   /** By `logKey`. */
   readonly logs: Map<string, VisibleLog>;
+  /** Also those that were hung. */
   readonly unopened: readonly Partition[];
   readonly journals: ReadonlyMap<string, JournalChanges>;
 }
@@ -121,7 +122,7 @@ export class IncrementMember {
     for (const partition of changes.cut({ takesAll })) {
       const { openLog: log, topicId, index } = partition;
       if (log === null || partition.isHung) unopened.push(partition);
-      else logs.set(logKey(topicId, index), visibleLog(partition, log));
+      if (log !== null) logs.set(logKey(topicId, index), visibleLog(partition, log));
     }
     const journals = new Map<string, JournalChanges>();
     if (this.#openedSchemas !== undefined && this.#openedSchemas === schemaShards.owned.get(0)) {
@@ -147,6 +148,7 @@ export class IncrementMember {
       const { openLog: log, topicId, index } = partition;
       const key = logKey(topicId, index);
       if (partition.failedToOpen || partition.isHung) return void gaps.push({ key, cause: "offline" });
+      if (logs.has(key)) return;
       if (log === null) throw unavailable(`${partition.topic}/${index} is moving`);
       const { logStartOffset: startOffset, logEndOffset: endOffset } = log.report;
       logs.set(key, { ...visibleLog(partition, log), startOffset, endOffset, segmentChanges: 0 });
