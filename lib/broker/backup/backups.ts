@@ -165,9 +165,9 @@ export class Backups {
     // A time in the future comes from a clock that was wrong.
     const hasPassed = (ms: number, sinceMs: number) => Math.abs(clock.wallMs() - sinceMs) >= ms;
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
-    if (clock.monotonicMs() < this.#retryAtMs) return;
-    await this.#load().catch(postpone);
-    if (!this.#isLoaded || this.context.changes.cutGate.isClosed) return;
+    // Increments wait for the state, so no failure postpones the next try.
+    await this.#load().catch(() => {});
+    if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.context.changes.cutGate.isClosed) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) {
       this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
       // The next backup or sweep reports a failure.

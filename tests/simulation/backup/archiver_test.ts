@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { backupKey } from "../../../lib/backup/repository/repository.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { Backups } from "../../../lib/broker/backup/backups.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
 import { Journal } from "../../../lib/storage/journal/journal.ts";
@@ -74,5 +75,20 @@ Deno.test("A partition that is hung only at the moment of the cut keeps its reco
   let looks = 0;
   Object.defineProperty(world.broker.partitions.get("t", 0), "isHung", { get: () => looks++ === 0 });
   await world.archive();
+  await world.assertRestores(0, end);
+});
+
+Deno.test("Increments go on at once after a change of controller that has failed the first load", async () => {
+  const { world, world: { context, broker: { clusterId, snapshots, recovery, links } }, disk } = await archivedWorld();
+  const cluster = Object.defineProperty(context.cluster, "controllerId", { value: 0, writable: true });
+  const backups = new Backups({ ...context, clusterId, snapshots, recovery, incrementLinks: links });
+  for (const controllerId of [1, 0]) {
+    Object.assign(cluster, { controllerId: 0 });
+    backups.tick();
+    Object.assign(cluster, { controllerId });
+    await disk.settle();
+  }
+  const end = await world.append();
+  await backups.drain().catch(() => backups.drain());
   await world.assertRestores(0, end);
 });
