@@ -6,6 +6,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { Backups } from "../../../lib/broker/backup/backups.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { EMPTY_INCREMENT_REPLY } from "../../../lib/protocol/messages/snapshots.ts";
 import { Journal } from "../../../lib/storage/journal/journal.ts";
 import { StoreError } from "../../../lib/storage/remote/object_store.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
@@ -91,4 +92,18 @@ Deno.test("Increments go on at once after a change of controller that has failed
   const end = await world.append();
   await backups.drain().catch(() => backups.drain());
   await world.assertRestores(0, end);
+});
+
+Deno.test("An increment has the time at which the other brokers have cut, also if the controller is paused", async () => {
+  const { world, clock, disk, backup } = await archivedWorld();
+  Object.assign(world.context.cluster, { nodeIds: () => [0, 1], isListed: () => true });
+  const call = () => Promise.resolve({ ...EMPTY_INCREMENT_REPLY, monotonicMs: clock.monotonicMs() });
+  Object.assign(world.broker.links, { call });
+  await world.append();
+  const startMs = clock.wallMs();
+  const archiving = world.archiver.archive();
+  await disk.settle();
+  clock.advance(3000);
+  await archiving;
+  assert.equal((await world.stores.point(backup, {})).takenMs - startMs, 50);
 });

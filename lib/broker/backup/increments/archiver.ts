@@ -23,7 +23,7 @@ import { stopOnFailure } from "../../../base/lifecycle.ts";
 import { incrementStepRequest, incrementStepResponse } from "../../../protocol/messages/snapshots.ts";
 import { isLost } from "../../../storage/remote/object_store.ts";
 import { Fence, FencedError } from "../../../volume/fence.ts";
-import { memberIds, replyOfMember } from "../snapshots/members.ts";
+import { memberIds, momentOf, replyOfMember } from "../snapshots/members.ts";
 import { type SnapshotContext, unavailable } from "../snapshots/snapshot_context.ts";
 import type { ClusterMetadata, CutTiming } from "../snapshots/snapshots.ts";
 import { CutPlanner } from "./cut_planner.ts";
@@ -218,7 +218,6 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to whether all brokers were frozen at the cut. */
   async #extend(chain: OpenChain): Promise<boolean> {
-    const { clock } = this.context;
     const { end } = chain;
     const id = `${this.#writerId}.${++this.#attemptCount}`;
     const nodeIds = memberIds(this.context);
@@ -227,14 +226,13 @@ export class Archiver implements BackupChain, CutTiming {
     let takenMs = 0;
     let comparing!: Promise<MetadataChange>;
     const onCut = () => {
-      takenMs = clock.wallMs();
       comparing = this.#metadata.since(end);
       comparing.catch(() => {});
     };
-    const cuts = await this.atOneMoment(
-      nodeIds,
-      (nodeId, window) => this.#ask(nodeId, { ...request, ...window }, onCut),
-    );
+    const cuts = await this.atOneMoment(nodeIds, (nodeId, window) => {
+      if (nodeId === this.context.nodeId) takenMs = momentOf(this.context, window);
+      return this.#ask(nodeId, { ...request, ...window }, onCut);
+    });
     const metadata = await comparing;
     const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
     if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });

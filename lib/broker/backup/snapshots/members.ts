@@ -36,6 +36,11 @@ export async function cutInWindow<T>(
   return await cutting;
 }
 
+/** Returns the wall-clock ms of the moment in the leading broker's own window, or else of now. */
+export function momentOf({ clock }: SnapshotContext, window: CutWindow | undefined): number {
+  return clock.wallMs() + (window ? Math.floor(window.fromMs - clock.monotonicMs()) : 0);
+}
+
 /** Yields this broker's open journals, with their paths in a data folder. */
 export function* ownedJournals({ groups, transactions, schemaShards }: SnapshotContext): Iterable<[string, Journal]> {
   const kinds = [[GROUP_SHARDS, groups], [TRANSACTION_SHARDS, transactions], [SCHEMA_SHARDS, schemaShards]] as const;

@@ -26,7 +26,7 @@ import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/mes
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Progress } from "./jobs.ts";
-import { memberIds, replyOfMember } from "./members.ts";
+import { memberIds, momentOf, replyOfMember } from "./members.ts";
 import { type PartitionHealer, retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
@@ -195,9 +195,12 @@ export class Snapshots {
 
   /** Performs the steps `hold` and `release`. */
   async #cut(nodeIds: readonly number[], request: Omit<StepRequest, "step">, timing: CutTiming | undefined) {
-    const takenMs = this.context.clock.wallMs();
+    let takenMs = 0;
     const present = this.#selected(request.topics);
-    const hold = (nodeId: number, window?: CutWindow) => this.#ask(nodeId, { ...request, ...window, step: "hold" });
+    const hold = (nodeId: number, window?: CutWindow) => {
+      if (nodeId === this.context.nodeId) takenMs = momentOf(this.context, window);
+      return this.#ask(nodeId, { ...request, ...window, step: "hold" });
+    };
     await (timing?.atOneMoment(nodeIds, hold) ?? settleAll(nodeIds.map((nodeId) => hold(nodeId))));
     const released = await settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step: "release" })));
     const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
