@@ -1,12 +1,17 @@
 /** Increments where stores, brokers and partitions are in trouble. */
 
 import assert from "node:assert/strict";
+import { OBJECT_BYTES } from "../../../lib/backup/repository/object_writer.ts";
 import { backupKey } from "../../../lib/backup/repository/repository.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { Backups } from "../../../lib/broker/backup/backups.ts";
+import { Archiver } from "../../../lib/broker/backup/increments/archiver.ts";
+import { IncrementMember } from "../../../lib/broker/backup/increments/increment_member.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { EMPTY_INCREMENT_REPLY } from "../../../lib/protocol/messages/snapshots.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { Journal } from "../../../lib/storage/journal/journal.ts";
 import { StoreError } from "../../../lib/storage/remote/object_store.ts";
 import { SeededRandom } from "../machine/seeded_random.ts";
@@ -106,4 +111,23 @@ Deno.test("An increment has the time at which the other brokers have cut, also i
   clock.advance(3000);
   await archiving;
   assert.equal((await world.stores.point(backup, {})).takenMs - startMs, 50);
+});
+
+Deno.test("While backup.url is being changed, no increment names a part in another store", async () => {
+  const { world, world: { context, keeper }, disk } = await archivedWorld();
+  await disk.makeFolder(`other/${keeper.state!.name}`);
+  const member = new IncrementMember({ ...context, config: BrokerConfig.of({ "backup.url": "file:///other" }) });
+  const archiver = new Archiver(context, {
+    member,
+    links: context.links,
+    isKeeper: () => true,
+    state: () => keeper.state!,
+  });
+  const end = await world.append();
+  await archiver.archive().catch(() => archiver.archive());
+  const log = await world.log();
+  log.append(buildBatch({ records: [{ value: new Uint8Array(OBJECT_BYTES) }] }), 0);
+  await log.sync();
+  await assert.rejects(archiver.archive(), /backup.url differs/);
+  await world.assertRestores(0, end);
 });

@@ -256,11 +256,11 @@ export class Archiver implements BackupChain, CutTiming {
   ): Promise<void> {
     const { disk, dataFolder, stores } = this.context;
     const { url, end, end: { origin, backupId } } = chain;
-    const { name: repository, timeline } = this.options.state();
+    const { timeline } = this.options.state();
     const number = end.number + 1;
     const key = incrementKey({ timeline, number });
     const maxInlineBytes = Math.floor(OBJECT_BYTES / nodeIds.length);
-    const request = { step: "save", id, repository, key, maxInlineBytes };
+    const request = { step: "save", id, repository: url, key, maxInlineBytes };
     const ofOthers = chain.nextIds.filter((earlier) => !isAmongAttempts(earlier, [id]));
     const nextIds = chain.nextIds = [...ofOthers, id].slice(-MAX_NOTED_WRITERS);
     const [saved, files] = await settleAll([
@@ -303,7 +303,7 @@ export class Archiver implements BackupChain, CutTiming {
 
   async #saveFiles(url: string, key: string, { files }: MetadataChange) {
     const { stores, random } = this.context;
-    const writer = new PartWriter({ stores, random, url, key });
+    const writer = new PartWriter({ stores, random, url: () => url, key });
     for (const [index, { bytes }] of files.entries()) {
       for (let at = 0; at < bytes.length; at += PACK_BYTES) {
         await writer.add(EntryKind.file, index, bytes.subarray(at, at + PACK_BYTES));

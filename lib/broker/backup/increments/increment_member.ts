@@ -173,9 +173,14 @@ export class IncrementMember {
 
   async #save(cut: Cut, request: IncrementRequest): Promise<Partial<IncrementReply>> {
     const { config, stores, random } = this.context;
-    const { repository: name = "", key = "", maxInlineBytes = 0, logs = [], journals = [] } = request;
+    const { repository = "", key = "", maxInlineBytes = 0, logs = [], journals = [] } = request;
+    const name = repository.slice(repository.lastIndexOf("/") + 1);
     if (!isRepositoryName(name) || !/^increments\/[\d-]+$/.test(key)) throw new KafkaError(ErrorCode.INVALID_REQUEST);
-    const writer = new PartWriter({ stores, random, url: repositoryUrl(config, { name })!, key });
+    const url = () => {
+      if (repositoryUrl(config, { name }) === repository) return repository;
+      throw new KafkaError(ErrorCode.INVALID_CONFIG, "its backup.url differs from the controller's");
+    };
+    const writer = new PartWriter({ stores, random, url, key });
     const notes: Pick<IncrementReply, "gaps" | "laterStarts"> = { gaps: [], laterStarts: [] };
     for (let at = 0; at < logs.length; at += LOGS_PER_TURN) {
       if (at > 0) await yieldToEventLoop();

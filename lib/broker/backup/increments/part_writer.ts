@@ -11,7 +11,8 @@ const UPLOADS_AT_ONCE = 4;
 interface PartWriterOptions {
   readonly stores: Stores;
   readonly random: Random;
-  readonly url: string;
+  /** Returns the repository. Called only if a part has to be uploaded. */
+  url(): string;
   /** Of the increment. */
   readonly key: string;
 }
@@ -42,7 +43,7 @@ export class PartWriter {
     const { stores, random, url, key } = this.options;
     const bytes = this.#buffer.take();
     const part = partOf(`${key}.${random.uuid()}`, bytes);
-    const upload = stores.create(url, part.key, bytes);
+    const upload = Promise.try(() => stores.create(url(), part.key, bytes));
     upload.catch(() => {});
     this.#parts.push(part);
     this.#uploads.push(upload);
