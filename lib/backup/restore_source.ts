@@ -2,6 +2,7 @@
 
 import { CommandFailure } from "../base/command_errors.ts";
 import { errorText } from "../base/observability/logger.ts";
+import { intersection } from "../base/offset_range.ts";
 import { type BackedUpOffsets, rangeIn } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { type DetachOptions, EMPTY_IMAGE, isInTransaction, linkingFrom, writeLog } from "../storage/image/log_image.ts";
@@ -195,7 +196,7 @@ export class RestoreSource {
     const { disk, stores } = this.options;
     const holes = this.lacks.gaps
       .filter((gap) => isHole(gap) && gap.topic === name && gap.partition === index)
-      .map(({ firstOffset, endOffset }) => ({ firstOffset, endOffset: endOffset ?? Infinity }));
+      .map(({ firstOffset, endOffset, cause }) => ({ firstOffset, endOffset: endOffset ?? Infinity, cause }));
     const key = logKey(topicId, index);
     const tail = this.#tails.get(key);
     const selection = { path: partitionPath(topicId, index), startOffset: tail?.logStartOffset ?? 0, holes };
@@ -216,7 +217,8 @@ export class RestoreSource {
     const committing = this.endOfOlder(name, index) < Infinity ? new Set() : detachment.committing;
     const aborted = image.producers.filter((one) => isInTransaction(one) && !committing.has(one.producerId))
       .map(({ producerId, transactionFirstOffset }) => ({ producerId, firstOffset: transactionFirstOffset }));
-    this.ends[key] = { endOffset: image.logEndOffset, aborted };
+    const lost = intersection(holes.filter(({ cause }) => cause === "lost"), { firstOffset: 0, endOffset });
+    this.ends[key] = { endOffset: image.logEndOffset, aborted, ...lost.length > 0 && { lost } };
     return await writeLog(disk, folder, image, {
       place: linkingFrom(disk, linkPrefix(this.#tailsFolder, { topicId, index })),
       detachment: { ...detachment, committing },

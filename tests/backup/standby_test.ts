@@ -181,3 +181,17 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   await admin(`promote --data ${folder} --allow-incomplete`);
   assert.equal(await textOf(await sites.serve(folder)), "abc");
 });
+
+Deno.test("Records that the store had lost before a promotion are listed at the old site", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  const folder = await sites.standby();
+  await old.createTopic("t", { "segment.bytes": "5500000" });
+  await write(old, "t", "abcdef", 1e6);
+  await admin("backup run", old);
+  await old.stop();
+  Deno.removeSync(sites.objects(/\/data\//).find((path) => bytesOf([path]) > 4e6)!);
+  await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
+  await admin(`promote --data ${folder} --allow-incomplete`);
+  await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+});

@@ -19,6 +19,8 @@ const logEndSchema = z.object({
   endOffset: z.int(),
   /** The transactions that were open, and that the new site has aborted. */
   aborted: z.array(z.object({ producerId: z.int(), firstOffset: z.int() })),
+  /** The offsets that the store had lost. */
+  lost: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })).optional(),
 });
 /** What a restore has kept of a partition. */
 export type LogEnd = z.infer<typeof logEndSchema>;

@@ -2,6 +2,7 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { contains, intersection } from "../../base/offset_range.ts";
 import { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { idFile } from "../../cluster/topics/topic_store.ts";
 import { baseOffset, isControl, isTransactional, producerId, recordsCount } from "../../protocol/records/batch.ts";
@@ -123,7 +124,9 @@ async function forEachDiverged(
   visit: (batch: Uint8Array, isOpen: boolean) => void,
 ): Promise<void> {
   const abortedFrom = new Map(kept.aborted.map(({ producerId, firstOffset }) => [producerId, firstOffset]));
-  const startOffset = Math.max(log.logStartOffset, Math.min(kept.endOffset, ...abortedFrom.values()));
+  const lost = intersection(kept.lost ?? [], { firstOffset: log.localStartOffset, endOffset: Infinity });
+  const firstOffsets = [...kept.aborted, ...lost].map(({ firstOffset }) => firstOffset);
+  const startOffset = Math.max(log.logStartOffset, Math.min(kept.endOffset, ...firstOffsets));
   /** Whether each marker commits, by producer and in order. */
   const results = new Map<number, boolean[]>();
   await forEachBatch(log, startOffset, log.highWatermark, (batch) => {
@@ -135,7 +138,8 @@ async function forEachDiverged(
     const own = results.get(producerId(batch));
     if (isControl(batch)) return void own!.shift();
     const commits = isTransactional(batch) ? own?.at(0) : true;
-    const isKept = baseOffset(batch) < (abortedFrom.get(producerId(batch)) ?? kept.endOffset);
+    const isKept = baseOffset(batch) < (abortedFrom.get(producerId(batch)) ?? kept.endOffset) &&
+      !lost.some((range) => contains(range, baseOffset(batch)));
     if (!isKept && commits !== false) visit(batch, commits === undefined);
   });
 }
