@@ -1,6 +1,7 @@
 /** A standby, its promotion, and the way back. */
 
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { promote } from "../../lib/backup/standby/promotion.ts";
 import { systemRandom } from "../../lib/base/clock.ts";
@@ -194,4 +195,16 @@ Deno.test("Records that the store had lost before a promotion are listed at the 
   await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
   await admin(`promote --data ${folder} --allow-incomplete`);
   await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+});
+
+Deno.test("A standby reports that its cluster has begun another repository", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  const folder = await sites.standby();
+  await site.stop();
+  const moved = sites.folder();
+  cpSync(site.data, moved, { recursive: true });
+  const { url } = await admin("backup status", await sites.serve(moved));
+  await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
+  await follow(`${url} --data ${sites.folder()}`);
 });

@@ -3,17 +3,21 @@
  * any absence, it goes on with the backup that is the latest then.
  */
 
+import { basename } from "node:path";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
+import { isRepositoryName } from "../backup_state.ts";
 import { Chain } from "../increments/chain.ts";
 import { type Increment, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
 import { Mirror } from "../repository/mirror.ts";
 import { SharedProgress } from "../repository/progress.ts";
 import { backupKey, Repository, REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { withTrimmedPacks } from "../repository/trimmed_packs.ts";
-import { connectStore } from "../store_work.ts";
+import { connectStore, StoreWork } from "../store_work.ts";
 import { type KnownBlocks, MirrorUpdate } from "./mirror_update.ts";
 import {
   fenceStandby,
@@ -34,6 +38,7 @@ export class Standby {
   /** Of the segments. */
   readonly progress = new SharedProgress();
   readonly #known: KnownBlocks = new Map();
+  readonly #stores: StoreWork;
   #fence: Fence | null = null;
   /** The backup that is completely mirrored. */
   #mirroredId = "";
@@ -45,6 +50,7 @@ export class Standby {
     private readonly mirror: Mirror,
   ) {
     this.currentMs = volume.clock.monotonicMs();
+    this.#stores = new StoreWork(volume, volume.access);
   }
 
   /** @param url the repository in the standby's state */
@@ -66,6 +72,7 @@ export class Standby {
       this.#fence ??= await fenceStandby(this.volume, async () => !(await file.read()).value?.isPromoting);
       await this.#fence.check();
       await this.#catchUp(this.#fence, state);
+      await this.#refuseIfLeft(state.url);
       if (this.problem !== null) logger.info("following again");
       this.problem = null;
       this.currentMs = startMs;
@@ -101,6 +108,25 @@ export class Standby {
       if (losses.length === 0) this.pointMs = (this.#followed?.last ?? chain.backup).takenMs;
     });
     if (losses.length > 0) throw losses[0];
+  }
+
+  /** A cluster whose folder was moved or rolled back begins a new repository, and would seem idle in the former. */
+  async #refuseIfLeft(url: string): Promise<void> {
+    const store = folderOf(url);
+    const ofCluster = url.slice(0, url.lastIndexOf(".") + 1);
+    // Credentials may reach no further than the repository.
+    for (const name of await this.#stores.names(store).catch(ignoreDiskError) ?? []) {
+      const other = `${store}/${name}`;
+      if (other === url || !other.startsWith(ofCluster) || !isRepositoryName(name)) continue;
+      const latest = await this.#stores.ids(other)
+        .then((ids) => ids.length > 0 ? this.#stores.backup(other, backupKey(ids.at(-1)!)) : undefined)
+        .catch(ignoreDiskError);
+      if (latest?.ancestors?.some((one) => basename(one) === basename(url)) && latest.takenMs > this.pointMs!) {
+        throw new Error(
+          `the cluster, or a copy of its folder, has gone on in ${other}; to follow that, empty this folder`,
+        );
+      }
+    }
   }
 
   async #copyIncrements(chain: Chain): Promise<void> {
