@@ -131,7 +131,9 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       const folder = this.options.folderOf(shard);
       this.options.logger.error("failed to save coordinator state", { folder, error: errorText(error) });
     });
-    const ending = unlessHung(this.options.clock, () => this.isHung(shard), Promise.all([before, stopped])).then(
+    // An entry at a closed gate waits for good, and the last increment needs an owner for each shard.
+    const isStuck = () => this.isHung(shard) || this.options.cutGate?.isClosed === true;
+    const ending = unlessHung(this.options.clock, isStuck, Promise.all([before, stopped])).then(
       (isStopped) => {
         if (!isStopped) this.#abandoned.add(coordinator);
         if (this.#ending.get(shard) === ending) this.#ending.delete(shard);

@@ -3,12 +3,14 @@
 import assert from "node:assert/strict";
 import { OBJECT_BYTES } from "../../../lib/backup/repository/object_writer.ts";
 import { backupKey } from "../../../lib/backup/repository/repository.ts";
+import { finishesWithin } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { Backups } from "../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../lib/broker/backup/increments/archiver.ts";
 import { IncrementMember } from "../../../lib/broker/backup/increments/increment_member.ts";
 import { ownedJournals } from "../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../lib/broker/handlers/shared/topic_creation.ts";
+import { OwnedShards } from "../../../lib/broker/shards/owned_shards.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { EMPTY_INCREMENT_REPLY } from "../../../lib/protocol/messages/snapshots.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
@@ -130,4 +132,24 @@ Deno.test("While backup.url is being changed, no increment names a part in anoth
   await log.sync();
   await assert.rejects(archiver.archive(), /backup.url differs/);
   await world.assertRestores(0, end);
+});
+
+Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
+  const { world: { context, context: { changes: { cutGate } } }, clock, disk } = await archivedWorld();
+  const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
+  let opening!: Promise<Journal>;
+  const shards = new OwnedShards({ ...context, cutGate, folderOf: () => "shard" }, {
+    absent,
+    shardOf: () => 0,
+    create(options) {
+      opening = Journal.open(options);
+      return { ...absent, stop: async () => await (await opening).close() };
+    },
+  });
+  shards.lead(0, 1);
+  cutGate.close();
+  const appending = (await opening).append([{ key: Uint8Array.of(1), value: null }]);
+  const outcomes = [appending, shards.resign(0)].map((work) => finishesWithin(clock, 5000, work));
+  for (let seconds = 0; seconds < 5; seconds++) await disk.settle().then(() => clock.advance(1000));
+  assert.deepEqual(await Promise.all(outcomes), [false, true]);
 });
