@@ -1,6 +1,7 @@
 /** A standby, its promotion, and the way back. */
 
 import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { promote } from "../../lib/backup/standby/promotion.ts";
 import { systemRandom } from "../../lib/base/clock.ts";
@@ -180,4 +181,30 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   assert.deepEqual(sites.objects(/\.begun$/), []);
   await admin(`promote --data ${folder} --allow-incomplete`);
   assert.equal(await textOf(await sites.serve(folder)), "abc");
+});
+
+Deno.test("Records that the store had lost before a promotion are listed at the old site", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  const folder = await sites.standby();
+  await old.createTopic("t", { "segment.bytes": "5500000" });
+  await write(old, "t", "abcdef", 1e6);
+  await admin("backup run", old);
+  await old.stop();
+  Deno.removeSync(sites.objects(/\/data\//).find((path) => bytesOf([path]) > 4e6)!);
+  await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
+  await admin(`promote --data ${folder} --allow-incomplete`);
+  await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+});
+
+Deno.test("A standby reports that its cluster has begun another repository", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  const folder = await sites.standby();
+  await site.stop();
+  const moved = sites.folder();
+  cpSync(site.data, moved, { recursive: true });
+  const { url } = await admin("backup status", await sites.serve(moved));
+  await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
+  await follow(`${url} --data ${sites.folder()}`);
 });

@@ -10,7 +10,7 @@
 
 import type { BackupChain } from "../../../backup/backup_keeper.ts";
 import { type BackupState, repositoryUrl } from "../../../backup/backup_state.ts";
-import { attemptsFile, isOwnIncrement } from "../../../backup/increments/attempts.ts";
+import { attemptsFile, isAmongAttempts, isOwnIncrement } from "../../../backup/increments/attempts.ts";
 import { advance, type ChainEnd } from "../../../backup/increments/chain_end.ts";
 import { EntryKind, type Increment, incrementKey } from "../../../backup/increments/increment.ts";
 import { backupFolder } from "../../../backup/paths.ts";
@@ -23,7 +23,7 @@ import { stopOnFailure } from "../../../base/lifecycle.ts";
 import { incrementStepRequest, incrementStepResponse } from "../../../protocol/messages/snapshots.ts";
 import { isLost } from "../../../storage/remote/object_store.ts";
 import { Fence, FencedError } from "../../../volume/fence.ts";
-import { memberIds, replyOfMember } from "../snapshots/members.ts";
+import { memberIds, momentOf, replyOfMember } from "../snapshots/members.ts";
 import { type SnapshotContext, unavailable } from "../snapshots/snapshot_context.ts";
 import type { ClusterMetadata, CutTiming } from "../snapshots/snapshots.ts";
 import { CutPlanner } from "./cut_planner.ts";
@@ -39,7 +39,7 @@ import { PartWriter } from "./part_writer.ts";
 
 /** A restore or promotion replays the increments after the latest backup. So many bytes call for the next backup. */
 const MAX_REPLAYED_BYTES = 512 << 20;
-const MAX_NOTED_ATTEMPTS = 64;
+const MAX_NOTED_WRITERS = 64;
 /** Limits the steps that wait for the volume or the store. */
 const LONG_STEP_MS = 10 * 60_000;
 
@@ -71,6 +71,8 @@ export class Archiver implements BackupChain, CutTiming {
   readonly #running = new Mutex();
   readonly #planner: CutPlanner;
   readonly #metadata: MetadataChanges;
+  readonly #writerId: string;
+  #attemptCount = 0;
   #chain: OpenChain | null = null;
   /** The ID of a backup whose chain cannot be continued. */
   #brokenId: string | null = null;
@@ -81,6 +83,7 @@ export class Archiver implements BackupChain, CutTiming {
     const readClock = async (nodeId: number) => (await this.#ask(nodeId, { step: "clock" })).monotonicMs;
     this.#planner = new CutPlanner({ clock: context.clock, nodeId: context.nodeId, readClock });
     this.#metadata = new MetadataChanges(context);
+    this.#writerId = context.random.uuid();
   }
 
   get firstBackupId(): string | undefined {
@@ -215,25 +218,23 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to whether all brokers were frozen at the cut. */
   async #extend(chain: OpenChain): Promise<boolean> {
-    const { clock, random } = this.context;
     const { end } = chain;
-    const id = random.uuid();
+    const id = `${this.#writerId}.${++this.#attemptCount}`;
     const nodeIds = memberIds(this.context);
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
     const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
     let takenMs = 0;
     let comparing!: Promise<MetadataChange>;
     const onCut = () => {
-      takenMs = clock.wallMs();
       comparing = this.#metadata.since(end);
       comparing.catch(() => {});
     };
-    const cuts = await this.atOneMoment(
-      nodeIds,
-      (nodeId, window) => this.#ask(nodeId, { ...request, ...window }, onCut),
-    );
+    const cuts = await this.atOneMoment(nodeIds, (nodeId, window) => {
+      if (nodeId === this.context.nodeId) takenMs = momentOf(this.context, window);
+      return this.#ask(nodeId, { ...request, ...window }, onCut);
+    });
     const metadata = await comparing;
-    const plan = planIncrement(end, cuts, metadata);
+    const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
     if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });
     const leftOut = Object.keys(end.gaps);
     chain.hasSeenAll = true;
@@ -255,12 +256,13 @@ export class Archiver implements BackupChain, CutTiming {
   ): Promise<void> {
     const { disk, dataFolder, stores } = this.context;
     const { url, end, end: { origin, backupId } } = chain;
-    const { name: repository, timeline } = this.options.state();
+    const { timeline } = this.options.state();
     const number = end.number + 1;
     const key = incrementKey({ timeline, number });
     const maxInlineBytes = Math.floor(OBJECT_BYTES / nodeIds.length);
-    const request = { step: "save", id, repository, key, maxInlineBytes };
-    const nextIds = chain.nextIds = [...chain.nextIds, id].slice(-MAX_NOTED_ATTEMPTS);
+    const request = { step: "save", id, repository: url, key, maxInlineBytes };
+    const ofOthers = chain.nextIds.filter((earlier) => !isAmongAttempts(earlier, [id]));
+    const nextIds = chain.nextIds = [...ofOthers, id].slice(-MAX_NOTED_WRITERS);
     const [saved, files] = await settleAll([
       settleAll(nodeIds.map((nodeId, at) => this.#ask(nodeId, { ...request, ...plan.orders[at] }))),
       this.#saveFiles(url, key, metadata),
@@ -301,7 +303,7 @@ export class Archiver implements BackupChain, CutTiming {
 
   async #saveFiles(url: string, key: string, { files }: MetadataChange) {
     const { stores, random } = this.context;
-    const writer = new PartWriter({ stores, random, url, key });
+    const writer = new PartWriter({ stores, random, url: () => url, key });
     for (const [index, { bytes }] of files.entries()) {
       for (let at = 0; at < bytes.length; at += PACK_BYTES) {
         await writer.add(EntryKind.file, index, bytes.subarray(at, at + PACK_BYTES));
