@@ -7,7 +7,6 @@ import { WireBroker } from "../support/brokers/wire_broker.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { until } from "../support/processes/broker_process.ts";
-import { start } from "../support/processes/broker_task.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { run } from "../unit/cli/support.ts";
 
