@@ -18,7 +18,7 @@ import {
 import type { Config, SchemaBody } from "./bodies.ts";
 import { contractHashOf, guidOf, hashOf, mergedContract, withVersion } from "./contracts.ts";
 import type { SchemaSource, TextForm } from "./formats/parsed_schema.ts";
-import { type SchemaThread, TASK_MS } from "./schema_thread.ts";
+import type { SchemaThread } from "./schema_thread.ts";
 import {
   isSameSchema,
   type SchemaStore,
@@ -86,9 +86,9 @@ export class Registry {
       refuseCall("NO_VERSION", `Version ${number} not found.`);
   }
 
-  print(version: StoredVersion, form: TextForm): Promise<string> {
+  async print(version: StoredVersion, form: TextForm): Promise<string> {
     const source = this.#sourceOf(version.subject, this.store.contentOf(version.schema));
-    return this.thread.run(source.type, "print", source, form);
+    return (await this.thread.run(source.type, "print", source, form)).value;
   }
 
   /** Returns the latest version that has the submitted schema. */
@@ -305,7 +305,7 @@ export class Registry {
     const referenced = sorted.map((one) => this.#referenced(one, subject));
     const schemaType = given.schemaType || "AVRO";
     const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references });
-    const { text, hashes, recordNames } = await this.thread.run(schemaType, "examine", source, {
+    const { value: { text, hashes, recordNames } } = await this.thread.run(schemaType, "examine", source, {
       normalizes,
       maxParts: this.thread.maxParts,
     });
@@ -374,19 +374,17 @@ export class Registry {
         await nextTurn();
         continue;
       }
-      const startMs = this.clock.monotonicMs();
       const old = this.#sourceOf(subject, content);
-      const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) =>
-        (await this.thread.run(source.type, "problems", { reader, writer })).map((one) =>
-          `${one} (${level}: ${roles})`
-        );
+      const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) => {
+        const compared = await this.thread.run(source.type, "problems", { reader, writer });
+        spentMs += compared.spentMs;
+        return compared.value.map((one) => `${one} (${level}: ${roles})`);
+      };
       const problems = [
         ...level.startsWith("FORWARD") ? [] : await compare(source, old, `the new schema reads version ${version}`),
         ...level.startsWith("BACKWARD") ? [] : await compare(old, source, `version ${version} reads the new schema`),
       ];
       if (problems.length > 0 || !level.endsWith("TRANSITIVE")) return problems;
-      // A longer time is a pause of the process, or the turn of other clients.
-      spentMs += Math.min(this.clock.monotonicMs() - startMs, 2 * TASK_MS);
     }
     return [];
   }

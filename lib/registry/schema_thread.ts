@@ -1,6 +1,6 @@
 /**
  * Keeps the parsing and comparing of schemas off the event loop. Clients take turns, a task that takes too long is
- * terminated with its thread, and an idle thread ends.
+ * interrupted, and an idle thread ends.
  */
 
 import { FairMutex } from "../base/async/mutex.ts";
@@ -10,24 +10,26 @@ import { type Clock, finishesWithin, type Timer } from "../base/clock.ts";
 import { requireDescriptors } from "../volume/disk/machine.ts";
 import { refuseCall, RegistryCode, RegistryError } from "./api.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
-import { runSchemaTask, type SchemaTask, type schemaWork } from "./schema_work.ts";
+import { runSchemaTask, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
 
 const MAX_PARTS = 100_000;
 /** Even the smallest broker takes a schema of a few thousand fields. */
 const MIN_SCALE = 0.1;
-export const TASK_MS = 6000;
 /** Time is counted in ticks, so that a pause of the whole process is not blamed on a schema. */
 const TICK_MS = 250;
 const IDLE_MS = 60_000;
 
-type Work = typeof schemaWork;
+/** A task's result, and the time that it took once it had its turn. */
+interface Timed<T> {
+  readonly value: T;
+  readonly spentMs: number;
+}
 
 export class SchemaThread {
   /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
   readonly maxParts: number;
   readonly #thread: Thread<SchemaTask & { id: number }, string> | null;
   readonly #turns = new FairMutex();
-  readonly #loaded = new Set<SchemaType>();
   #idle: Timer | undefined;
   #isClosed = false;
 
@@ -43,8 +45,9 @@ export class SchemaThread {
   }
 
   /** Runs a task on schemas of `type`. @throws {RegistryError} @throws {DiskError} without descriptors for the thread */
-  run<Kind extends keyof Work>(type: SchemaType, kind: Kind, ...parameters: Parameters<Work[Kind]>) {
-    return this.#turns.run(currentClient(), () => this.#run(type, { kind, parameters })) as ReturnType<Work[Kind]>;
+  run<Kind extends keyof SchemaWork>(type: SchemaType, kind: Kind, ...parameters: Parameters<SchemaWork[Kind]>) {
+    const running = this.#turns.run(currentClient(), () => this.#run({ type, kind, parameters }));
+    return running as Promise<Timed<ReturnType<SchemaWork[Kind]>>>;
   }
 
   /** Ends the thread once its present task has finished. */
@@ -53,30 +56,38 @@ export class SchemaThread {
     void this.#turns.run("", () => this.#end());
   }
 
-  async #run(type: SchemaType, task: SchemaTask): Promise<unknown> {
-    const thread = this.#thread;
-    if (thread === null) {
+  async #run(task: SchemaTask): Promise<Timed<unknown>> {
+    const { clock } = this;
+    const startMs = clock.monotonicMs();
+    // A task that was interrupted after few ticks has met a pause, and runs again.
+    for (let tickedMs = 0; tickedMs < TASK_MS / 2;) {
+      const running = this.#call(task);
+      while (!await finishesWithin(clock, TICK_MS, running)) tickedMs += TICK_MS;
+      const value = await running;
+      if (value !== null) return { value, spentMs: Math.min(clock.monotonicMs() - startMs, tickedMs + TICK_MS) };
+      // The interruption may have left a library in any state.
+      this.#end();
+    }
+    limitReached("the bound on the time for a schema");
+    throw invalid(`checking it takes more than ${TASK_MS / 1000} s`);
+  }
+
+  async #call(task: SchemaTask): Promise<unknown> {
+    if (this.#thread === null) {
       const outcome = await runSchemaTask(task);
       return "value" in outcome ? outcome.value : Promise.reject(invalid(outcome.failure));
     }
     if (this.#isClosed) refuseCall("NO_OWNER", "the broker is stopping");
     this.#idle?.cancel();
-    this.#idle = this.clock.schedule(IDLE_MS, () => this.#end());
-    // A slow start is not the schema's fault.
-    if (!this.#loaded.has(type)) await thread.call((id) => ({ id, kind: "load", parameters: [type] }));
-    this.#loaded.add(type);
-    const running = thread.call((id) => ({ id, ...task }));
-    for (let spentMs = 0; spentMs < TASK_MS; spentMs += TICK_MS) {
-      if (await finishesWithin(this.clock, TICK_MS, running)) return await running;
+    try {
+      return await this.#thread.call((id) => ({ id, ...task }));
+    } finally {
+      this.#idle = this.clock.schedule(IDLE_MS, () => this.#end());
     }
-    this.#end();
-    limitReached("the bound on the time for a schema");
-    throw invalid(`checking it takes more than ${TASK_MS / 1000} s`);
   }
 
   #end(): void {
     this.#idle?.cancel();
-    this.#loaded.clear();
     this.#thread?.end();
   }
 }

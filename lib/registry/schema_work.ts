@@ -1,24 +1,23 @@
 /** All work on the texts of schemas, and the helper thread that does it. See `schema_thread.ts`. */
 
+import { createContext, runInContext } from "node:vm";
 import type { FromThread } from "../base/async/thread.ts";
 import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
-import { parseSchema } from "./formats/parse_schema.ts";
+import { parserOf, type SchemaParser } from "./formats/parse_schema.ts";
 import { BASE64, MAX_NAME_LENGTH, type SchemaSource, type TextForm, workLimit } from "./formats/parsed_schema.ts";
 
+export const TASK_MS = 6000;
 /** The names are stored with the schema. */
 const MAX_RECORD_NAMES = 1000;
 /** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
 const PROTOBUF_PARTS = 4;
 
-export const schemaWork = {
-  /** Loads the libraries of a format. */
-  load: (type: SchemaSource["type"]) => parseSchema({ type, text: "", imports: [] }).then(() => {}, () => {}),
-
+export const schemaWork = (parse: SchemaParser) => ({
   /** Returns the text to store, and its hash. With `normalizes`, the hash of the plain text follows. */
-  async examine(source: SchemaSource, { normalizes, maxParts }: { normalizes: boolean; maxParts: number }) {
+  examine(source: SchemaSource, { normalizes, maxParts }: { normalizes: boolean; maxParts: number }) {
     requireFewParts(source, maxParts);
-    const schema = await parseSchema(source);
+    const schema = parse(source);
     const text = schema.print(normalizes ? "normalized" : "plain");
     requireFewParts({ ...source, text }, maxParts);
     // People write the names of Protobuf types short, and serializers in full.
@@ -27,17 +26,18 @@ export const schemaWork = {
     return { text, recordNames, hashes: (normalizes ? [text, plain] : [plain]).map(hashOf) };
   },
 
-  checkAsNew: async (source: SchemaSource) => (await parseSchema(source)).checkAsNew?.(),
+  checkAsNew: (source: SchemaSource) => parse(source).checkAsNew?.(),
 
-  print: async (source: SchemaSource, form: TextForm) => (await parseSchema(source)).print(form),
+  print: (source: SchemaSource, form: TextForm) => parse(source).print(form),
 
-  async problems({ reader, writer }: Record<"reader" | "writer", SchemaSource>) {
+  problems({ reader, writer }: Record<"reader" | "writer", SchemaSource>) {
     if (reader.type !== writer.type) {
       return [`schemaType: the writer's ${writer.type} cannot be read as ${reader.type}`];
     }
-    return (await parseSchema(reader)).problemsReading(await parseSchema(writer));
+    return parse(reader).problemsReading(parse(writer));
   },
-};
+});
+export type SchemaWork = ReturnType<typeof schemaWork>;
 
 /** A part takes up to 1 KiB once it is parsed, however short its text is. @throws {SchemaError} */
 function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number): void {
@@ -49,18 +49,27 @@ function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number
 }
 
 export interface SchemaTask {
-  readonly kind: keyof typeof schemaWork;
+  readonly type: SchemaSource["type"];
+  readonly kind: keyof SchemaWork;
   readonly parameters: readonly unknown[];
 }
 
-/** Any error is blamed on the schema: libraries throw plain errors, and a long chain of types overflows the stack. */
+/**
+ * Resolves to the value null if the task was interrupted after {@link TASK_MS}. Any error is blamed on the schema:
+ * libraries throw plain errors, and a long chain of types overflows the stack.
+ */
 export async function runSchemaTask(
-  { kind, parameters }: SchemaTask,
+  { type, kind, parameters }: SchemaTask,
+  run = (work: () => unknown) => work(),
 ): Promise<{ value: unknown } | { failure: string }> {
+  const work = schemaWork(await parserOf(type))[kind];
   try {
-    return { value: await Reflect.apply(schemaWork[kind], null, parameters) };
+    return { value: run(() => Reflect.apply(work, null, parameters)) };
   } catch (error) {
-    return { failure: (error as Error).message.slice(0, 2 * MAX_NAME_LENGTH) };
+    const { code, message } = error as Error & { code?: string };
+    return code === "ERR_SCRIPT_EXECUTION_TIMEOUT"
+      ? { value: null }
+      : { failure: message.slice(0, 2 * MAX_NAME_LENGTH) };
   }
 }
 
@@ -72,8 +81,12 @@ declare const self: {
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveSchemaWork(): void {
+  // `Worker.terminate` waits for the thread's event loop, so only a script's timeout interrupts an endless pattern.
+  const context = createContext();
+  const runInTime = (work: () => unknown) =>
+    runInContext("work()", Object.assign(context, { work }), { timeout: TASK_MS });
   self.onmessage = async ({ data }) => {
-    self.postMessage({ id: data.id, ...await runSchemaTask(data) });
+    self.postMessage({ id: data.id, ...await runSchemaTask(data, runInTime) });
     collectGarbageIfGrown();
   };
   self.postMessage("ready");

@@ -13,6 +13,13 @@ async function statusWithHost(url: string, host: string): Promise<number> {
   return Number((await new Response(socket.readable).text()).split(" ")[1]);
 }
 
+/** Returns whether no thread of a process runs, or waits for a core. */
+function isIdle(pid: number): Promise<boolean> {
+  const tasks = `/proc/${pid}/task`;
+  return Array.fromAsync(Deno.readDir(tasks), ({ name }) => Deno.readTextFile(`${tasks}/${name}/stat`))
+    .then((stats) => !stats.some((stat) => stat.includes(") R ")), () => false);
+}
+
 Deno.test("An open registry needs no set-up, and withstands web pages and hostile schemas", async (t) => {
   // If this fails, the port is busy anyway.
   using _busy = await Promise.try(() => Deno.listen({ hostname: "127.0.0.1", port: 8081 })).catch(() => null);
@@ -48,6 +55,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
       broker.admin("schemas list"),
     ]);
     await rest.register("after", '"int"');
+    if (Deno.build.os === "linux") await until(() => isIdle(broker.pid()), "the comparison to stop");
   });
   assert.doesNotMatch(broker.logs(), /unexpected failure/);
 });

@@ -1,4 +1,4 @@
-import { type ParsedSchema, SchemaError, type SchemaSource } from "./parsed_schema.ts";
+import { type ParsedSchema, SchemaError, type SchemaSource, type SchemaType } from "./parsed_schema.ts";
 
 const formats = {
   AVRO: async () => (await import("./avro/avro_schema.ts")).AvroSchema,
@@ -6,8 +6,16 @@ const formats = {
   PROTOBUF: async () => (await import("./protobuf/protobuf_schema.ts")).ProtobufSchema,
 };
 
-/** Parses a schema. The libraries of its format load on first use. @throws {Error} that says what is invalid */
+export type SchemaParser = (source: SchemaSource) => ParsedSchema;
+
+/** Returns the parser of a format, whose libraries load on first use. @throws {SchemaError} */
+export async function parserOf(type: SchemaType): Promise<SchemaParser> {
+  if (!Object.hasOwn(formats, type)) throw new SchemaError(`unknown schema type ${type}`);
+  const Format = await formats[type]();
+  return (source) => new Format(source);
+}
+
+/** @throws {Error} that says what is invalid */
 export async function parseSchema(source: SchemaSource): Promise<ParsedSchema> {
-  if (!Object.hasOwn(formats, source.type)) throw new SchemaError(`unknown schema type ${source.type}`);
-  return new (await formats[source.type]())(source);
+  return (await parserOf(source.type))(source);
 }

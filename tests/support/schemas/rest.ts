@@ -32,9 +32,9 @@ export class Rest {
   }
 
   /** For a broker in this process. */
-  static of({ schemas }: { readonly schemas: Schemas }): Rest {
+  static of({ schemas }: { readonly schemas: Schemas }, clientHost = "::1"): Rest {
     return new Rest(async (call) =>
-      (await schemas.service()).call(call, { principal: ANONYMOUS_PRINCIPAL, clientHost: "::1" })
+      (await schemas.service()).call(call, { principal: ANONYMOUS_PRINCIPAL, clientHost })
     );
   }
 

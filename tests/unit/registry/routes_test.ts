@@ -5,6 +5,7 @@ import { createHash } from "node:crypto";
 import { findDamage } from "../../../lib/admin/repair.ts";
 import { yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { MAX_IMPORTS } from "../../../lib/registry/api.ts";
+import { AvroSchema } from "../../../lib/registry/formats/avro/avro_schema.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -18,6 +19,7 @@ const SECOND = record("A", { a: "int", b: ["null", "int"] });
 class Machine {
   readonly clock = new SimulatedClock();
   disk: SimulatedDisk;
+  broker!: SimulatedBroker["broker"];
   #epoch = 0;
 
   constructor(readonly random = new SeededRandom(1)) {
@@ -27,7 +29,8 @@ class Machine {
   /** Cuts the power, and starts a broker. */
   async restart(): Promise<Rest> {
     this.disk = this.disk.restart();
-    return Rest.of((await SimulatedBroker.open({ ...this, epoch: ++this.#epoch })).broker);
+    this.broker = (await SimulatedBroker.open({ ...this, epoch: ++this.#epoch })).broker;
+    return Rest.of(this.broker);
   }
 }
 
@@ -313,4 +316,22 @@ Deno.test("A lost journal is refused until its repair, which skips the IDs that 
   for (const damage of await findDamage({ ...machine, dataFolder: "data" })) await damage.repair();
   await rest.is("GET /subjects", []);
   assert.equal(await (await machine.restart()).register("s", SECOND), 1_000_001);
+});
+
+Deno.test("Comparisons may take 30 s, without the turns of other clients", async () => {
+  const machine = new Machine();
+  const rest = await machine.restart();
+  const addVersion = (doc: number) => rest.register("s", { ...FIRST, doc: `${doc}` });
+  for (let count = 0; count < 121; count++) await addVersion(count);
+  await rest.ok("PUT /config/s", { compatibility: "BACKWARD_TRANSITIVE" });
+  const { problemsReading } = AvroSchema.prototype;
+  using _restore = { [Symbol.dispose]: () => void (AvroSchema.prototype.problemsReading = problemsReading) };
+  AvroSchema.prototype.problemsReading = () => {
+    machine.clock.advance(249);
+    return [];
+  };
+  const check = ["POST /compatibility/subjects/s/versions", submitted(FIRST)] as const;
+  await Promise.all([rest, Rest.of(machine.broker, "::2")].map((one) => one.ok(...check)));
+  await addVersion(121);
+  await rest.refuses(42201, ...check, /more than 30 s/);
 });
