@@ -120,3 +120,24 @@ Deno.test("Avro data keeps its digits, takes defaults, and is refused with the f
   assert.throws(() => again('{"id":1}'), /A\.price: .*nothing/);
   assert.throws(() => again('{"id":1,"price":1,"nose":1}'), /A\.nose/);
 });
+
+Deno.test("Values inside a schema cannot multiply its size", async () => {
+  const compare = async (reader: object, value: unknown) =>
+    (await parsed("JSON", reader)).problemsReading(await parsed("JSON", { const: value }));
+  const quoting = (count: number) => ({ a: { const: "x".repeat(1e6) }, anyOf: Array(count).fill({ $ref: "#/a" }) });
+  await compare(quoting(16), 1);
+  await assert.rejects(compare(quoting(17), 1), /const or enum/);
+  const doubling = { type: "array", anyOf: Array(2).fill({ items: { $ref: "#" } }) };
+  await assert.rejects(compare(doubling, JSON.parse(`${"[".repeat(30)}1${"]".repeat(30)}`)), /const or enum/);
+
+  const fields = Array.from({ length: 1000 }, (_, at) => `repeated O f${at} = ${at + 2};`).join("");
+  const withOption = (value: string) =>
+    parsed(
+      "PROTOBUF",
+      `import "google/protobuf/descriptor.proto"; message O { repeated int32 n = 1; ${fields} }
+      extend google.protobuf.FileOptions { optional O o = 5000; } option (o) = { ${value} };`,
+    );
+  for (const value of ["n: 0 ".repeat(16_000), "f0 {} ".repeat(1000)]) (await withOption(value)).print("plain");
+  await assert.rejects(async () => (await withOption("n: 0 ".repeat(16_400))).print("plain"), /32768 bytes/);
+  await assert.rejects(withOption("f0 {} ".repeat(1050)), /fields in an option/);
+});

@@ -5,7 +5,7 @@
 
 import { type Schema, validate } from "@cfworker/json-schema";
 import { excerpt, isObject, type JsonObject } from "../json_text.ts";
-import { nameLimit, SchemaError } from "../parsed_schema.ts";
+import { nameLimit, SchemaError, workLimit } from "../parsed_schema.ts";
 
 const NUMBERS = [
   ...["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minLength", "maxLength"],
@@ -35,6 +35,9 @@ export const NOTHING: Constraints = { not: ANYTHING };
 
 /** How many subschemas may apply to one value, counting each way to them. */
 const MAX_APPLIED = 10_000;
+/** The estimated memory of the validator's errors for one value, and of one error without the texts that it quotes. */
+const MAX_ERROR_BYTES = 16 << 20;
+const ERROR_BYTES = 256;
 const ROOT_URI = "schema://registry/";
 
 /** A schema file. `draft` is 4, 6, 7, 2019 or 2020. */
@@ -50,6 +53,34 @@ export function violationOf(constraints: Constraints, value: unknown): string | 
   if (valid) return null;
   const { instanceLocation, keyword, error } = errors.at(-1)!;
   return `${instanceLocation}: ${keyword === "not" ? "not allowed" : error}`;
+}
+
+/** Like {@link violationOf}, for a value from a schema. @throws {SchemaError} if that could take too much memory */
+export function accepts(constraints: Constraints, value: unknown): boolean {
+  countErrorBytes(constraints, value, workLimit("bytes are needed to check a const or enum", MAX_ERROR_BYTES));
+  return violationOf(constraints, value) === null;
+}
+
+const errorBytes = new WeakMap<Constraints, number>();
+
+/** The validator keeps the errors of all branches, and has no limit. This visits all subschemas that it might. */
+function countErrorBytes(node: Constraints, value: unknown, spend: (bytes: number) => void): void {
+  if (!errorBytes.has(node)) {
+    const count = Object.keys(node).length + (node.required?.length ?? 0);
+    errorBytes.set(node, ERROR_BYTES * count + JSON.stringify([node.enum, node.type, node.required]).length);
+  }
+  spend(errorBytes.get(node)!);
+  for (const one of appliedWith(node)) countErrorBytes(one, value, spend);
+  for (const [key, item] of typeof value === "object" ? Object.entries(value ?? {}) : []) {
+    const children = Array.isArray(value)
+      ? [node.prefixItems?.[Number(key)] ?? node.items, node.contains, node.unevaluatedItems]
+      : [node.properties?.[key] ?? node.additionalProperties, node.propertyNames, node.unevaluatedProperties]
+        .concat(Object.values(node.patternProperties ?? {}));
+    for (const child of children) {
+      spend(ERROR_BYTES + encodeURI(key).length);
+      if (child) countErrorBytes(child, item, spend);
+    }
+  }
 }
 
 /** @throws {SchemaError} for a reference that leads nowhere, or in a circle */

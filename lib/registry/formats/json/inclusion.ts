@@ -8,7 +8,7 @@
 
 import { below, Comparison, type Problem, problem } from "../comparison.ts";
 import { excerpt } from "../json_text.ts";
-import { ANYTHING, type Constraints, NOTHING, violationOf } from "./constraints.ts";
+import { accepts, ANYTHING, type Constraints, NOTHING } from "./constraints.ts";
 
 type Writer = readonly Constraints[];
 
@@ -38,7 +38,7 @@ export class Inclusion {
     if (types.length === 0 || [ANYTHING, ...writer].some((one) => this.#isSame(reader, one))) return;
     const values = valuesOf(writer);
     if (values) {
-      for (const value of values) if (violationOf(reader, value)) yield problem(`the reader refuses ${excerpt(value)}`);
+      for (const value of values) if (!accepts(reader, value)) yield problem(`the reader refuses ${excerpt(value)}`);
       return;
     }
     const splitsByType = types.length > 1 && (reader.anyOf ?? reader.oneOf ?? reader.enum);
@@ -204,7 +204,7 @@ function typesOf(writer: Writer): string[] {
 function valuesOf(writer: Writer): unknown[] | undefined {
   const isFinite = typesOf(writer).every((type) => type === "null" || type === "boolean");
   const listed = writer.find((one) => one.enum)?.enum ?? (isFinite ? [null, true, false] : undefined);
-  return listed?.filter((value) => writer.every((one) => violationOf(one, value) === null));
+  return listed?.filter((value) => writer.every((one) => accepts(one, value)));
 }
 
 function isEmpty(writer: Writer): boolean {

@@ -11,7 +11,7 @@ import {
 } from "@bufbuild/protobuf";
 import { fromText } from "@bufbuild/protobuf/txtpb";
 import * as wkt from "@bufbuild/protobuf/wkt";
-import { BASE64, nameLimit, SchemaError, type SchemaSource } from "../parsed_schema.ts";
+import { BASE64, nameLimit, SchemaError, type SchemaSource, workLimit } from "../parsed_schema.ts";
 import { checkPart, defaultValueOf } from "./checks.ts";
 import { type Declaration, declarationsOf, optionsSchemaOf, parentOf, type Part } from "./declarations.ts";
 import { FieldType, parseProto, type ProtoFile, type WrittenOption } from "./parser.ts";
@@ -26,6 +26,8 @@ export class Linker {
   readonly #begun = new Set<string>();
   readonly #limited = nameLimit();
   readonly #symbols = new Map<string, Declaration & { readonly file: string }>();
+  /** The most fields that any message has. */
+  #mostFields = 0;
 
   constructor(private readonly imports: SchemaSource["imports"]) {}
 
@@ -61,6 +63,7 @@ export class Linker {
       const isSharedPackage = former && "package" in former && part === proto;
       if (former && !isSharedPackage) throw new SchemaError(`${fullName.slice(1)} is defined twice`);
       this.#symbols.set(fullName, { fullName, part, file: proto.name });
+      if ("field" in part) this.#mostFields = Math.max(this.#mostFields, part.field.length);
     }
     this.#files.set(proto.name, proto);
   }
@@ -138,7 +141,10 @@ export class Linker {
         part.defaultValue = defaultValueOf(part, this.#symbols.get(part.typeName)?.part, value);
       } else {
         const schema = optionsSchemaOf(part);
-        const option = fromText(schema, `${keys.join(" { ")}: ${value}${" }".repeat(keys.length - 1)}`, { registry });
+        const text = `${keys.join(" { ")}: ${value}${" }".repeat(keys.length - 1)}`;
+        // The library gives even an empty message all its fields.
+        workLimit("fields in an option")(text.split(/[{<]/).length * this.#mostFields);
+        const option = fromText(schema, text, { registry });
         Object.assign(part, {
           options: mergeFromBinary(schema, part.options ?? create(schema), toBinary(schema, option)),
         });

@@ -3,17 +3,21 @@
  * messages, including those that maps and groups imply.
  */
 
-import { create, type Registry } from "@bufbuild/protobuf";
+import { create, type Registry, toBinary } from "@bufbuild/protobuf";
 import { toText } from "@bufbuild/protobuf/txtpb";
+import { BinaryReader } from "@bufbuild/protobuf/wire";
 import * as wkt from "@bufbuild/protobuf/wkt";
 import { MAX_EXPANDED_LENGTH, type TextForm, workLimit } from "../parsed_schema.ts";
 import { optionsSchemaOf, type Part } from "./declarations.ts";
+import { countFields } from "./field_count.ts";
 import { FieldLabel, FieldType, jsonNameOf, MAX_FIELD_NUMBER, type ProtoFile } from "./parser.ts";
 
 type Field = wkt.FieldDescriptorProto;
 
 /** Deeper blocks are not indented further, which would multiply the size of a file. */
 const MAX_INDENTS = 12;
+/** As text, each byte of a list in an option may become a line with the name of the list. */
+const MAX_OPTION_BYTES = 32 << 10;
 
 export function printProto(file: ProtoFile, registry: Registry, form: TextForm): string {
   return new Printer(file, registry, form).print();
@@ -187,10 +191,19 @@ class Printer {
     this.#gap();
   }
 
+  #optionsText(part: Part): string {
+    if (!part.options) return "";
+    const { registry } = this;
+    const schema = optionsSchemaOf(part);
+    const bytes = toBinary(schema, part.options);
+    workLimit(`bytes in the options of ${part.name}`, MAX_OPTION_BYTES)(bytes.length);
+    countFields(schema, new BinaryReader(bytes), registry, workLimit("fields in an option"));
+    return toText(schema, part.options, { registry }).trim();
+  }
+
   /** Returns each option as `NAME = VALUE`. The text format has a line for each value, and indents those inside messages. */
   #options(part: Part): string[] {
-    const text = part.options ? toText(optionsSchemaOf(part), part.options, { registry: this.registry }).trim() : "";
-    const interpreted = text.split(/\n(?=[\w[])/).filter(Boolean).map((option) =>
+    const interpreted = this.#optionsText(part).split(/\n(?=[\w[])/).filter(Boolean).map((option) =>
       option.replace(/^\[(.*?)\]/, "($1)").replace(":", " =").replace(/(?<=\{)\n *|\n *(?=\})/g, " ").replace(
         /\n */g,
         ", ",
