@@ -294,12 +294,10 @@ export class SchemaStore {
   }
 }
 
-/** Durably leaves out the next IDs of all contexts, in a journal that no store has loaded yet. @throws {KafkaError} */
-export function skipIds(journal: Journal, count: number): Promise<void> {
+/** Returns the entry that leaves out the next IDs of all contexts, for a journal that no store has loaded yet. */
+export function entrySkippingIds(journal: Pick<Journal, "get">, count: number): JournalEntry {
   const former = journal.get(repairsEntry.encode({}, null).key);
-  return journal.append([
-    repairsEntry.encode({}, { count: count + (former ? repairsEntry.decode(former)!.value.count : 0) }),
-  ]);
+  return repairsEntry.encode({}, { count: count + (former ? repairsEntry.decode(former)!.value.count : 0) });
 }
 
 export function isSameSchema(a: Identity, b: Identity): boolean {

@@ -5,7 +5,6 @@
 
 import { Mutex } from "../../base/async/mutex.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
-import { stopOnFailure } from "../../base/lifecycle.ts";
 import { SCHEMA_ID_JUMP } from "../../cluster/membership/generation_file.ts";
 import { hasSchemaJournal } from "../../cluster/membership/shard_layout.ts";
 import { Journal, type JournalOptions } from "../../storage/journal/journal.ts";
@@ -55,19 +54,16 @@ export class SchemaShard {
       const { disk, folder } = options;
       if (!await hasSchemaJournal(disk, this.dataFolder) && !creates) return;
       await makeDurableFolder(disk, folderOf(folder));
-      const { skipIds } = await import("../../registry/store.ts");
-      let wasRepaired = false;
-      const onRepaired = (path: string) => {
-        wasRepaired = true;
-        options.onRepaired?.(path);
-      };
-      const journal = await Journal.open({ ...options, onRepaired }).catch((error) => {
+      const { entrySkippingIds } = await import("../../registry/store.ts");
+      const journal = await Journal.open({
+        ...options,
+        // The lost entries may have held IDs that were handed out.
+        entryAfterLoss: (salvaged) => entrySkippingIds(salvaged, SCHEMA_ID_JUMP),
+      }).catch((error) => {
         // A new epoch also interrupts transactions, so it is requested only where nothing else helps.
         if (error instanceof KafkaError && error.code === ErrorCode.NOT_COORDINATOR) options.onFailure?.();
         throw error;
       });
-      // The damaged files may have held IDs that were handed out.
-      if (wasRepaired) await stopOnFailure({ stop: () => journal.close() }, () => skipIds(journal, SCHEMA_ID_JUMP));
       this.journal = journal;
       this.lostFiles?.delete(folder);
     });

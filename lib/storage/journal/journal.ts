@@ -68,6 +68,8 @@ interface OwnerOptions extends JournalLocation {
   readonly cutGate?: CutGate | undefined;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
+  /** Returns an entry that becomes durable together with a state that has lost entries. */
+  entryAfterLoss?(salvaged: Pick<Journal, "get">): JournalEntry;
   /** Called when a takeover finds that entries are lost. */
   onLost?(): unknown;
   /** Called when nothing more can be read or written under this epoch. */
@@ -173,6 +175,8 @@ export class Journal {
         options.onLost?.();
         throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${damaged.at(-1)} is damaged: ${repairAdviceAt(folder)}`);
       }
+      const added = consent && options.entryAfterLoss?.(live);
+      if (added) live.apply({ ...added, offset: live.feed.endOffset, timestamp: NO_TIMESTAMP });
       const sequence = found.highest?.epoch === epoch ? found.highest.sequence + 1 : 1;
       const log = await createJournalFiles(writer, options, sequence, await snapshotOf(live.snapshot(), epoch));
       await removeObsoleteFiles(writer, options, sequence);

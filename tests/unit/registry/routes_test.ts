@@ -307,15 +307,22 @@ Deno.test("An answered ID survives a power failure at any point", async () => {
   }
 });
 
-Deno.test("A lost journal is refused until its repair, which skips the IDs that it may have held", async () => {
-  const machine = new Machine();
-  await (await machine.restart()).register("s", FIRST);
-  const rest = await machine.restart();
-  await machine.disk.remove("data/__cluster/schemas", { recursive: true });
-  await rest.refuses(50001, "GET /subjects");
-  for (const damage of await findDamage({ ...machine, dataFolder: "data" })) await damage.repair();
-  await rest.is("GET /subjects", []);
-  assert.equal(await (await machine.restart()).register("s", SECOND), 1_000_001);
+Deno.test("A lost journal is refused until its repair, which skips its IDs despite a power failure", async () => {
+  for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
+    const machine = new Machine(new SeededRandom(calls));
+    await (await machine.restart()).register("s", FIRST);
+    const rest = await machine.restart();
+    const { disk } = machine;
+    await disk.remove("data/__cluster/schemas", { recursive: true });
+    await rest.refuses(50001, "GET /subjects");
+    for (const damage of await findDamage({ ...machine, dataFolder: "data" })) await damage.repair();
+    disk.crashAfter(disk.operations + calls);
+    let isOpen = false;
+    rest.call("GET /subjects").catch(() => {}).then(() => isOpen = true);
+    while (!disk.crashed && !isOpen) await yieldToEventLoop();
+    hasCrashed = disk.crashed;
+    assert.equal(await (await machine.restart()).register("s", SECOND), 1_000_001, `after ${calls} calls`);
+  }
 });
 
 Deno.test("Comparisons may take 30 s, without the turns of other clients", async () => {
