@@ -127,6 +127,14 @@ Deno.test("Values inside a schema cannot multiply its size", async () => {
   const quoting = (count: number) => ({ a: { const: "x".repeat(1e6) }, anyOf: Array(count).fill({ $ref: "#/a" }) });
   await compare(quoting(16), 1);
   await assert.rejects(compare(quoting(17), 1), /const or enum/);
+  await compare({ pattern: "a".repeat(500) }, "a");
+  const pattern = "a".repeat(501);
+  await assert.rejects(compare({ pattern }, "a"), /500 characters/);
+  await assertVerdicts("JSON", [[{ pattern, minLength: 1 }, { pattern }]]);
+  await assert.rejects(
+    assertVerdicts("JSON", [[open({ a: {} }), { patternProperties: { [pattern]: {} } }]]),
+    /500 char/,
+  );
   const doubling = { type: "array", anyOf: Array(2).fill({ items: { $ref: "#" } }) };
   await assert.rejects(compare(doubling, JSON.parse(`${"[".repeat(30)}1${"]".repeat(30)}`)), /const or enum/);
 

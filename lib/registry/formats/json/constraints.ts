@@ -38,6 +38,8 @@ const MAX_APPLIED = 10_000;
 /** The estimated memory of the validator's errors for one value, and of one error without the texts that it quotes. */
 const MAX_ERROR_BYTES = 16 << 20;
 const ERROR_BYTES = 256;
+/** No timeout interrupts the compilation of a pattern, which can take 200 KiB for each character. */
+const MAX_PATTERN_LENGTH = 500;
 const ROOT_URI = "schema://registry/";
 
 /** A schema file. `draft` is 4, 6, 7, 2019 or 2020. */
@@ -61,17 +63,24 @@ export function accepts(constraints: Constraints, value: unknown): boolean {
   return violationOf(constraints, value) === null;
 }
 
+/** Returns a pattern that a comparison is about to run. @throws {SchemaError} if the pattern is too long */
+export function runnable(pattern: string): string {
+  workLimit("characters in a pattern that the comparison must run", MAX_PATTERN_LENGTH)(pattern.length);
+  return pattern;
+}
+
 const errorBytes = new WeakMap<Constraints, number>();
 
 /** The validator keeps the errors of all branches, and has no limit. This visits all subschemas that it might. */
 function countErrorBytes(node: Constraints, value: unknown, spend: (bytes: number) => void): void {
   if (!errorBytes.has(node)) {
+    [node.pattern ?? "", ...Object.keys(node.patternProperties ?? {})].forEach(runnable);
     const count = Object.keys(node).length + (node.required?.length ?? 0);
     errorBytes.set(node, ERROR_BYTES * count + JSON.stringify([node.enum, node.type, node.required]).length);
   }
   spend(errorBytes.get(node)!);
   for (const one of appliedWith(node)) countErrorBytes(one, value, spend);
-  for (const [key, item] of typeof value === "object" ? Object.entries(value ?? {}) : []) {
+  for (const [key, item] of entriesOf(value)) {
     const children = Array.isArray(value)
       ? [node.prefixItems?.[Number(key)] ?? node.items, node.contains, node.unevaluatedItems]
       : [node.properties?.[key] ?? node.additionalProperties, node.propertyNames, node.unevaluatedProperties]
@@ -123,7 +132,7 @@ class Graph {
     for (const key of SINGLES) if (json[key] !== undefined) node[key] = this.nodeOf(json[key]);
     for (const key of LISTS) if (Array.isArray(json[key])) node[key] = json[key].map((one) => this.nodeOf(one));
     for (const key of MAPS) {
-      for (const [name, one] of Object.entries(json[key] ?? {})) (node[key] ??= Object.create(null))[name] = child(one);
+      for (const [name, one] of entriesOf(json[key])) (node[key] ??= Object.create(null))[name] = child(one);
     }
     if (json.type) node.type = [json.type].flat().map(String).sort();
     if (Array.isArray(json.enum)) node.enum = json.enum;
@@ -131,7 +140,7 @@ class Graph {
     if (typeof json.pattern === "string") node.pattern = json.pattern;
     if (json.uniqueItems) node.uniqueItems = true;
     if (json.const !== undefined) (node.allOf ??= []).push({ enum: [json.const] });
-    for (const [name, names] of Object.entries(json.dependentRequired ?? {})) {
+    for (const [name, names] of entriesOf(json.dependentRequired)) {
       (node.allOf ??= []).push({ dependentSchemas: Object.assign(Object.create(null), { [name]: child(names) }) });
     }
     for (const reference of [json.$ref, json.$recursiveRef, json.$dynamicRef]) {
@@ -174,6 +183,11 @@ class Graph {
     if (target !== undefined) return target;
     throw new SchemaError(`$ref ${excerpt(reference)} is neither in the schema nor among its references`);
   }
+}
+
+/** `Object.entries` would list the characters of a text. */
+function entriesOf(json: unknown): [string, unknown][] {
+  return typeof json === "object" ? Object.entries(json ?? {}) : [];
 }
 
 function inLatestDraft(given: JsonObject, draft: number): JsonObject {

@@ -8,7 +8,7 @@
 
 import { below, Comparison, type Problem, problem } from "../comparison.ts";
 import { excerpt } from "../json_text.ts";
-import { accepts, ANYTHING, type Constraints, NOTHING } from "./constraints.ts";
+import { accepts, ANYTHING, type Constraints, NOTHING, runnable } from "./constraints.ts";
 
 type Writer = readonly Constraints[];
 
@@ -214,7 +214,7 @@ function isEmpty(writer: Writer): boolean {
 /** Returns all constraints on the value of a property. */
 function propertyOf(writer: Writer, name: string): Constraints[] {
   return writer.flatMap(({ properties, patternProperties = {}, additionalProperties = ANYTHING }) => {
-    const matching = Object.keys(patternProperties).filter((pattern) => new RegExp(pattern, "u").test(name));
+    const matching = Object.keys(patternProperties).filter((pattern) => new RegExp(runnable(pattern), "u").test(name));
     const own = matching.map((pattern) => patternProperties[pattern]).concat(properties?.[name] ?? []);
     return own.length > 0 ? own : [additionalProperties];
   });
