@@ -130,3 +130,22 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
     await until(() => [first, ...brokers].some((one) => line.test(one.logs())), `${line}`);
   }
 });
+
+Deno.test("A container's registry stays off a network on which clients need certificates", async () => {
+  await using stack = new AsyncDisposableStack();
+  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  await admin(`certificates create ${folder}`);
+  const settings = {
+    "ssl.keystore.location": `${folder}/broker.pem`,
+    "ssl.truststore.location": `${folder}/ca.crt`,
+    "ssl.client.auth": "required",
+    "sasl.enabled.mechanisms": "SCRAM-SHA-512",
+  };
+  const urlWith = async (...more: string[]) => {
+    const flags = ["--node-id=0", "--container", `--listen=SSL=0.0.0.0:${freePort()}`, ...more];
+    await using broker = await startServed({ settings, flags });
+    return broker.registryUrl;
+  };
+  assert.equal(await urlWith(), "");
+  assert.match(await urlWith(`--listen=SASL_PLAINTEXT=127.0.0.1:${freePort()}`), /127\.0\.0\.1/);
+});

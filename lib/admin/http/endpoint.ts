@@ -23,7 +23,7 @@ export interface EndpointOptions {
   readonly logger: Logger;
   /** If null, the endpoint takes `defaultAddress`, or a free port if that is busy. */
   readonly address: HttpAddress | null;
-  readonly defaultAddress: HttpAddress;
+  defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
   /** @param loginListeners the listeners whose ways of logging in the endpoint accepts */
   load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
   /** Returns the JSON for an unexpected failure. */
@@ -54,7 +54,7 @@ export function startEndpoint(options: EndpointOptions): RunningEndpoint | null 
 
 function listen(options: EndpointOptions, loginListeners: readonly ListenerSecurity[]): RunningEndpoint {
   const { name, broker, logger, address } = options;
-  const { hostname, port: wantedPort } = address ?? options.defaultAddress;
+  const { hostname, port: wantedPort } = address ?? options.defaultAddress(loginListeners);
   const isLocal = isLoopback(hostname);
   const tls = isLocal ? undefined : broker.authentication.tlsOf(loginListeners.find(({ hasTls }) => hasTls)?.name);
   let answerer: Promise<Answerer> | undefined;

@@ -13,15 +13,19 @@ export function startRegistry(
   logger: Logger,
 ): RunningEndpoint | null {
   if (registry === null) return null;
-  const hosts = broker.listeners.map(({ host }) => host);
-  const hostname = registry.isContainer ? hosts.find(isWildcard) ?? hosts[0] : "127.0.0.1";
   return startEndpoint({
     name: "the schema registry",
     broker,
     config,
     logger,
     address: registry.address,
-    defaultAddress: { hostname: hostname || "0.0.0.0", port: REGISTRY_PORT },
+    defaultAddress(loginListeners) {
+      // A password must not open the registry on a network whose listeners need a certificate.
+      const hosts = broker.listeners.filter(({ name }) => loginListeners.some((one) => one.name === name))
+        .map(({ host }) => host || "0.0.0.0");
+      const shared = hosts.find(isWildcard) ?? hosts[0];
+      return { hostname: registry.isContainer && shared ? shared : "127.0.0.1", port: REGISTRY_PORT };
+    },
     async load(loginListeners) {
       const { RegistryGateway } = await import("./gateway.ts");
       return new RegistryGateway(broker, await broker.schemas.service(), registry, loginListeners);

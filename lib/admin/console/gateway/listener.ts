@@ -12,7 +12,7 @@ export function startConsole(broker: RunningBroker, settings: HostSettings, logg
     config,
     logger,
     address: own.address,
-    defaultAddress: DEFAULT_ADDRESS,
+    defaultAddress: () => DEFAULT_ADDRESS,
     load: async (loginListeners) =>
       new (await import("./gateway.ts")).Gateway(broker, { ...settings, ...own }, loginListeners),
     failureOf: (error) => ({ error }),
