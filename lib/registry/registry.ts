@@ -34,11 +34,15 @@ const MAX_INT32 = 2 ** 31 - 1;
 /** Bounds the comparisons with all earlier versions. */
 const COMPARISONS_MS = 30_000;
 
+/** Throws unless the caller may read a subject. References lead to subjects that the call does not name. */
+type RequireVisible = (subject: string) => void;
+
 /** A schema that a client has sent for a subject. */
 export interface Submission {
   readonly subject: string;
   readonly body: SchemaBody;
   readonly normalizes: boolean;
+  readonly requireVisible: RequireVisible;
 }
 
 /** A submission that has been parsed. */
@@ -86,8 +90,8 @@ export class Registry {
       refuseCall("NO_VERSION", `Version ${number} not found.`);
   }
 
-  async print(version: StoredVersion, form: TextForm): Promise<string> {
-    const source = this.#sourceOf(version.subject, this.store.contentOf(version.schema));
+  async print(version: StoredVersion, form: TextForm, requireVisible: RequireVisible): Promise<string> {
+    const source = this.#sourceOf(version.subject, this.store.contentOf(version.schema), requireVisible);
     return (await this.thread.run(source.type, "print", source, form)).value;
   }
 
@@ -107,7 +111,7 @@ export class Registry {
     const versions = number === undefined || (number === LATEST && live.length === 0)
       ? live
       : [pick(live, number) ?? refuseCall("NO_VERSION", `Version ${number} not found.`)];
-    return await this.#problems(subject, await this.#examine(submission), this.#contractOf(submission), versions);
+    return await this.#problems(submission, await this.#examine(submission), this.#contractOf(submission), versions);
   }
 
   /** Returns the version that has the schema, and adds that version if there is none. */
@@ -125,7 +129,7 @@ export class Registry {
       this.#requireMode(subject, "READWRITE");
       const number = this.#nextVersion(subject);
       if (wanted > 0 && wanted !== number) refuseCall("INVALID_SCHEMA", `version: the next version is ${number}`);
-      const problems = await this.#problems(subject, candidate, contract, live);
+      const problems = await this.#problems(submission, candidate, contract, live);
       if (problems.length > 0) {
         refuseCall(
           "INCOMPATIBLE",
@@ -292,7 +296,7 @@ export class Registry {
     };
   }
 
-  async #examine({ subject, body, normalizes: isAsked }: Submission): Promise<Candidate> {
+  async #examine({ subject, body, normalizes: isAsked, requireVisible }: Submission): Promise<Candidate> {
     const normalizes = isAsked || this.configOf(subject).normalize === true;
     // New metadata or rules may come without the schema.
     const given = body.schema?.trim() ? body : (body.metadata ?? body.ruleSet) && this.#latestContent(subject);
@@ -304,14 +308,14 @@ export class Registry {
     const sorted = references.toSorted((a, b) => a.name < b.name ? -1 : 1);
     const referenced = sorted.map((one) => this.#referenced(one, subject));
     const schemaType = given.schemaType || "AVRO";
-    const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references });
+    const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references }, requireVisible);
     const { value: { text, hashes, recordNames } } = await this.thread.run(schemaType, "examine", source, {
       normalizes,
       maxParts: this.thread.maxParts,
     });
     const content = { schemaType, ...references.length > 0 && { references }, schema: text };
     // The reprinted text must be within the limits too.
-    this.#sourceOf(subject, content);
+    this.#sourceOf(subject, content, requireVisible);
     const textHashes = hashes.map((hash) =>
       hashOf([schemaType, hash, sorted, referenced.map((one) => one.schema.textHash)])
     );
@@ -327,7 +331,7 @@ export class Registry {
       );
   }
 
-  #sourceOf(subject: string, root: SchemaContent): SchemaSource {
+  #sourceOf(subject: string, root: SchemaContent, requireVisible: RequireVisible): SchemaSource {
     const imports: { name: string; text: string }[] = [];
     const seen = new Set<string>();
     let length = root.schema.length;
@@ -343,6 +347,7 @@ export class Registry {
         if (seen.has(key)) continue;
         seen.add(key);
         const version = this.#referenced(reference, referrer);
+        requireVisible(version.subject);
         const text = this.store.contentText(version.schema);
         const content: SchemaContent = JSON.parse(text);
         length += text.length;
@@ -356,7 +361,7 @@ export class Registry {
 
   /** Returns the problems with the latest of `versions` that has any, as far back as the subject's level looks. */
   async #problems(
-    subject: string,
+    { subject, requireVisible }: Submission,
     { source }: Candidate,
     contract: Contract,
     versions: readonly StoredVersion[],
@@ -374,7 +379,7 @@ export class Registry {
         await nextTurn();
         continue;
       }
-      const old = this.#sourceOf(subject, content);
+      const old = this.#sourceOf(subject, content, requireVisible);
       const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) => {
         const compared = await this.thread.run(source.type, "problems", { reader, writer });
         spentMs += compared.spentMs;

@@ -119,10 +119,9 @@ export class RestCall {
   submission(operation: AclOperation): Submission {
     const subject = this.subject(operation);
     const body = parseBody.schema(this.request.body);
-    for (const reference of body.references ?? []) {
-      this.require("Describe", referencedSubject(reference.subject, subject));
-    }
-    return { subject, body, normalizes: this.flag("normalize") };
+    const requireVisible = (one: string) => this.require("Describe", one);
+    for (const reference of body.references ?? []) requireVisible(referencedSubject(reference.subject, subject));
+    return { subject, body, normalizes: this.flag("normalize"), requireVisible };
   }
 
   /** Returns a test for the parameter `subjectPrefix` and the caller's rights. */
@@ -143,7 +142,8 @@ export class RestCall {
       return versionJson(version, registry.store.contentText(version.schema));
     }
     const content = registry.store.contentOf(version.schema);
-    return registry.print(version, form).then((schema) => versionJson(version, JSON.stringify({ ...content, schema })));
+    return registry.print(version, form, (one) => this.require("Describe", one))
+      .then((schema) => versionJson(version, JSON.stringify({ ...content, schema })));
   }
 
   /** Returns as JSON the page that `offset` and `limit` select from the items of all sources. Lets other work run. */

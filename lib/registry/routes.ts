@@ -82,7 +82,8 @@ const resources: Readonly<Record<string, Resource>> = {
   "subjects/*/versions/*/schema": { GET: (call) => schemaText(call, call.version()) },
   "subjects/*/versions/*/referencedby": {
     GET(call) {
-      const referrers = call.registry.store.referrersOf(call.version(true)).filter((one) => call.lists(one));
+      const referrers = call.registry.store.referrersOf(call.version(true))
+        .filter((one) => call.lists(one) && call.sees(one.subject));
       return distinct(call, referrers.map(({ schema }) => schema.id));
     },
   },

@@ -123,6 +123,15 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
     for (const more of [{ id: 9 }, { references: [{ name: "Salary", subject: "salaries-value", version: 1 }] }]) {
       await alice.refuses(40301, "POST /subjects/orders-value/versions", submitted('"Salary"', more));
     }
+    // A visible subject does not reveal the subjects that it refers to, or that refer to it.
+    const using = (subject: string) => ({ references: [{ name: subject, subject, version: 1 }] });
+    await root.register("prices-key", ["Salary"], using("salaries-value"));
+    await root.register("salaries-key", ["Price"], using("prices-value"));
+    await alice.is("GET /subjects/prices-value/versions/1/referencedby", []);
+    await alice.refuses(40301, "GET /subjects/prices-key/versions/1?format=resolved");
+    await alice.refuses(40301, "POST /compatibility/subjects/prices-key/versions", submitted(record("Salary")));
+    await alice.refuses(40301, "POST /subjects/orders/versions", submitted('"Salary"', using("prices-key")));
+    for (const query of ["", "?permanent=true"]) await root.ok(`DELETE /subjects/prices-key${query}`);
   }
   for (
     const line of [/schema registered.*User:alice.*orders-value/, /access denied.*User:alice.*SchemaRegistry.*salaries/]
