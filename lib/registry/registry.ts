@@ -232,7 +232,7 @@ export class Registry {
   /** An import keeps the text byte for byte, and can be repeated. */
   async #import(submission: Submission, id: number) {
     const { subject, body: { schema, metadata, ruleSet, guid, version: wanted = 0 } } = submission;
-    const candidate = await this.#examine(submission);
+    const candidate = await this.#examine(submission, true);
     const present = this.store.versionsOf(subject)
       .findLast((one) => wanted > 0 ? one.version === wanted : one.schema.id === id && !one.isDeleted);
     if (present?.schema.id === id && matching([present], candidate, [submission.body])) {
@@ -296,8 +296,12 @@ export class Registry {
     };
   }
 
-  async #examine({ subject, body, normalizes: isAsked, requireVisible }: Submission): Promise<Candidate> {
-    const normalizes = isAsked || this.configOf(subject).normalize === true;
+  async #examine(
+    { subject, body, normalizes: isAsked, requireVisible }: Submission,
+    isImport = false,
+  ): Promise<Candidate> {
+    // An imported text stays as it is, so its identity must not depend on the config of a subject.
+    const normalizes = !isImport && (isAsked || this.configOf(subject).normalize === true);
     // New metadata or rules may come without the schema.
     const given = body.schema?.trim() ? body : (body.metadata ?? body.ruleSet) && this.#latestContent(subject);
     if (!given?.schema) refuseCall("INVALID_SCHEMA", "Invalid schema: the schema is empty");

@@ -191,6 +191,17 @@ registryTest("Only IMPORT takes IDs, and keeps the text; READONLY changes nothin
   }
 });
 
+registryTest("An import takes the names of older Avro, and an ID again under normalize", async (rest) => {
+  const legacy = { ...record("my-server.Value", { "a b": "int" }), z: 1, a: 2 };
+  await rest.refuses(42201, "POST /subjects/s/versions", submitted(legacy), /"my-server" is not a valid name/);
+  await rest.ok("PUT /mode", { mode: "IMPORT" });
+  await rest.register("s", legacy, { id: 7 });
+  await rest.ok("PUT /config", { normalize: true });
+  await rest.register("t", legacy, { id: 7 });
+  await rest.ok("DELETE /mode");
+  assert.equal(await rest.register("s", legacy), 7);
+});
+
 registryTest("A context has its own IDs, references and config", async (rest) => {
   await rest.register("s", '"int"');
   await rest.ok("PUT /config/:.c:", { compatibility: "NONE" });

@@ -1,6 +1,6 @@
 import { problemTexts } from "../comparison.ts";
 import { parseJson } from "../json_text.ts";
-import type { ParsedSchema, SchemaSource, TextForm } from "../parsed_schema.ts";
+import { type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
 import { decodeAvro } from "./decoder.ts";
 import { AvroEncoder } from "./encoder.ts";
 import { printAvro } from "./printer.ts";
@@ -28,6 +28,7 @@ export class AvroSchema implements ParsedSchema {
   }
 
   checkAsNew(): void {
+    if (this.#parser.nameProblem) throw new SchemaError(this.#parser.nameProblem);
     const encoder = new AvroEncoder(true);
     for (const [fullName, record] of this.#parser.named) {
       if (record.kind !== "record" || this.#imported.has(fullName)) continue;

@@ -60,8 +60,9 @@ export function decodeAvro(root: AvroType, bytes: Uint8Array): string {
   }
 
   function quoted(name: string): string {
-    spend(Math.floor(name.length / CHARACTERS_PER_ITEM));
-    return `"${name}"`;
+    const text = JSON.stringify(name);
+    spend(Math.floor(text.length / CHARACTERS_PER_ITEM));
+    return text;
   }
 
   const string = () => JSON.stringify(take(Number(long())).toString());

@@ -45,12 +45,15 @@ export function splitName(fullName: string): { namespace: string; name: string }
 export class AvroParser {
   /** By full name. A name that is used before its definition has a type that is filled in later. */
   readonly named = new Map<string, AvroType>();
+  /** Why the last schema has an invalid name, or null. Older versions of Avro allowed more, and registries keep such schemas. */
+  nameProblem: string | null = null;
   /** Where each name that still lacks a definition was used. */
   readonly #undefined = new Map<string, string>();
   readonly #limited = nameLimit();
 
   /** @throws {SchemaError} */
   parse(text: string): AvroType {
+    this.nameProblem = null;
     const type = this.#type(parseJson(text), "", "the schema");
     for (const [name, where] of this.#undefined) fail(where, `the type ${name} is not defined`);
     return type;
@@ -75,6 +78,13 @@ export class AvroParser {
       default:
         return this.#reference(json.type, namespace, where);
     }
+  }
+
+  #name(name: unknown, where: string): string {
+    const reason = () => `${excerpt(name)} is not a valid name`;
+    if (typeof name !== "string" || name.length > MAX_NAME_LENGTH) fail(where, reason());
+    if (!NAME.test(name)) this.nameProblem ??= `${where}: ${reason()}`;
+    return name;
   }
 
   #qualified(name: string, namespace: string): string {
@@ -105,7 +115,7 @@ export class AvroParser {
   #define(json: JsonObject, outer: string, where: string): AvroType {
     if (typeof json.name !== "string") fail(where, `a ${json.type} needs a name`);
     const fullName = this.#qualified(json.name, typeof json.namespace === "string" ? json.namespace : outer);
-    for (const part of fullName.split(".")) checkedName(part, where);
+    for (const part of fullName.split(".")) this.#name(part, where);
     if (PRIMITIVES.some((kind) => kind === fullName)) fail(where, `${fullName} is the name of a primitive type`);
     const type = this.named.get(fullName) ?? this.#declare(fullName, where);
     const isFirst = this.#undefined.delete(fullName);
@@ -123,7 +133,7 @@ export class AvroParser {
       return { kind: "fixed", size: Number(json.size) } as const;
     }
     if (json.type === "enum") {
-      const symbols = textsIn(json.symbols, where).map((symbol) => checkedName(symbol, where));
+      const symbols = textsIn(json.symbols, where).map((symbol) => this.#name(symbol, where));
       requireDistinct(symbols, where);
       if (typeof json.default === "string" && !symbols.includes(json.default)) {
         fail(where, `the default ${excerpt(json.default)} is not a symbol`);
@@ -132,7 +142,7 @@ export class AvroParser {
     }
     if (!Array.isArray(json.fields) || !json.fields.every(isObject)) fail(where, "a record needs a list of fields");
     const fields = json.fields.map((field) => {
-      const name = checkedName(field.name, where);
+      const name = this.#name(field.name, where);
       const path = `${where}.${name}`;
       if (!/^"(ascending|descending|ignore)"$/i.test(excerpt(field.order ?? "ignore"))) fail(path, "unknown order");
       const aliases = textsIn(field.aliases ?? [], path);
@@ -147,11 +157,6 @@ export class AvroParser {
 function outline(type: AvroType): string {
   const { fullName: _, ...content } = type as AvroType & Named;
   return JSON.stringify(content, (key, value) => key === "json" ? undefined : value.fullName ?? value);
-}
-
-function checkedName(name: unknown, where: string): string {
-  const isValid = typeof name === "string" && name.length <= MAX_NAME_LENGTH && NAME.test(name);
-  return isValid ? name : fail(where, `${excerpt(name)} is not a valid name`);
 }
 
 function textsIn(list: unknown, where: string): string[] {
