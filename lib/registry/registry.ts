@@ -279,7 +279,8 @@ export class Registry {
     if (known && !isSameSchema(known, identity)) {
       refuseCall("NOT_PERMITTED", `ID ${known.id} belongs to another schema`);
     }
-    if (known) return known;
+    const uses = referenced.map(versionKey);
+    if (known) return { ...known, uses };
     // The same text means another schema if its references do, and MD5 collisions can be made.
     const guids = given.guid
       ? [given.guid.toLowerCase()]
@@ -291,7 +292,7 @@ export class Registry {
       context,
       id: given.id ?? store.nextId(context),
       guid,
-      uses: referenced.map(versionKey),
+      uses,
       versions: [],
     };
   }

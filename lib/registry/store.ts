@@ -11,7 +11,7 @@
 import { Buffer } from "node:buffer";
 import { currentClient, limitReached, NO_CLIENT } from "../base/client.ts";
 import { yieldToEventLoop } from "../base/clock.ts";
-import { type MemoryPool, MemoryReservation } from "../base/memory_budget.ts";
+import { MemoryPool, MemoryReservation } from "../base/memory_budget.ts";
 import { array, bool, bytes, int32, int64, string } from "../protocol/schema.ts";
 import { entryType } from "../storage/journal/entry_type.ts";
 import type { Journal, JournalEntry } from "../storage/journal/journal.ts";
@@ -57,8 +57,8 @@ export interface StoredSchema extends Identity {
   readonly context: string;
   readonly id: number;
   readonly guid: string;
-  /** The {@link versionKey} of each reference. */
-  readonly uses: readonly string[];
+  /** The {@link versionKey} of each reference. Erased with the content. */
+  uses: readonly string[];
   /** Empty if all were deleted permanently. */
   readonly versions: StoredVersion[];
 }
@@ -88,10 +88,13 @@ export class SchemaStore {
   readonly #byId = new Index<number, StoredSchema>();
   readonly #byGuid = new Index<string, StoredSchema>();
   readonly #byText = new Index<string, StoredSchema>();
-  readonly #byUse = new Index<string, StoredSchema>();
+  readonly #byUse = new Map<string, Set<StoredSchema>>();
   readonly #settings = new Map<string, ScopeSettings>();
   readonly #counters = new Map<string, number>();
-  readonly #memory: MemoryReservation;
+  /** The registry's part of the pool, of which no client gets all. */
+  readonly #part: MemoryPool;
+  /** The same bytes, in the pool and in that part. */
+  readonly #reservations: readonly MemoryReservation[];
   #subjects: readonly string[] = [];
   #skippedByRepairs = 0;
 
@@ -101,7 +104,8 @@ export class SchemaStore {
     private readonly pool: MemoryPool,
     private readonly skippedByRestores = 0,
   ) {
-    this.#memory = new MemoryReservation(pool);
+    this.#part = new MemoryPool(PART_OF_POOL * pool.limitBytes);
+    this.#reservations = [pool, this.#part].map((one) => new MemoryReservation(one));
   }
 
   /** Builds the indexes. */
@@ -121,12 +125,12 @@ export class SchemaStore {
       if (++count % ENTRIES_PER_TURN === 0) await yieldToEventLoop();
     }
     this.#subjects = [...this.#bySubject.keys()].sort();
-    this.#memory.resize(total, NO_CLIENT);
+    for (const one of this.#reservations) one.resize(total, NO_CLIENT);
   }
 
   /** Gives the memory back to the pool. */
   release(): void {
-    this.#memory.release();
+    for (const one of this.#reservations) one.release();
   }
 
   /** All subjects in order, also soft-deleted subjects. Later changes do not show in the result. */
@@ -156,7 +160,7 @@ export class SchemaStore {
 
   /** Returns the versions that refer to a version. */
   referrersOf(version: StoredVersion): StoredVersion[] {
-    return this.#byUse.of(versionKey(version)).flatMap(({ versions }) => versions);
+    return [...this.#byUse.get(versionKey(version)) ?? []].flatMap(({ versions }) => versions);
   }
 
   settingsOf(scope: string): ScopeSettings {
@@ -215,9 +219,13 @@ export class SchemaStore {
     );
     await this.#append([
       ...versions.map((one) => versionEntry.encode(one, null)),
-      ...Array.from(unused, (one) => schemaEntry.encode(one, { ...one, recordNames: [], content: new Uint8Array() })),
+      ...Array.from(
+        unused,
+        (one) => schemaEntry.encode(one, { ...one, uses: [], recordNames: [], content: new Uint8Array() }),
+      ),
     ]);
     for (const one of versions) one.schema.versions.splice(one.schema.versions.indexOf(one), 1);
+    for (const schema of unused) this.#setUses(schema, []);
     const left = this.versionsOf(subject).filter((one) => !removed.has(one));
     if (left.length > 0) return void this.#bySubject.set(subject, left);
     this.#bySubject.delete(subject);
@@ -245,13 +253,14 @@ export class SchemaStore {
   async #append(entries: readonly JournalEntry[]): Promise<void> {
     const { pool, journal } = this;
     const growth = entries.reduce((sum, entry) => sum + sizeOf(entry) - sizeOf(journal!.get(entry.key)), 0);
-    const isFull = growth > 0 && this.#memory.bytes + growth > PART_OF_POOL * pool.limitBytes;
+    const part = this.#part;
+    const isFull = growth > Math.max(0, Math.min(part.roomFor(currentClient()), part.limitBytes - part.usedBytes));
     if (isFull) limitReached("client.memory.max.bytes");
     if (isFull || !pool.admits(currentClient(), growth)) {
       refuseCall("NOT_PERMITTED", "the registry is full: delete schemas permanently, or raise client.memory.max.bytes");
     }
     await journal!.append(entries);
-    if (journal!.failure === null) this.#memory.resize(this.#memory.bytes + growth);
+    if (journal!.failure === null) this.#reservations.forEach((one) => one.resize(one.bytes + growth));
   }
 
   #loadEntry(entry: JournalEntry): void {
@@ -271,12 +280,22 @@ export class SchemaStore {
     { guid, textHash, contractHash, uses }: Identity & Pick<StoredSchema, "guid" | "uses">,
   ): void {
     // An import may bring back an erased schema.
-    if (this.schemaAt(context, id)) return;
-    const schema = { context, id, guid, textHash, contractHash, uses, versions: [] };
+    const erased = this.schemaAt(context, id);
+    if (erased) return this.#setUses(erased, uses);
+    const schema = { context, id, guid, textHash, contractHash, uses: [], versions: [] };
     this.#byId.add(id, schema);
     this.#byGuid.add(guid, schema);
     this.#byText.add(textHash, schema);
-    for (const key of uses) this.#byUse.add(key, schema);
+    this.#setUses(schema, uses);
+  }
+
+  #setUses(schema: StoredSchema, uses: readonly string[]): void {
+    for (const key of schema.uses) {
+      const users = this.#byUse.get(key);
+      if (users?.delete(schema) && users.size === 0) this.#byUse.delete(key);
+    }
+    schema.uses = uses;
+    for (const key of uses) this.#byUse.set(key, (this.#byUse.get(key) ?? new Set<StoredSchema>()).add(schema));
   }
 
   #indexVersion(

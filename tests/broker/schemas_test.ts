@@ -129,9 +129,24 @@ Deno.test("A topic with schema validation takes only records that name a schema 
 Deno.test("A full registry refuses schemas until some are deleted", async () => {
   await using wire = await WireBroker.start({ "client.memory.max.bytes": 16 << 20 });
   const rest = Rest.of(wire.broker);
-  const large = (name: string) => ({ ...record(name), doc: "x".repeat(1_000_000) });
+  const large = (name: string) => ({ ...record(name), doc: "x".repeat(900_000) });
   for (const name of "ABCD") await rest.register(name, large(name));
   await rest.refuses(42205, "POST /subjects/E/versions", submitted(large("E")), /client\.memory\.max\.bytes/);
   for (const query of ["", "?permanent=true"]) await rest.ok(`DELETE /subjects/A${query}`);
   await rest.register("E", large("E"));
+});
+
+Deno.test("No client fills the registry for the others, or for good", async () => {
+  await using wire = await WireBroker.start({ "client.memory.max.bytes": 16 << 20 });
+  const [greedy, modest] = ["::1", "::2"].map((host) => Rest.of(wire.broker, host));
+  const subject = "x".repeat(1000);
+  await greedy.register(subject, '"int"');
+  const references = Array.from({ length: 100 }, (_, at) => ({ name: `${at}`, subject, version: 1 }));
+  const add = async (rest: Rest, note: number) =>
+    (await rest.call("POST /subjects/s/versions", submitted({ type: "int", note }, { references }))).status === 200;
+  let count = 0;
+  while (await add(greedy, count)) count++;
+  assert.ok(await add(modest, count));
+  for (const query of ["", "?permanent=true"]) await modest.ok(`DELETE /subjects/s${query}`);
+  while (--count > 0) assert.ok(await add(greedy, count));
 });

@@ -169,6 +169,7 @@ registryTest("Deletion is soft and then permanent, spares what is referenced, an
   await rest.refuses(42205, "POST /subjects/v/versions", submitted('"long"', { id: 4 }), /another schema/);
   await rest.register("v", user, { id: 4, ...uses("A", "s", 2) });
   await rest.is("GET /schemas/ids/4/schema", user);
+  await rest.is("GET /subjects/s/versions/2/referencedby", [4]);
 });
 
 registryTest("Only IMPORT takes IDs, and keeps the text; READONLY changes nothing", async (rest) => {
