@@ -243,10 +243,12 @@ function subjectHasSchema(call: RestCall): boolean {
   call.require("ClusterAction");
   const { registry: { store }, request: { segments: [, id] } } = call;
   const wanted = call.subject("Describe");
+  const { context } = splitSubject(wanted);
   return store.schemasWith(/^\d+$/.test(id) ? Number(id) : id).some((schema) => {
-    const subjects = wanted.endsWith("*")
-      ? store.recordNamesOf(schema).map((name) => wanted.slice(0, -1) + name)
-      : [wanted];
-    return schema.versions.some(({ subject, isDeleted }) => !isDeleted && subjects.includes(subject));
+    if (schema.context !== context) return false;
+    const subjects = new Set(
+      wanted.endsWith("*") ? store.recordNamesOf(schema).map((name) => wanted.slice(0, -1) + name) : [wanted],
+    );
+    return schema.versions.some(({ subject, isDeleted }) => !isDeleted && subjects.has(subject));
   });
 }

@@ -86,6 +86,8 @@ export class SchemaStore {
   /** Each subject's versions, oldest first. */
   readonly #bySubject = new Index<string, StoredVersion>();
   readonly #byId = new Index<number, StoredSchema>();
+  /** Each context starts at ID 1, so searching `#byId` would make loading quadratic. */
+  readonly #byContext = new Map<string, Map<number, StoredSchema>>();
   readonly #byGuid = new Index<string, StoredSchema>();
   readonly #byText = new Index<string, StoredSchema>();
   readonly #byUse = new Map<string, Set<StoredSchema>>();
@@ -149,7 +151,7 @@ export class SchemaStore {
   }
 
   schemaAt(context: string, id: number): StoredSchema | undefined {
-    return this.#byId.of(id).find((one) => one.context === context);
+    return this.#byContext.get(context)?.get(id);
   }
 
   /** Returns the schema of this identity, if that has a version. */
@@ -284,6 +286,7 @@ export class SchemaStore {
     if (erased) return this.#setUses(erased, uses);
     const schema = { context, id, guid, textHash, contractHash, uses: [], versions: [] };
     this.#byId.add(id, schema);
+    this.#byContext.set(context, (this.#byContext.get(context) ?? new Map()).set(id, schema));
     this.#byGuid.add(guid, schema);
     this.#byText.add(textHash, schema);
     this.#setUses(schema, uses);
