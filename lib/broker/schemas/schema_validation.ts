@@ -18,6 +18,8 @@ import type { BatchThread } from "../partitions/batch_thread.ts";
 import type { SchemaService } from "./schema_service.ts";
 
 const CONFIRM_MS = 5000;
+/** An acceptance that no batch has used for this long no longer counts: the version may have been deleted. */
+const EXPIRY_MS = 30_000;
 const MAX_ACCEPTED = 20_000;
 
 type Verdict = RefusedRecords | null;
@@ -61,11 +63,14 @@ export class SchemaValidation {
 
   #isAccepted(subject: string, id: SchemaId): boolean {
     const accepted = this.#accepted.get(`${subject} ${id}`);
-    if (accepted && this.clock.monotonicMs() - accepted.askedMs > CONFIRM_MS) {
+    if (accepted === undefined) return false;
+    const ageMs = this.clock.monotonicMs() - accepted.askedMs;
+    if (ageMs > EXPIRY_MS) return false;
+    if (ageMs > CONFIRM_MS) {
       accepted.askedMs = Infinity;
       void this.#ask(subject, id).finally(() => accepted.askedMs = this.clock.monotonicMs());
     }
-    return accepted !== undefined;
+    return true;
   }
 
   /** Resolves to null if the registry cannot tell. */

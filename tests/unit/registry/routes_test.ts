@@ -4,8 +4,11 @@ import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
 import { findDamage } from "../../../lib/admin/repair.ts";
 import { yieldToEventLoop } from "../../../lib/base/clock.ts";
+import type { Topic } from "../../../lib/cluster/topics/topic_registry.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { MAX_IMPORTS } from "../../../lib/registry/api.ts";
 import { AvroSchema } from "../../../lib/registry/formats/avro/avro_schema.ts";
+import { withSchemaId } from "../../../lib/registry/schema_ids.ts";
 import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
 import { SimulatedClock } from "../../simulation/machine/simulated_clock.ts";
 import { SimulatedDisk } from "../../simulation/machine/simulated_disk.ts";
@@ -353,4 +356,23 @@ Deno.test("Comparisons may take 30 s, without the turns of other clients", async
   await Promise.all([rest, Rest.of(machine.broker, "::2")].map((one) => one.ok(...check)));
   await addVersion(121);
   await rest.refuses(42201, ...check, /more than 30 s/);
+});
+
+Deno.test("Validation trusts an acceptance for 30 s, also on an idle topic", async () => {
+  const machine = new Machine();
+  const rest = await machine.restart();
+  const settings = {
+    "confluent.value.schema.validation": true,
+    "confluent.value.subject.name.strategy": "TopicNameStrategy",
+    "confluent.schema.validation.context.name": "default",
+  };
+  for (const [name, idleMs, isAccepted] of [["a", 30_000, true], ["b", 30_001, false]] as const) {
+    const value = withSchemaId(await rest.register(`${name}-value`, '"null"'), new Uint8Array());
+    const refusal = () =>
+      machine.broker.schemas.refusalOf({ name, settings } as Topic, buildBatch({ records: [{ value }] }));
+    assert.equal(await refusal(), null);
+    await rest.ok(`DELETE /subjects/${name}-value`);
+    machine.clock.advance(idleMs);
+    assert.equal(await refusal() === null, isAccepted);
+  }
 });
