@@ -17,6 +17,12 @@ function commandsOf({ broker }: WireBroker) {
     startCommand(`127.0.0.1:${broker.listeners[0].port}`, line, [submitted(input).schema]);
 }
 
+function endpointOf({ broker }: WireBroker) {
+  const registry = { address: { hostname: "127.0.0.1", port: 0 }, hosts: [], isContainer: false };
+  const { url, stop } = startRegistry(broker, { config: BrokerConfig.of(), registry }, silentLogger)!;
+  return { url, [Symbol.asyncDispose]: stop };
+}
+
 Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce and consume speak JSON", async () => {
   await using wire = await WireBroker.start();
   const kaas = commandsOf(wire);
@@ -62,9 +68,8 @@ Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce 
 Deno.test("kaas schemas import copies IDs, references, deletions and configs, and can be repeated", async () => {
   await using source = await WireBroker.start();
   await using target = await WireBroker.start();
-  const registry = { address: { hostname: "127.0.0.1", port: 0 }, hosts: [], isContainer: false };
-  const { url, stop } = startRegistry(source.broker, { config: BrokerConfig.of(), registry }, silentLogger)!;
-  await using _endpoint = { [Symbol.asyncDispose]: stop };
+  await using endpoint = endpointOf(source);
+  const { url } = endpoint;
   const [from, to] = [source, target].map(({ broker }) => Rest.of(broker));
   const kaas = commandsOf(target);
   await from.register("z", record("Z"), { metadata: { properties: { owner: "me" } } });
@@ -149,4 +154,25 @@ Deno.test("No client fills the registry for the others, or for good", async () =
   assert.ok(await add(modest, count));
   for (const query of ["", "?permanent=true"]) await modest.ok(`DELETE /subjects/s${query}`);
   while (--count > 0) assert.ok(await add(greedy, count));
+});
+
+Deno.test("A client without memory for a call, its body or its response gets 429, and others go on", async () => {
+  await using wire = await WireBroker.start();
+  await using endpoint = endpointOf(wire);
+  const rest = Rest.at(endpoint.url);
+  const other = Rest.of(wire.broker);
+  const pool = wire.broker.memory.console;
+  await other.register("s", { ...record("A"), doc: "x".repeat(100_000) });
+  const leave = (bytes: number) => pool.charge("127.0.0.1", Math.floor(pool.roomFor("127.0.0.1") - bytes));
+  leave(50_000);
+  await rest.register("t", '"int"');
+  await rest.refuses(429, "GET /schemas/ids/1", undefined, /responses/);
+  leave(0);
+  await rest.refuses(429, "GET /subjects", undefined, /calls/);
+  // A refused body may end its connection.
+  using client = Deno.createHttpClient({});
+  await Rest.at(endpoint.url, {}, client).refuses(429, "POST /subjects/t", submitted('"int"'), /requests/);
+  await other.ok("GET /schemas/ids/1");
+  leave(1_000_000);
+  await rest.ok("GET /schemas/ids/1");
 });
