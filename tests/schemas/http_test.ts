@@ -14,10 +14,9 @@ async function statusWithHost(url: string, host: string): Promise<number> {
 }
 
 /** Returns whether no thread of a process runs, or waits for a core. */
-function isIdle(pid: number): Promise<boolean> {
-  const tasks = `/proc/${pid}/task`;
-  return Array.fromAsync(Deno.readDir(tasks), ({ name }) => Deno.readTextFile(`${tasks}/${name}/stat`))
-    .then((stats) => !stats.some((stat) => stat.includes(") R ")), () => false);
+async function isIdle(pid: number): Promise<boolean> {
+  const { success, stdout } = await new Deno.Command("sh", { args: ["-c", `cat /proc/${pid}/task/*/stat`] }).output();
+  return success && !new TextDecoder().decode(stdout).includes(") R ");
 }
 
 Deno.test("An open registry needs no set-up, and withstands web pages and hostile schemas", async (t) => {
