@@ -90,6 +90,24 @@ Deno.test("kaas schemas import copies IDs, references, deletions and configs, an
   await to.is("GET /schemas/ids/4/schema?subject=b", "long");
 });
 
+Deno.test("kaas schemas import goes on after a schema that it cannot parse, and then fails", async () => {
+  const answers: Record<string, unknown> = {
+    "/subjects": ["a"],
+    "/subjects/a/versions": [1, 2],
+    "/subjects/a/versions/1": submitted({ $ref: "https://a.example/" }, { schemaType: "JSON", version: 1, id: 1 }),
+    "/subjects/a/versions/2": submitted('"int"', { version: 2, id: 2 }),
+  };
+  await using source = Deno.serve(
+    { hostname: "127.0.0.1", port: 0, onListen() {} },
+    ({ url }) => Response.json(answers[new URL(url).pathname] ?? {}),
+  );
+  await using target = await WireBroker.start();
+  const { code, err } = await commandsOf(target)(`schemas import http://127.0.0.1:${source.addr.port}`).ended;
+  assert.equal(code, 1);
+  assert.match(err, /version 1 of a \(ID 1\): .*\$ref/);
+  await Rest.of(target.broker).is("GET /schemas/ids/2/schema", "int");
+});
+
 Deno.test("A topic with schema validation takes only records that name a schema of its subject", async () => {
   await using wire = await WireBroker.start();
   const rest = Rest.of(wire.broker);

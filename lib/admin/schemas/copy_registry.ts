@@ -15,7 +15,11 @@ interface CopyOptions {
   readonly context?: string | undefined;
 }
 
-/** Resolves to the counts when all is durable. @throws {CommandFailure} @throws {RegistryError} */
+/**
+ * Resolves to the counts when all is durable.
+ * @throws {CommandFailure} for invalid schemas only at the end, so that they keep no others from being copied
+ * @throws {RegistryError}
+ */
 export async function copyRegistry(
   { from, to, context = "" }: CopyOptions,
 ): Promise<{ subjects: number; versions: number }> {
@@ -24,7 +28,11 @@ export async function copyRegistry(
   const versions = afterTheirReferences(
     (await mapLimited(subjects, SUBJECTS_AT_ONCE, (one) => versionsOf(from, one))).flat(),
   );
-  for (const version of versions) await importVersion(to, { ...version, subject: targetOf(version.subject) });
+  const problems: string[] = [];
+  for (const version of versions) {
+    const problem = await importVersion(to, { ...version, subject: targetOf(version.subject) });
+    if (problem !== null) problems.push(problem);
+  }
   for (const { subject, version } of versions.filter(({ deleted }) => deleted).reverse()) {
     await to.call("DELETE", restPath`/subjects/${targetOf(subject)}/versions/${version}`).catch(ignoreMissing);
   }
@@ -37,6 +45,9 @@ export async function copyRegistry(
         compatibility: config.compatibilityLevel,
       });
     }
+  }
+  if (problems.length > 0) {
+    throw new CommandFailure(`imported all but these, whose IDs new schemas may get: ${problems.join("; ")}`);
   }
   return { subjects: subjects.length, versions: versions.length };
 }
@@ -66,20 +77,24 @@ function afterTheirReferences(versions: readonly RegisteredSchema[]): Registered
   return ordered;
 }
 
-/** The subject is in import mode only meanwhile. That mode is not put back: an interrupted run has left it. */
-async function importVersion(registry: RegistryClient, version: RegisteredSchema): Promise<void> {
+/**
+ * Resolves to why the schema is invalid, or null. The subject is in import mode only meanwhile. That mode is not put
+ * back: an interrupted run has left it.
+ */
+async function importVersion(registry: RegistryClient, version: RegisteredSchema): Promise<string | null> {
   const modePath = restPath`/mode/${version.subject}?force=true`;
   const former = await registry.call<{ mode: string }>("GET", modePath).catch(ignoreMissing);
   await registry.call("PUT", modePath, { mode: "IMPORT" });
   try {
     await registry.call("POST", restPath`/subjects/${version.subject}/versions`, version);
+    return null;
   } catch (error) {
     if (!(error instanceof RegistryError)) throw error;
+    const problem = `version ${version.version} of ${version.subject} (ID ${version.id}): ${error.message}`;
+    if (error.code === RegistryCode.INVALID_SCHEMA) return problem;
     const isTaken = error.code === RegistryCode.NOT_PERMITTED && error.message.includes("another schema");
     const advice = isTaken ? "; --context NAME keeps the imported IDs apart" : "";
-    throw new CommandFailure(
-      `cannot import version ${version.version} of ${version.subject}: ${error.message}${advice}`,
-    );
+    throw new CommandFailure(`cannot import ${problem}${advice}`);
   } finally {
     await (former && former.mode !== "IMPORT"
       ? registry.call("PUT", modePath, former)
