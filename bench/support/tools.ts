@@ -1,14 +1,5 @@
 /** Access to the programs in `bench/tools/`, and small helpers for measuring. */
 
-import os, pathlib, sys
-for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
-    if any(part == sys.argv[2] or part.startswith(sys.argv[2] + "-") for part in path.parts):
-        file = os.open(path, os.O_RDONLY)
-        os.fdatasync(file)
-        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
-        os.close(file)
-        print(path)
-`;
 import { kafkaLauncher } from "../../tests/support/processes/broker_process.ts";
 import { KAFKA_TOOLS, requireTools } from "../../tests/support/processes/required_tools.ts";
 
@@ -87,6 +78,15 @@ export async function touchMemory(folder: string, wantedBytes = TOUCHED_BYTES): 
 
 /** Both brokers keep a topic's files in folders whose paths hold its name. */
 const DROP_PAGES = `
+import os, pathlib, sys
+for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
+    if any(part == sys.argv[2] or part.startswith(sys.argv[2] + "-") for part in path.parts):
+        file = os.open(path, os.O_RDONLY)
+        os.fdatasync(file)
+        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
+        os.close(file)
+        print(path)
+`;
 
 /** Drops a topic's segments from the page cache, and returns their paths. */
 export async function dropPages(dataFolder: string, topic: string): Promise<string[]> {
