@@ -13,7 +13,7 @@ const MAX_RECORD_NAMES = 1000;
 /** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
 const PROTOBUF_PARTS = 4;
 
-export const schemaWork = (parse: SchemaParser) => ({
+const schemaWork = (parse: SchemaParser) => ({
   /** Returns the text to store, and its hash. With `normalizes`, the hash of the plain text follows. */
   examine(source: SchemaSource, { normalizes, maxParts }: { normalizes: boolean; maxParts: number }) {
     requireFewParts(source, maxParts);
