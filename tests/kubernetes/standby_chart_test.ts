@@ -38,7 +38,8 @@ Deno.test("A standby reaches the volume and the store as the brokers do, and not
       assert.deepEqual(standby.container[name], broker.container[name], name);
     }
     assert.equal(standby.container.args[1], url);
-    assert.deepEqual(standby.container.ports, broker.container.ports.slice(1));
+    const healthPorts = broker.container.ports.filter(({ name }: Manifest) => name === "health");
+    assert.deepEqual(standby.container.ports, healthPorts);
     assert.deepEqual(standby.labels, { ...broker.labels, "app.kubernetes.io/component": "standby" });
     assert.deepEqual([standby.policy.ingress, standby.policy.egress], [[], broker.policy.egress.slice(1)]);
   }
