@@ -15,6 +15,8 @@ import { deleteTopic } from "./healthy_cases.ts";
 import { MOUNT } from "./lab/lab.ts";
 import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 
+const REPLAY_ATTEMPTS = 3;
+
 /** Resolves when both producers have had further records acknowledged in every partition. */
 type Progress = () => Promise<void>;
 
@@ -68,33 +70,49 @@ export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "o
   });
 }
 
-/** The leader of 200 busy partitions loses power, and then a successor that has replayed only some of its share. */
+/**
+ * The leader of 200 busy partitions loses power, and then a successor that has replayed only some of them. A busy host
+ * can let the replay end first, or make the controller pass over that successor. The case then begins again.
+ */
 export async function survivesLossDuringReplay(cluster: LabCluster): Promise<void> {
+  for (let attempt = 1; !await interruptReplay(cluster, `keyed${attempt}`); attempt++) {
+    assert.ok(attempt < REPLAY_ATTEMPTS, "the successor never lost power during its replay");
+    await cluster.start();
+  }
+}
+
+/** Checks every acknowledgement. Resolves to whether the successor lost power before the replay had ended. */
+async function interruptReplay(cluster: LabCluster, topic: string): Promise<boolean> {
   const { lab: { server }, brokers } = cluster;
   const survivor = await cluster.controller();
   const [leader, successor] = brokers.filter((broker) => broker !== survivor);
   const count = async (pattern: string) => Number(await server.sh(`ls -d ${DATA}/${pattern} 2>/dev/null | wc -l`));
-  const pointers = `keyed/*/*-${leader.nodeId}-*.wal`;
-  await cluster.createTopic("keyed", 200, {}, leader.nodeId);
-  const load = new KeyedLoad(cluster, "keyed", 200, 200);
+  const pointerCount = () => count(`${topic}/*/*-${leader.nodeId}-*.wal`);
+  await cluster.createTopic(topic, 200, {}, leader.nodeId);
+  const load = new KeyedLoad(cluster, topic, 200, 200);
   await load.progress(5, PATIENCE_MS);
+  await until(async () => await load.send().then(pointerCount) >= 200, "all partitions to use the WAL", PATIENCE_MS);
+
+  // The successor is frozen from within its machine, as soon as it has a segment of the topic open.
+  const freezing = successor.guest.sh(
+    `pid=$(cat /run/kaas.pid); until ls -l /proc/$pid/fd 2>/dev/null | grep -q '/${topic}/.*log$'; do sleep 0.05; done; kill -STOP $pid`,
+  ).then(() => true, () => false);
   const busy = load.progress(10, 2 * PATIENCE_MS);
   await load.progress(2, PATIENCE_MS);
   await leader.guest.turn("off");
-  assert.equal(await count(pointers), 200);
-  // The successor is frozen from within its machine, as soon as it has one of the former leader's segments open.
-  await successor.guest.sh(
-    `pid=$(cat /run/kaas.pid); until ls -l /proc/$pid/fd 2>/dev/null | grep -q 'keyed/.*/00000000-.*log'; do sleep 0.05; done; kill -STOP $pid`,
-  );
+  const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
   await successor.guest.turn("off");
-  assert.ok(await count(pointers) > 0, "the replay had ended");
+  const isInterrupted = isFrozen && await pointerCount() > 0;
+
   await busy;
+  await load.progress(1, PATIENCE_MS);
   await load.verify();
   const isSwept = async () => await count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
   await until(isSwept, "the dead machine's WAL to be removed", PATIENCE_MS);
   assert.equal(await count(".wal@kaas/*/.nfs*"), 0);
-  await deleteTopic(survivor, "keyed");
+  await deleteTopic(survivor, topic);
   for (const { guest } of [leader, successor]) await guest.turn("on");
+  return isInterrupted;
 }
 
 /** A broker whose link is cut in the middle of its writes. */
