@@ -114,7 +114,7 @@ export class WriteAheadLog {
   #retiredSequence = 0;
   /** The members with entries that their segments lack, oldest first, and the first file with such entries. */
   readonly #unsynced = new Map<number, { readonly member: WalMember; readonly sequence: number }>();
-  readonly #queue = new Map<WalMember, QueuedPiece>();
+  #queue = new Map<WalMember, QueuedPiece>();
   #beginning: Promise<void> | null = null;
   #committing: Promise<void> | null = null;
   #lastCommit: Promise<unknown> = Promise.resolve();
@@ -269,10 +269,12 @@ export class WriteAheadLog {
 
   async #commitTo(writer: WalWriter): Promise<void> {
     const added: QueuedPiece[] = [];
-    for (const [member, queued] of this.#queue) {
-      if (!writer.hasRoom) break;
-      this.#queue.delete(member);
-      if (writer.add(queued.segment, queued.piece, member.label)) {
+    const queue = this.#queue;
+    // A map in V8's old generation would keep its deleted entries alive until the next major collection.
+    this.#queue = new Map();
+    for (const [member, queued] of queue) {
+      if (!writer.hasRoom) this.#queue.set(member, queued);
+      else if (writer.add(queued.segment, queued.piece, member.label)) {
         added.push(queued);
         if (!this.#unsynced.has(member.id)) this.#unsynced.set(member.id, { member, sequence: writer.file.sequence });
       } else queued.resolve(false);

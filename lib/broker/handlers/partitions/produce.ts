@@ -75,6 +75,13 @@ interface Write {
   batch: Uint8Array | null;
 }
 
+/** An appended batch that waits for its sync. */
+interface PendingBatch extends Pick<Write, "destination" | "reply"> {
+  readonly topic: Topic;
+  readonly origin: BatchOrigin | null;
+  readonly apiVersion: number;
+}
+
 export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, ProduceResponse> {
   const firstSequences = new FirstSequences();
   return {
@@ -141,7 +148,7 @@ class Production {
     if (isInternalTopic(topic?.name ?? write.destination.topic)) {
       return this.#refuse(write, ErrorCode.INVALID_TOPIC_EXCEPTION);
     }
-    if (topic === undefined) return this.#refuse(write, this.#unknownTopic());
+    if (topic === undefined) return this.#refuse(write, unknownTopicError(this.context.apiVersion));
     if (index < 0 || index >= topic.partitionCount) return this.#refuse(write, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     const { apiVersion } = this.context;
     const refusal = apiVersion < RECORD_BATCHES_SINCE ? null : checkEnvelope(records, apiVersion);
@@ -190,8 +197,8 @@ class Production {
     const log = this.broker.partitions.get(topic.name, reply.index)?.log();
     if (log instanceof Promise) {
       return log.then((opened) => {
-        if (typeof opened === "number") return this.#refuse(write, this.#unlessDeleted(topic, opened));
-        return this.#whenRoom(opened, write) ?? undefined;
+        if (typeof opened !== "number") return this.#whenRoom(opened, write) ?? undefined;
+        this.#refuse(write, isDeleted(this.broker, topic) ? unknownTopicError(this.context.apiVersion) : opened);
       });
     }
     if (typeof log === "object") return this.#whenRoom(log, write);
@@ -250,7 +257,9 @@ class Production {
   #target(write: Write): { topic: Topic; partition: Partition; log: PartitionLog } | void {
     const { topic, reply } = write;
     if (reply.errorCode !== ErrorCode.NONE) return;
-    if (topic === undefined || this.#isDeleted(topic)) return this.#refuse(write, this.#unknownTopic());
+    if (topic === undefined || isDeleted(this.broker, topic)) {
+      return this.#refuse(write, unknownTopicError(this.context.apiVersion));
+    }
     const partition = this.broker.partitions.get(topic.name, reply.index);
     if (partition === undefined) return this.#refuse(write, notLeaderError(this.broker, topic.name, reply.index));
     const log = partition.log();
@@ -337,9 +346,10 @@ class Production {
     }
     write.batch = null;
     if (this.request.acks === 0) return;
-    const durable = this.#whenDurable(write, topic, log, appended.ticket, originOf(batch));
+    const pending = { topic, destination, reply, origin: originOf(batch), apiVersion: this.context.apiVersion };
+    const durable = acknowledge(this.broker, pending, log.durable(appended.ticket));
     const lacksTime = appended.kind === "duplicate" && topic.settings["message.timestamp.type"] === "LogAppendTime";
-    this.#syncs.push(lacksTime ? durable.then(() => recallAppendTime(log, reply)) : durable);
+    this.#syncs.push(lacksTime ? recallAppendTime(log, reply, durable) : durable);
   }
 
   /** Refuses a transactional batch unless its transaction is open and includes the partition. */
@@ -350,19 +360,6 @@ class Production {
     if (refusal === ErrorCode.NONE) return true;
     this.#refuse(write, produceErrorFor(refusal, this.context.apiVersion), "The partition is not in the transaction");
     return false;
-  }
-
-  #isDeleted({ topicId }: Topic): boolean {
-    return this.broker.topics.readable.getById(topicId) === undefined;
-  }
-
-  /** Returns the error of a log, unless its topic was deleted meanwhile. */
-  #unlessDeleted(topic: Topic, errorCode: ErrorCode): ErrorCode {
-    return this.#isDeleted(topic) ? this.#unknownTopic() : errorCode;
-  }
-
-  #unknownTopic(): ErrorCode {
-    return this.context.apiVersion >= 13 ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
   }
 
   #refuse({ topic, reply }: Write, errorCode: ErrorCode, message?: string, recordErrors: RecordError[] = []): void {
@@ -391,23 +388,6 @@ class Production {
     if (!isTooLarge && !isRetriable(errorCode)) write.reply.logStartOffset = log.logStartOffset;
   }
 
-  /** A batch is acknowledged only if the session is still valid after its sync has returned. */
-  async #whenDurable(
-    { destination, reply }: Write,
-    topic: Topic,
-    log: PartitionLog,
-    ticket: number,
-    origin: BatchOrigin | null,
-  ): Promise<void> {
-    const errorCode = await this.context.connectionState.waits.until(log.durable(ticket));
-    // The connection is closed, so this reply is never sent.
-    if (errorCode === null) return fail(reply, ErrorCode.REQUEST_TIMED_OUT);
-    if (errorCode !== ErrorCode.NONE) {
-      this.broker.awaitedRetries.record(destination, origin);
-      fail(reply, this.#unlessDeleted(topic, errorCode));
-    } else if (!await this.broker.session.confirm()) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-  }
-
   #respond(): Reply<ProduceResponse> {
     const { quotas } = this.broker;
     if (quotas.has("producer_byte_rate")) {
@@ -420,7 +400,17 @@ class Production {
       // No response can carry the error. A closed connection makes the producer refresh its metadata.
       throw new CloseConnection("a produce request with acks=0 failed");
     }
-    return this.#syncs.length === 0 ? this.#reply() : deferReply(Promise.all(this.#syncs).then(() => this.#reply()));
+    if (this.#syncs.length === 0) return this.#reply();
+    const syncing = this.context.connectionState.waits.until(Promise.all(this.#syncs));
+    return deferReply(syncing.then((synced) => {
+      // The connection is closed, so this response is never sent.
+      if (synced === null) this.#failAppended(ErrorCode.REQUEST_TIMED_OUT);
+      return this.#reply();
+    }));
+  }
+
+  #failAppended(errorCode: ErrorCode): void {
+    for (const { reply } of this.#writes) if (reply.errorCode === ErrorCode.NONE) fail(reply, errorCode);
   }
 
   #count(): void {
@@ -442,8 +432,34 @@ class Production {
   }
 }
 
+/**
+ * Settles the reply to a batch once its sync has returned. The batch is acknowledged only if the session is still valid
+ * then. A sync may hang long after the client has left, so this wait must not refer to the request.
+ */
+function acknowledge(broker: Broker, batch: PendingBatch, syncing: Promise<ErrorCode>): Promise<void> {
+  return syncing.then((errorCode) => {
+    const { topic, destination, origin, reply, apiVersion } = batch;
+    if (errorCode !== ErrorCode.NONE) {
+      broker.awaitedRetries.record(destination, origin);
+      return fail(reply, isDeleted(broker, topic) ? unknownTopicError(apiVersion) : errorCode);
+    }
+    return andThen(broker.session.confirm(), (isValid) => {
+      if (!isValid) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    });
+  });
+}
+
+function isDeleted({ topics }: Broker, { topicId }: Topic): boolean {
+  return topics.readable.getById(topicId) === undefined;
+}
+
+function unknownTopicError(apiVersion: number): ErrorCode {
+  return apiVersion >= 13 ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
+}
+
 /** Gives the reply to a duplicate the log append time of the original, if that is still in the log. */
-async function recallAppendTime(log: PartitionLog, reply: PartitionReply): Promise<void> {
+async function recallAppendTime(log: PartitionLog, reply: PartitionReply, acknowledged: Promise<void>): Promise<void> {
+  await acknowledged;
   if (reply.errorCode !== ErrorCode.NONE) return;
   const read = await log.read({ offset: reply.baseOffset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
   if (read.kind === "refused") return;
