@@ -21,6 +21,9 @@ interface Chunk {
   length: number;
   /** Whether all used bytes are written, so that the chunk is only a cache. */
   isWritten: boolean;
+  /** The neighbors in the list of written chunks. */
+  older: Chunk | null;
+  newer: Chunk | null;
 }
 
 /** Limits the cached and the unwritten bytes of a set of tails. */
@@ -29,8 +32,9 @@ export class TailMemory {
   holders = 0;
   /** The unwritten bytes that are durable in the write-ahead log, which bounds them. */
   loggedBytes = 0;
-  /** The written chunks, oldest first. */
-  readonly #cache = new Set<Chunk>();
+  /** The ends of the list of written chunks. A `Set` would scan its deleted entries to find the oldest. */
+  #oldest: Chunk | null = null;
+  #newest: Chunk | null = null;
   /** Full-size chunks for reuse, since a new one costs 256 page faults. Held weakly, so that a burst is not kept. */
   readonly #spare: WeakRef<Uint8Array>[] = [];
   #cachedBytes = 0;
@@ -76,12 +80,12 @@ export class TailMemory {
   /** Makes a chunk evictable, and evicts the oldest. For {@link MemoryTail} only. */
   cache(chunk: Chunk): void {
     chunk.isWritten = true;
-    this.#cache.add(chunk);
+    this.#link(this.#newest, chunk);
+    this.#link(chunk, null);
     this.#cachedBytes += chunk.bytes.byteLength;
-    if (this.#cachedBytes <= this.maxCachedBytes) return;
     // A tail's chunks are written in order, so the oldest chunk is the first of its tail.
-    for (const oldest of this.#cache) {
-      if (this.#cachedBytes <= this.maxCachedBytes) return;
+    while (this.#cachedBytes > this.maxCachedBytes) {
+      const oldest = this.#oldest!;
       this.uncache(oldest);
       oldest.owner.dropFirst();
       if (oldest.bytes.byteLength === MAX_CHUNK_BYTES) this.#spare.push(new WeakRef(oldest.bytes));
@@ -92,8 +96,18 @@ export class TailMemory {
   uncache(chunk: Chunk): void {
     if (!chunk.isWritten) return;
     chunk.isWritten = false;
-    this.#cache.delete(chunk);
+    this.#link(chunk.older, chunk.newer);
+    chunk.older = null;
+    chunk.newer = null;
     this.#cachedBytes -= chunk.bytes.byteLength;
+  }
+
+  /** Makes two chunks neighbors. Null stands for an end of the list. */
+  #link(older: Chunk | null, newer: Chunk | null): void {
+    if (older === null) this.#oldest = newer;
+    else older.newer = newer;
+    if (newer === null) this.#newest = older;
+    else newer.older = older;
   }
 }
 
@@ -132,7 +146,8 @@ export class MemoryTail {
     if (chunk === undefined) memory.holders++;
     if (chunk === undefined || chunk.length + size > chunk.bytes.byteLength) {
       const allocated = memory.allocate(size, chunk?.bytes.byteLength ?? 0);
-      chunk = { owner: this, position: this.#endPosition, bytes: allocated, length: 0, isWritten: false };
+      const position = this.#endPosition;
+      chunk = { owner: this, position, bytes: allocated, length: 0, isWritten: false, older: null, newer: null };
       this.#chunks.push(chunk);
     }
     memory.uncache(chunk);
