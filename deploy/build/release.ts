@@ -3,7 +3,7 @@
  * runtime cannot be downloaded is left out, unless `--all` is given. `SHA256SUMS` comes last, and marks a finished run.
  */
 
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { cpSync, existsSync, readdirSync, rmSync } from "node:fs";
 import { parseArgs } from "node:util";
@@ -41,6 +41,13 @@ function archive(name: string, parent: string, folder: string): void {
   });
 }
 
+/** Deno also succeeds with the runtime of another version, from which no executable starts. */
+function checkStarts(executable: string): void {
+  const { stdout, stderr } = spawnSync(executable, ["--version"], { encoding: "utf8" });
+  if (stdout?.trim() === version) return;
+  fail(`the executable does not start; DENORT_BIN, if set, must be of Deno ${Deno.version.deno}\n${stderr ?? ""}`);
+}
+
 /** Returns the systems that were left out. */
 async function makeExecutables(): Promise<string[]> {
   const compiling = await bundleForCompiling();
@@ -55,6 +62,7 @@ async function makeExecutables(): Promise<string[]> {
     const result = await new Deno.Command(Deno.execPath(), { args, env, clearEnv: true }).output();
     const stderr = new TextDecoder().decode(result.stderr);
     if (result.success) {
+      if (target === Deno.build.target) checkStarts(`release/${name}/kaas`);
       const files = [
         "LICENSE",
         "dist/NOTICES.txt",
