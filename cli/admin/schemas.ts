@@ -66,9 +66,12 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
     )
     .addCommand(
       subcommand("import", "Copy another registry, with its IDs. A second run adds what is new.")
-        .argument("<URL>", "such as https://USER:PASSWORD@registry.example")
+        .argument(
+          "<URL|FILE>",
+          "such as https://USER:PASSWORD@registry.example, or a file of diverged --export-schemas",
+        )
         .option("--context <NAME>", "copy into this context, which has IDs of its own")
-        .action(async (url, options) => await (await actions()).importRegistry(context, url, options)),
+        .action(async (source, options) => await (await actions()).importRegistry(context, source, options)),
     );
 }
 

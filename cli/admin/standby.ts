@@ -19,7 +19,7 @@ export function standbyCommand(context: CommandContext) {
     )
     .option("--interval <DURATION>", "between looks at the store; a promotion reads the rest itself", "5s")
     .option("--once", "catch up, and exit")
-    .option("--discard", "give up the records, snapshots and deleted topics that only this old site has")
+    .option("--discard", "give up the records, schemas, snapshots and deleted topics that only this old site has")
     .option("--hold", "stay up, unready, if --discard is needed, so that kaas diverged can run in the same container")
     .action(async (url, options) => await (await actions()).standby(context, url, options));
 }
@@ -45,10 +45,11 @@ export function promoteCommand(context: CommandContext) {
 
 export function divergedCommand(context: CommandContext) {
   return new Command("diverged")
-    .description("After a promotion, list the records that only the old site has.")
+    .description("After a promotion, list the records and schemas that only the old site has.")
     .argument("[URL]", "the store (default: where the old site has made its backups)", parseStoreUrl)
     .option("--data <DIR>", `the old site's folder, on which no broker runs ${DATA_HELP}`)
     .option("--export <FILE>", "write the records to a new file, or - for standard output, as consume --json would")
+    .option("--export-schemas <FILE>", "write the schemas to a new file, or -, for kaas schemas import")
     .option("--json", "print the result as JSON")
     .action(async (url, options) => await (await actions()).diverged(context, url, options));
 }

@@ -54,7 +54,7 @@ export interface RestoreOptions extends PointChoice {
   /** See `VerificationScope`. */
   readonly suspects?: readonly string[] | undefined;
   /** Set for the promotion of a standby, which takes the repository over. Called last; resolves to the state of its owner. */
-  takeOver?(source: RestoreSource): Promise<Partial<BackupState>>;
+  takeOver?(source: RestoreSource, clusterId: string): Promise<Partial<BackupState>>;
   /** Counts partitions. */
   readonly progress: SharedProgress;
 }
@@ -147,7 +147,7 @@ async function writeBackupState(
     stubs: { urls: [url], unreadable: [] },
     // Salvaged segments differ from their copies.
     origin: source.isWhole ? pins.at(0) ?? { url, key: backupKey(id) } : undefined,
-    ...await options.takeOver?.(source),
+    ...await options.takeOver?.(source, clusterId),
   });
   if (source.isWhole) await backedUpOffsetsFile(disk, dataFolder).write(unfenced(disk), { topics: source.offsets });
 }

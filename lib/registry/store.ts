@@ -100,9 +100,9 @@ export class SchemaStore {
   #subjects: readonly string[] = [];
   #skippedByRepairs = 0;
 
-  /** @param journal null for an empty store that takes no changes */
+  /** @param journal null for an empty store. Only an owner's journal takes changes */
   constructor(
-    private readonly journal: Journal | null,
+    private readonly journal: Pick<Journal, "entries" | "get"> & Partial<Journal> | null,
     private readonly pool: MemoryPool,
     private readonly skippedByRestores = 0,
   ) {
@@ -261,7 +261,7 @@ export class SchemaStore {
     if (isFull || !pool.admits(currentClient(), growth)) {
       refuseCall("NOT_PERMITTED", "the registry is full: delete schemas permanently, or raise client.memory.max.bytes");
     }
-    await journal!.append(entries);
+    await journal!.append!(entries);
     if (journal!.failure === null) this.#reservations.forEach((one) => one.resize(one.bytes + growth));
   }
 
@@ -320,6 +320,11 @@ export class SchemaStore {
 export function entrySkippingIds(journal: Pick<Journal, "get">, count: number): JournalEntry {
   const former = journal.get(repairsEntry.encode({}, null).key);
   return repairsEntry.encode({}, { count: count + (former ? repairsEntry.decode(former)!.value.count : 0) });
+}
+
+/** Returns every ID that a journal has given out, in less time than loading a store takes. */
+export function schemaIdsIn(entries: Iterable<JournalEntry>): Pick<StoredSchema, "context" | "id">[] {
+  return Iterator.from(entries).flatMap((entry) => [schemaEntry.decode(entry)?.key ?? []].flat()).toArray();
 }
 
 export function isSameSchema(a: Identity, b: Identity): boolean {

@@ -10,8 +10,10 @@ import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { batchOf } from "../support/brokers/wire_broker.ts";
+import { startCommand } from "../support/clients/record_commands.ts";
+import { record, Rest } from "../support/schemas/rest.ts";
 import { sweeping } from "./backup_case.ts";
-import { INCREMENT, offsetOf, Sites, textOf, transaction } from "./sites.ts";
+import { INCREMENT, offsetOf, type Site, Sites, textOf, transaction } from "./sites.ts";
 import { admin, archived, assertRefused, follow, pathsIn, tryAdmin, write } from "./support.ts";
 
 const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
@@ -100,6 +102,33 @@ Deno.test("An old site that is cut off harms nothing, and its records are listed
   await follow(`${sites.store.url} --data ${old.data} --discard`);
   await admin(`promote --planned --data ${old.data}`);
   assert.equal(await textOf(await sites.start(old.data)), "abc");
+});
+
+Deno.test("Schemas that only the old site has are listed, and make its exported records readable", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  const at = ({ port }: Site, line: string, input = "") => startCommand(`127.0.0.1:${port}`, line, [input]).output();
+  const references = [{ name: "City", subject: "city", version: 1 }];
+  const rest = Rest.of(old.broker);
+  await rest.register("city", record("City"));
+  await rest.register("t-value", record("T"));
+  await archived(old);
+  const folder = await sites.standby();
+  old.faults.isStoreAway = true;
+  await rest.register("t-value", record("T", { to: ["null", "City"] }), { references });
+  await at(old, "produce t --schema t-value", '{"to":{}}');
+  await old.stop();
+  await admin(`promote --data ${folder}`);
+
+  await assertRefused(/1 record, 1 schema.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  const file = `${sites.folder()}/lost`;
+  const { schemas } = await admin(`diverged --data ${old.data} --export ${file} --export-schemas ${file}.json`);
+  assert.deepEqual(schemas, [{ subject: "t-value", version: 2, id: 3 }]);
+  const site = await sites.start(folder);
+  await Rest.of(site.broker).register("t-value", record("T", { other: ["null", "int"] }));
+  await at(site, `schemas import ${file}.json --context old`);
+  await at(site, `produce t --json ${file}`);
+  assert.equal(await at(site, "consume t"), '{"to":{}}\n');
 });
 
 Deno.test("What the old site was still uploading during a promotion is never read", async () => {
@@ -197,14 +226,21 @@ Deno.test("Records that the store had lost before a promotion are listed at the 
   await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
 });
 
-Deno.test("A standby reports that its cluster has begun another repository", async () => {
-  await using sites = new Sites();
-  const site = await sites.serve();
-  const folder = await sites.standby();
-  await site.stop();
-  const moved = sites.folder();
-  cpSync(site.data, moved, { recursive: true });
-  const { url } = await admin("backup status", await sites.serve(moved));
-  await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
-  await follow(`${url} --data ${sites.folder()}`);
-});
+for (const cluster of ["its cluster", "a promoted cluster"]) {
+  Deno.test(`A standby reports that ${cluster} has begun another repository`, async () => {
+    await using sites = new Sites();
+    const site = await sites.serve();
+    const folder = await sites.standby();
+    await site.stop();
+    let { data } = site;
+    if (cluster === "a promoted cluster") {
+      await admin(`promote --data ${data = await sites.standby()}`);
+      await (await sites.serve(data)).stop();
+    }
+    const moved = sites.folder();
+    cpSync(data, moved, { recursive: true });
+    const { url } = await admin("backup status", await sites.serve(moved));
+    await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
+    await follow(`${url} --data ${sites.folder()}`);
+  });
+}

@@ -127,14 +127,18 @@ export async function deleteSchemas(
   printResult(context, options, { subject, versions: [deleted].flat() }, () => `Deleted ${what}.\n`);
 }
 
-export async function importRegistry(context: CommandContext, url: string, options: Options<{ context?: string }>) {
-  if (!/^https?:$/.test(URL.parse(url)?.protocol ?? "")) throw new UsageError(["URL: expected an http or https URL"]);
+export async function importRegistry(context: CommandContext, source: string, options: Options<{ context?: string }>) {
+  const isUrl = URL.canParse(source);
+  if (isUrl && !/^https?:$/.test(URL.parse(source)?.protocol ?? "")) {
+    throw new UsageError(["URL: expected an http or https URL"]);
+  }
+  const exported = isUrl ? undefined : await readExported(context, source);
   const copied = await withCluster(
     context,
     options,
     (client) =>
       copyRegistry({
-        from: RegistryClient.at(url, client.timeoutMs),
+        from: exported ?? RegistryClient.at(source, client.timeoutMs),
         to: RegistryClient.of(client),
         context: options.context,
       }),
@@ -145,6 +149,17 @@ export async function importRegistry(context: CommandContext, url: string, optio
     copied,
     ({ subjects, versions }) => `Imported ${counted(versions, "version")} of ${counted(subjects, "subject")}.\n`,
   );
+}
+
+async function readExported(context: CommandContext, file: string): Promise<RegisteredSchema[]> {
+  const found = await Promise.try(JSON.parse, await textOf(context, file)).catch(() => null);
+  if (Array.isArray(found) && found.every((one) => typeof one?.subject === "string" && one.id > 0)) return found;
+  throw new CommandFailure(`${file} is not a file of kaas diverged --export-schemas`);
+}
+
+async function textOf({ streams }: CommandContext, file: string): Promise<string> {
+  const { chunks } = await streams.input(file);
+  return new TextDecoder().decode(Buffer.concat(await Array.fromAsync(chunks)));
 }
 
 function withRegistry<T>(
@@ -160,8 +175,7 @@ async function submit<T>(context: CommandContext, options: FileOptions, path: st
   if (type === undefined) {
     throw new UsageError([`--type: needed, since ${file} does not end in .avsc, .proto or .json`]);
   }
-  const { chunks } = await context.streams.input(file);
-  const schema = new TextDecoder().decode(Buffer.concat(await Array.fromAsync(chunks)));
+  const schema = await textOf(context, file);
   return await withRegistry(
     context,
     options,

@@ -143,34 +143,52 @@ function outcomeLines({ url, takenMs, isLossless }: RestoreReport & Partial<Prom
 export async function diverged(
   context: CommandContext,
   store: string | undefined,
-  options: Options<"export", never>,
+  options: Options<"export" | "exportSchemas", never>,
 ): Promise<void> {
+  const paths = [options.export, options.exportSchemas];
+  if (paths[0] !== undefined && paths[0] === paths[1]) {
+    throw new UsageError(["--export-schemas: needs a file of its own"]);
+  }
   const dataFolder = absolute(await usedDataFolderOf(context, options));
   const report = await withStores(context, {}, async (_stores, _progress, access) => {
     const site = await OldSite.open({ ...platform, dataFolder, access }, store);
     await requireStopped(dataFolder);
-    const partitions = await (options.export === undefined ? site.diverged() : exportDiverged(site, options.export));
-    return { takenMs: site.promotion.takenMs, partitions };
+    const partitions = options.export === undefined
+      ? await site.diverged()
+      : await exportTo("--export", options.export, (file) => writeDiverged(site, file));
+    const { lacking, referenced } = await site.divergedSchemas();
+    if (options.exportSchemas !== undefined) {
+      const text = `${JSON.stringify([...referenced, ...lacking], null, 2)}\n`;
+      await exportTo("--export-schemas", options.exportSchemas, (file) => writeFileSync(file, text));
+    }
+    const schemas = lacking.map(({ subject, version, id }) => ({ subject, version, id }));
+    return { takenMs: site.promotion.takenMs, partitions, schemas };
   });
-  if (options.export === "-") return;
-  printResult(context, options, report, ({ takenMs, partitions }) => {
-    if (partitions.length === 0) return "The new site has all records that this site has acknowledged.\n";
-    const rows = partitions.map((one) => [one.topic, one.partition, one.firstOffset, one.records, one.uncommitted]);
-    return table(["TOPIC", "#PARTITION", "#FIRST OFFSET", "#RECORDS", "#UNCOMMITTED"], rows) +
-      `\nThe new site went on from ${timeText(takenMs)}, and lacks these records.\n`;
+  if (paths.includes("-")) return;
+  printResult(context, options, report, ({ takenMs, partitions, schemas }) => {
+    const records = partitions.map((one) => [one.topic, one.partition, one.firstOffset, one.records, one.uncommitted]);
+    const versions = schemas.map(({ subject, version, id }) => [subject, version, id]);
+    const tables = [
+      ...records.length > 0
+        ? [table(["TOPIC", "#PARTITION", "#FIRST OFFSET", "#RECORDS", "#UNCOMMITTED"], records)]
+        : [],
+      ...versions.length > 0 ? [table(["SUBJECT", "#VERSION", "#SCHEMA ID"], versions)] : [],
+    ];
+    if (tables.length === 0) return "The new site has all records and schemas that this site has acknowledged.\n";
+    return `${tables.join("\n")}\nThe new site went on from ${timeText(takenMs)}, without these.\n`;
   });
 }
 
 /** A named file is durable when this resolves. */
-async function exportDiverged(site: OldSite, path: string): Promise<Divergence[]> {
-  if (path === "-") return await writeDiverged(site, STANDARD_OUTPUT);
+async function exportTo<T>(flag: string, path: string, write: (file: number) => T | Promise<T>): Promise<T> {
+  if (path === "-") return await write(STANDARD_OUTPUT);
   const file = await Promise.try(openSync, path, "wx", 0o600).catch((error) => {
-    throw new CommandFailure(`--export: ${errorText(error, { forPeople: true })}`);
+    throw new CommandFailure(`${flag}: ${errorText(error, { forPeople: true })}`);
   });
   try {
-    const found = await writeDiverged(site, file);
+    const written = await write(file);
     fsyncSync(file);
-    return found;
+    return written;
   } finally {
     closeSync(file);
   }

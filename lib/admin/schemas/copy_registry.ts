@@ -9,7 +9,8 @@ import { ignoreMissing, type RegistryClient, restPath } from "./client.ts";
 const SUBJECTS_AT_ONCE = 4;
 
 interface CopyOptions {
-  readonly from: RegistryClient;
+  /** A list must also have the versions that it refers to. */
+  readonly from: RegistryClient | RegisteredSchema[];
   readonly to: RegistryClient;
   /** Receives the source's default context. */
   readonly context?: string | undefined;
@@ -24,10 +25,8 @@ export async function copyRegistry(
   { from, to, context = "" }: CopyOptions,
 ): Promise<{ subjects: number; versions: number }> {
   const targetOf = (subject: string) => qualifiedSubject(subject, contextNamed(context));
-  const subjects = await from.list<string>("/subjects?deleted=true");
-  const versions = afterTheirReferences(
-    (await mapLimited(subjects, SUBJECTS_AT_ONCE, (one) => versionsOf(from, one))).flat(),
-  );
+  const versions = afterTheirReferences(Array.isArray(from) ? from : await allVersions(from));
+  const subjects = [...new Set(versions.map(({ subject }) => subject))];
   const problems: string[] = [];
   for (const version of versions) {
     const problem = await importVersion(to, { ...version, subject: targetOf(version.subject) });
@@ -38,7 +37,8 @@ export async function copyRegistry(
   }
   for (const scope of new Set(["", ...subjects.map((subject) => referencedSubject("", subject)), ...subjects])) {
     const path = scope === "" ? "/config" : restPath`/config/${scope}`;
-    const config = await from.call<{ compatibilityLevel?: string }>("GET", path).catch(ignoreMissing);
+    const config = !Array.isArray(from) &&
+      await from.call<{ compatibilityLevel?: string }>("GET", path).catch(ignoreMissing);
     if (config) {
       await to.call("PUT", restPath`/config/${targetOf(scope)}`, {
         ...config,
@@ -50,6 +50,11 @@ export async function copyRegistry(
     throw new CommandFailure(`imported all but these, whose IDs new schemas may get: ${problems.join("; ")}`);
   }
   return { subjects: subjects.length, versions: versions.length };
+}
+
+async function allVersions(registry: RegistryClient): Promise<RegisteredSchema[]> {
+  const subjects = await registry.list<string>("/subjects?deleted=true");
+  return (await mapLimited(subjects, SUBJECTS_AT_ONCE, (one) => versionsOf(registry, one))).flat();
 }
 
 async function versionsOf(registry: RegistryClient, subject: string): Promise<RegisteredSchema[]> {

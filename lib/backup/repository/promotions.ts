@@ -29,6 +29,8 @@ const promotionSchema = z.object({
   timeline: z.int(),
   /** Lets the winner recognize its own promotion. */
   id: z.string(),
+  /** Of the new site. */
+  clusterId: z.string().optional(),
   /** The last backup and the last increment of the timelines before. */
   backupId: z.string(),
   increment: z.int(),
@@ -38,6 +40,8 @@ const promotionSchema = z.object({
   isLossless: z.boolean(),
   /** By `<topic id>/<partition>`. */
   logs: z.record(z.string(), logEndSchema),
+  /** The first and the last of each run of schema IDs that the new site has, by context. */
+  schemaIds: z.record(z.string(), z.tuple([z.int(), z.int()]).array()).default({}),
 });
 export type Promotion = z.infer<typeof promotionSchema>;
 

@@ -5,7 +5,7 @@ import type { GroupOffset } from "../../cluster/topics/deleted_topics.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import { readEntry, type StoredEntry } from "../../coordinator/groups/group_store.ts";
 import { readTransaction } from "../../coordinator/transactions/transaction_store.ts";
-import type { JournalEntry } from "../../storage/journal/journal.ts";
+import type { Journal } from "../../storage/journal/journal.ts";
 import { findJournalFiles, readState } from "../../storage/journal/journal_files.ts";
 import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
 import { DamagedFileError } from "../../volume/disk/json_file.ts";
@@ -25,7 +25,7 @@ export async function readCoordinators(disk: Disk, root: string): Promise<Stored
   for (const { name, partitionCount } of coordinatorKinds) {
     await disk.refresh(`${root}/${name}`).catch(ignoreGone);
     for (let shard = 0; shard < partitionCount; shard++) {
-      for (const entry of await entriesIn(disk, `${root}/${name}/${shard}`)) {
+      for (const entry of (await readJournal(disk, `${root}/${name}/${shard}`)).entries()) {
         const [stored, transaction] = name === GROUP_SHARDS ? [readEntry(entry), null] : [null, readTransaction(entry)];
         if (stored?.kind === "offset" || stored?.kind === "pending-offset") offsets.push(stored);
         if (transaction?.state === "PrepareCommit") committing.set(transaction.producerId, transaction.updatedAtMs);
@@ -47,12 +47,13 @@ export function latestOf(offsets: readonly GroupOffset[]): GroupOffset[] {
   return [...new Map(offsets.map((one) => [`${one.partition} ${one.groupId}`, one])).values()];
 }
 
-async function entriesIn(disk: Disk, folder: string): Promise<Iterable<JournalEntry>> {
+/** @throws {DiskError} @throws {DamagedFileError} */
+export async function readJournal(disk: Disk, folder: string): Promise<Pick<Journal, "entries" | "get">> {
   const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, false);
   const found = await find();
   const { live, consent } = await readState(disk, folder, found);
-  if (consent === null) return live.values();
+  if (consent === null) return { entries: () => live.values(), get: (key) => live.get(key) };
   // The journal's owner may have replaced its files meanwhile.
-  if ((await find()).newest !== found.newest) return await entriesIn(disk, folder);
+  if ((await find()).newest !== found.newest) return await readJournal(disk, folder);
   throw new DamagedFileError(folder, "entries are lost");
 }

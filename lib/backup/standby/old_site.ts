@@ -20,6 +20,7 @@ import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { readCoordinators } from "../snapshots/stored_coordinators.ts";
 import { StoreWork } from "../store_work.ts";
 import type { StandbyVolume } from "./standby_state.ts";
+import { type DivergedSchemas, readDivergedSchemas } from "./stored_schemas.ts";
 
 export interface OldPartition {
   readonly topic: string;
@@ -84,8 +85,7 @@ export class OldSite {
   /** Recovers each log, as a broker would, and compares the log with what the new site has kept. */
   async diverged(visit?: DivergedVisitor): Promise<Divergence[]> {
     const { disk, dataFolder } = this.volume;
-    // Whatever else the logs have was never acknowledged.
-    if (this.promotion.isLossless && await exists(disk, demotionMark(dataFolder))) return [];
+    if (await this.#hasHandedOver()) return [];
     const { committing } = await readCoordinators(disk, dataFolder);
     const machine = { ...this.volume, resources: new FolderResources({}) };
     const found = await mapLimited(await this.#partitions(), REQUESTS_AT_ONCE, async (partition) => {
@@ -108,6 +108,19 @@ export class OldSite {
       return divergence;
     });
     return found.filter(({ records }) => records > 0);
+  }
+
+  /** Records that only this site has may be unreadable without these. */
+  async divergedSchemas(): Promise<DivergedSchemas> {
+    const { disk, dataFolder } = this.volume;
+    if (await this.#hasHandedOver()) return { lacking: [], referenced: [] };
+    return await readDivergedSchemas(disk, dataFolder, this.promotion);
+  }
+
+  /** Whatever else the folder has then was never acknowledged. */
+  async #hasHandedOver(): Promise<boolean> {
+    const { disk, dataFolder } = this.volume;
+    return this.promotion.isLossless && await exists(disk, demotionMark(dataFolder));
   }
 }
 

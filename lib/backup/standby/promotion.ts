@@ -38,6 +38,7 @@ import {
   standbyStateFile,
   type StandbyVolume,
 } from "./standby_state.ts";
+import { readSchemaIds } from "./stored_schemas.ts";
 
 const POLL_MS = 100;
 
@@ -100,9 +101,9 @@ class Promoter {
     const timeline = await this.#nextTimeline();
     let drained = Infinity;
     let isLossless = false;
-    const takeOver = (source: RestoreSource) => {
+    const takeOver = (source: RestoreSource, clusterId: string) => {
       isLossless = source.point.number >= drained && omissionLines(source.lacks).length === 0;
-      return this.#takeOver(source, { timeline, isLossless });
+      return this.#takeOver(source, { timeline, clusterId, isLossless });
     };
     const order = { ...this.options, stores, url, suspects, takeOver };
     // A crash between steps 4 and 5 has left a whole restore, which no broker has used.
@@ -161,18 +162,20 @@ class Promoter {
   /** Performs step 4. */
   async #takeOver(
     { backup, point, ends, lostKeys }: RestoreSource,
-    { timeline, isLossless }: Pick<Promotion, "timeline" | "isLossless">,
+    { timeline, clusterId, isLossless }: Pick<Promotion, "timeline" | "clusterId" | "isLossless">,
   ): Promise<Partial<BackupState>> {
     const { url, promotionId: id } = this.state;
     const stores = this.#stores;
     const promotion: Promotion = {
       timeline,
       id,
+      clusterId,
       isLossless,
       backupId: backup.id,
       increment: point.number,
       takenMs: point.takenMs,
       logs: ends,
+      schemaIds: await readSchemaIds(this.options.disk, this.options.dataFolder),
     };
     await stores.create(url, promotionKey(timeline, "done"), compactJson(promotion));
     const winner = (await stores.promotions(url)).at(-1);

@@ -71,8 +71,7 @@ export class Standby {
       if (state.isPromoting) throw new Error("a promotion has begun; if it has failed, run it again");
       this.#fence ??= await fenceStandby(this.volume, async () => !(await file.read()).value?.isPromoting);
       await this.#fence.check();
-      await this.#catchUp(this.#fence, state);
-      await this.#refuseIfLeft(state.url);
+      await this.#refuseIfLeft(state.url, await this.#catchUp(this.#fence, state));
       if (this.problem !== null) logger.info("following again");
       this.problem = null;
       this.currentMs = startMs;
@@ -88,7 +87,7 @@ export class Standby {
     return true;
   }
 
-  async #catchUp(fence: Fence, state: StandbyState): Promise<void> {
+  async #catchUp(fence: Fence, state: StandbyState): Promise<Chain> {
     const { repository, mirror, progress } = this;
     const id = (await repository.ids()).at(-1);
     if (id === undefined) throw new Error(`${repository.store.url} has no backup`);
@@ -108,16 +107,18 @@ export class Standby {
       if (losses.length === 0) this.pointMs = (this.#followed?.last ?? chain.backup).takenMs;
     });
     if (losses.length > 0) throw losses[0];
+    return chain;
   }
 
   /** A cluster whose folder was moved or rolled back begins a new repository, and would seem idle in the former. */
-  async #refuseIfLeft(url: string): Promise<void> {
+  async #refuseIfLeft(url: string, { promotions }: Chain): Promise<void> {
     const store = folderOf(url);
-    const ofCluster = url.slice(0, url.lastIndexOf(".") + 1);
+    // A promoted cluster has a new ID, which only its next repository is named after.
+    const clusterId = promotions.at(-1)?.clusterId ?? basename(url).split(".")[0];
     // Credentials may reach no further than the repository.
     for (const name of await this.#stores.names(store).catch(ignoreDiskError) ?? []) {
       const other = `${store}/${name}`;
-      if (other === url || !other.startsWith(ofCluster) || !isRepositoryName(name)) continue;
+      if (other === url || !name.startsWith(`${clusterId}.`) || !isRepositoryName(name)) continue;
       const latest = await this.#stores.ids(other)
         .then((ids) => ids.length > 0 ? this.#stores.backup(other, backupKey(ids.at(-1)!)) : undefined)
         .catch(ignoreDiskError);

@@ -83,14 +83,14 @@ async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promi
   const { disk, dataFolder } = options;
   const counts = {
     record: (await site.diverged()).reduce((sum, { records }) => sum + records, 0),
+    schema: (await site.divergedSchemas()).lacking.length,
     snapshot: (await new SnapshotStore(options).list()).filter(isListed).length,
     "deleted topic": (await listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`)).length,
   };
   const losses = Object.entries(counts).filter(([, count]) => count > 0).map(([noun, count]) => counted(count, noun));
   if (losses.length === 0) return;
-  const advice = counts.record > 0
-    ? `save the records with "kaas diverged --data ${dataFolder} --export FILE", and `
-    : "";
+  const flags = `${counts.record > 0 ? " --export FILE" : ""}${counts.schema > 0 ? " --export-schemas FILE" : ""}`;
+  const advice = flags && `save what you need with "kaas diverged --data ${dataFolder}${flags}", and `;
   throw new DivergedError(`only ${dataFolder} has ${losses.join(", ")}; ${advice}add --discard to give that up`);
 }
 

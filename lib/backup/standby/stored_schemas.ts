@@ -1,0 +1,57 @@
+/** The schemas of a data folder that no broker serves. Reading throws `DiskError` or `DamagedFileError`. */
+
+import { MemoryPool } from "../../base/memory_budget.ts";
+import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import type { RegisteredSchema } from "../../registry/api.ts";
+import { schemaIdsIn, SchemaStore, type StoredVersion, versionKey } from "../../registry/store.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
+import type { Promotion } from "../repository/promotions.ts";
+import { readJournal } from "../snapshots/stored_coordinators.ts";
+
+/** Returns all IDs, in the form of a {@link Promotion}. */
+export async function readSchemaIds(disk: Disk, dataFolder: string): Promise<Promotion["schemaIds"]> {
+  const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
+  const byContext: Promotion["schemaIds"] = {};
+  for (const { context, id } of schemaIdsIn(journal.entries()).sort((a, b) => a.id - b.id)) {
+    const runs = byContext[context] ??= [];
+    if (runs.at(-1)?.[1] === id - 1) runs.at(-1)![1] = id;
+    else runs.push([id, id]);
+  }
+  return byContext;
+}
+
+export interface DivergedSchemas {
+  /** The versions whose IDs the new site does not know. */
+  readonly lacking: readonly RegisteredSchema[];
+  /** The other versions that those refer to, without which no registry takes them. */
+  readonly referenced: readonly RegisteredSchema[];
+}
+
+export async function readDivergedSchemas(
+  disk: Disk,
+  dataFolder: string,
+  { schemaIds }: Promotion,
+): Promise<DivergedSchemas> {
+  const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
+  const store = new SchemaStore(journal, new MemoryPool(Infinity));
+  await store.load();
+  const all = store.subjects.flatMap((subject) => store.versionsOf(subject));
+  const lacking = all.filter(({ schema: { context, id } }) =>
+    !schemaIds[context]?.some(([first, last]) => first <= id && id <= last)
+  );
+  const byKey = new Map(all.map((one) => [versionKey(one), one]));
+  const needed = new Set(lacking);
+  // A set's iterator also visits what is added meanwhile.
+  for (const { schema } of needed) {
+    for (const used of schema.uses.flatMap((key) => byKey.get(key) ?? [])) needed.add(used);
+  }
+  const registered = ({ subject, version, schema, isDeleted: deleted }: StoredVersion) => ({
+    subject,
+    version,
+    id: schema.id,
+    guid: schema.guid,
+    deleted,
+    ...store.contentOf(schema),
+  });
+  return { lacking: lacking.map(registered), referenced: [...needed].slice(lacking.length).map(registered) };
+}
