@@ -169,6 +169,7 @@ Deno.test("Of two promotions one wins, and the loser goes on as a standby", asyn
   const [winner, loser] = codes[0] === 0 ? folders : folders.toReversed();
   await assertRefused(/another standby has been promoted/, `promote --data ${loser}`);
   await assert.rejects(sites.start(loser), /belongs to a standby/);
+  assert.deepEqual(pathsIn(loser, /\.log$/), []);
   await write(await sites.serve(winner), "t", "b");
   await follow(`${sites.store.url} --data ${loser}`);
   await admin(`promote --planned --data ${loser}`);

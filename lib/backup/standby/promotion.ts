@@ -15,12 +15,13 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { UNFINISHED_RESTORE } from "../../cluster/controller/startup_checks.ts";
+import { STANDBY_FOLDER, UNFINISHED_RESTORE } from "../../cluster/controller/startup_checks.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { type BackupState, foundBackup } from "../backup_state.ts";
 import { firstClaimOf } from "../ownership.ts";
 import { backupFolder } from "../paths.ts";
@@ -180,6 +181,7 @@ class Promoter {
     await stores.create(url, promotionKey(timeline, "done"), compactJson(promotion));
     const winner = (await stores.promotions(url)).at(-1);
     if (winner?.id !== id) {
+      await this.#removeRestored();
       throw new CommandFailure("another standby has been promoted first; this folder stays a standby's");
     }
     const found = await mapLimited(
@@ -199,5 +201,14 @@ class Promoter {
       origin: undefined,
       pins: [],
     };
+  }
+
+  /** Its links would keep the space of every segment that the standby drops later. The marker stays for a next attempt. */
+  async #removeRestored(): Promise<void> {
+    const { disk, dataFolder } = this.options;
+    for (const { name } of await listIfExists(disk, dataFolder)) {
+      if (name === STANDBY_FOLDER || name === UNFINISHED_RESTORE) continue;
+      await disk.remove(`${dataFolder}/${name}`, { recursive: true }).catch(ignoreDiskError);
+    }
   }
 }
