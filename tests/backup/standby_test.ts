@@ -186,7 +186,8 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   await archived(site);
   const folder = await sites.standby();
   const drill = sites.folder();
-  await admin(`promote --data ${folder} --drill ${drill}`);
+  const { out } = await tryAdmin(`promote --data ${folder} --drill ${drill}`);
+  assert.match(out, /broker --data .* --set backup.interval.ms=0$/m);
   const practice = await sites.start(drill);
   assert.equal(await textOf(practice), "abc");
   await write(practice, "t", "X");

@@ -126,7 +126,7 @@ export async function promoteStandby(
         ? promote({ ...order, progress, access })
         : drill({ ...order, progress, access }, target),
   );
-  const advice = await restoreAdvice(context, target, report);
+  const advice = await restoreAdvice(context, target, { ...report, isDrill: options.drill !== undefined });
   printResult(context, options, report, () => restoreText(report, [...outcomeLines(report), ...advice]));
 }
 
