@@ -54,6 +54,8 @@ export interface StoreAccess {
   /** The variables of AWS's tools. */
   readonly environment: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
+  /** See `bufferScale`. Default: 1. */
+  readonly scale?: number;
 }
 
 interface Machine {
@@ -345,14 +347,15 @@ export class StoreWork {
   }
 
   #open(url: string): Promise<Repository> {
-    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror);
+    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror, this.access.scale);
     if (!this.#repositories.has(url)) this.#repositories.set(url, open());
     return this.#repositories.get(url)!;
   }
 
   /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
   async #openForWalk(url: string): Promise<Repository> {
-    return new Repository(withObjectCache(withTrimmedPacks(await this.#store(url))));
+    const { scale } = this.access;
+    return new Repository(withObjectCache(withTrimmedPacks(await this.#store(url)), scale), undefined, scale);
   }
 
   #store(url: string): Promise<ObjectStore> {

@@ -9,6 +9,8 @@ const PROCESS_BYTES = 80 * MIB;
 /** An idle worker, and a disk thread, with their young generations. */
 const WORKER_BYTES = 80 * MIB;
 const DISK_THREAD_BYTES = 40 * MIB;
+/** The store thread, which stays while backups are on, with the objects that are on their way. */
+const BACKUP_BYTES = 96 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
 /** Half of any more, up to this, is left for the freed memory that the C library's allocator keeps. */
@@ -30,7 +32,8 @@ export const AUTO_WORKER_BYTES = 1024 * MIB;
  */
 export function fitToMemory(config: BrokerConfig, limitBytes: number, diskThreads: number): BrokerConfig {
   const { workers } = config;
-  const fixedBytes = PROCESS_BYTES + workers * (WORKER_BYTES + diskThreads * DISK_THREAD_BYTES);
+  const backupBytes = config.get("backup.url") ? BACKUP_BYTES : 0;
+  const fixedBytes = PROCESS_BYTES + workers * (WORKER_BYTES + diskThreads * DISK_THREAD_BYTES + backupBytes);
   const leastBytes = fixedBytes + workers * MIN_BUDGETS_BYTES;
   if (limitBytes < leastBytes) {
     const need = `this broker needs at least ${leastBytes / MIB} MiB${workers > 1 ? ", or fewer workers" : ""}`;

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
-import { type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
+import { backupKey, type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
 import { StoreWork } from "../../lib/backup/store_work.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { segmentStem } from "../../lib/partition_state.ts";
@@ -14,7 +14,7 @@ import { temporaryFolder } from "./support.ts";
 
 const STEM = segmentStem(0, 0);
 
-function setUp(folder: { path: string; url: string }, bytes: number) {
+function setUp(folder: { path: string; url: string }, bytes: number, scale = 1) {
   const path = `${folder.path}/${STEM}.log`;
   const url = `${folder.url}/repository`;
   // Objects get the keys data/1, data/2 and so on.
@@ -24,7 +24,7 @@ function setUp(folder: { path: string; url: string }, bytes: number) {
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
   Deno.writeFileSync(`${folder.path}/segment`, content);
   const clusterFolder = Deno.makeTempDirSync({ dir: folder.path });
-  const stores = new StoreWork({ disk, clock: systemClock, random }, { environment: {}, timeoutMs: 60_000 });
+  const stores = new StoreWork({ disk, clock: systemClock, random }, { environment: {}, timeoutMs: 60_000, scale });
   async function upload(
     logBytes: number,
     { previous, sweptMs = 0 }: { previous?: FoundBackup; sweptMs?: number } = {},
@@ -67,7 +67,7 @@ function setUp(folder: { path: string; url: string }, bytes: number) {
     assert.equal(hashOf(stored), hashOf(content.subarray(0, logBytes)));
     return { backup, extents, objects: Math.floor(progress.uploadedBytes / OBJECT_BYTES) };
   }
-  return { disk, upload };
+  return { disk, stores, upload };
 }
 
 Deno.test("An upload that a full store has interrupted goes on from there, unless a sweep has run since", async () => {
@@ -90,4 +90,20 @@ Deno.test("A segment that grows in small steps keeps few extents", async () => {
     assert.ok(extents.length <= Math.log2(size), `${extents.length} extents`);
     previous = backup;
   }
+});
+
+Deno.test("The smallest broker verifies one object at a time", async () => {
+  using folder = temporaryFolder();
+  const { disk, stores, upload } = setUp(folder, 3 * OBJECT_BYTES, 1 / 32);
+  const { url, ...backup } = (await upload(3 * OBJECT_BYTES)).backup;
+  await stores.publish(url, backupKey("b"), { ...backup, id: "b" });
+  let reading = 0;
+  let most = 0;
+  disk.readFile = async (path) => {
+    if (!path.includes("/data/")) return await realDisk.readFile(path);
+    most = Math.max(most, ++reading);
+    return await realDisk.readFile(path).finally(() => reading--);
+  };
+  assert.deepEqual((await stores.verify(url, "b", { readsAll: true }, new SharedProgress())).losses, []);
+  assert.equal(most, 1);
 });

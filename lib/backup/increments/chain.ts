@@ -20,7 +20,6 @@ import {
 
 /** Enough for the changes of some thousand partitions. */
 const HEAD_BYTES = 64 << 10;
-const READ_AHEAD = 8;
 
 /** An increment in the store. */
 export interface StoredIncrement extends Increment {
@@ -86,7 +85,7 @@ export class Chain {
     },
   ): AsyncIterable<StoredIncrement> {
     const first = (previous?.number ?? this.after) + 1;
-    for await (const increment of readAhead(last + 1 - first, (at) => this.read(first + at, readsAll))) {
+    for await (const increment of this.#readAhead(last + 1 - first, (at) => this.read(first + at, readsAll))) {
       const url = `${this.repository.store.url}/${incrementKey(increment)}`;
       if (increment.backupId > this.backup.id) {
         throw new StoreError("missing", `${this.repository.store.url}/${backupKey(increment.backupId)}`);
@@ -121,7 +120,7 @@ export class Chain {
           const isRead = readsAll && part.key === key && from === store;
           return verifiedPart(from, part, isRead ? object : await from.get(part.key));
         });
-      return { ...increment, readParts: () => readAhead(parts.length, (at) => readPart(parts[at])) };
+      return { ...increment, readParts: () => this.#readAhead(parts.length, (at) => readPart(parts[at])) };
     });
   }
 
@@ -160,6 +159,22 @@ export class Chain {
     const { store, mirror } = this.repository;
     return (mirror && await read(mirror.objects).catch(ignoreLost)) ?? await read(store);
   }
+
+  /** Yields `count` results in order, while the next are being read. */
+  async *#readAhead<T>(count: number, read: (at: number) => Promise<T>): AsyncIterable<T> {
+    const reading: Promise<T>[] = [];
+    try {
+      for (let at = 0; at < count || reading.length > 0;) {
+        while (at < count && reading.length < this.repository.objectsAtOnce) {
+          reading.push(read(at++));
+          reading.at(-1)!.catch(() => {});
+        }
+        yield await reading.shift()!;
+      }
+    } finally {
+      await Promise.allSettled(reading);
+    }
+  }
 }
 
 /** A topic that has a namesake, but was not deleted, has vanished from the volume. */
@@ -177,20 +192,4 @@ function verifiedPart({ url }: ObjectStore, { key, length, crc }: Part, object: 
     throw new StoreError("damaged", `${url}/${key}`, "wrong checksum");
   }
   return { key, object, bytes };
-}
-
-/** Yields `count` results in order, while the next are being read. */
-async function* readAhead<T>(count: number, read: (at: number) => Promise<T>): AsyncIterable<T> {
-  const reading: Promise<T>[] = [];
-  try {
-    for (let at = 0; at < count || reading.length > 0;) {
-      while (at < count && reading.length < READ_AHEAD) {
-        reading.push(read(at++));
-        reading.at(-1)!.catch(() => {});
-      }
-      yield await reading.shift()!;
-    }
-  } finally {
-    await Promise.allSettled(reading);
-  }
 }

@@ -22,8 +22,8 @@ import { continues } from "./chain_end.ts";
 import { type Changes, EntryKind, forEachEntry, type LogChange, logKey } from "./increment.ts";
 import { LogTail, type TailImage } from "./log_tail.ts";
 
-/** Records wait in memory, so that a partition gets few and large writes. */
-const UNWRITTEN_BYTES = 64 << 20;
+/** Records wait in memory, so that a partition gets few and large writes: so many for each object that is read at once. */
+const UNWRITTEN_BYTES = 8 << 20;
 
 export interface ReplayOrder {
   /** The number of the last increment. */
@@ -92,7 +92,7 @@ export class Replay {
         if (await applyBatches(bytes, state) < bytes.length) throw new DiskError("io", "replay a journal of", part.key);
       }
       this.#unwrittenBytes += part.object.length;
-      if (this.#unwrittenBytes < UNWRITTEN_BYTES) continue;
+      if (this.#unwrittenBytes < this.chain.repository.objectsAtOnce * UNWRITTEN_BYTES) continue;
       await mapLimited([...this.#tails.values()], REQUESTS_AT_ONCE, (tail) => tail.write());
       this.#unwrittenBytes = 0;
     }

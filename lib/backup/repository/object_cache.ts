@@ -3,9 +3,11 @@
 import type { ObjectStore } from "../../storage/remote/object_store.ts";
 
 const CACHED_BYTES = 64 << 20;
+const MIN_CACHED_BYTES = 8 << 20;
 
 /** Returns a view of `store` that answers the read of a range from the whole object, and keeps the latest such objects. */
-export function withObjectCache(store: ObjectStore): ObjectStore {
+export function withObjectCache(store: ObjectStore, scale = 1): ObjectStore {
+  const maxBytes = Math.max(scale * CACHED_BYTES, MIN_CACHED_BYTES);
   /** Least recently used first. */
   const cache = new Map<string, { readonly bytes: Promise<Uint8Array>; length: number }>();
   let cachedBytes = 0;
@@ -17,7 +19,7 @@ export function withObjectCache(store: ObjectStore): ObjectStore {
     if (cache.get(key) === entry) cachedBytes += bytes.length - entry.length;
     entry.length = bytes.length;
     for (const [oldest, { length }] of cache) {
-      if (cachedBytes <= CACHED_BYTES) break;
+      if (cachedBytes <= maxBytes) break;
       cache.delete(oldest);
       cachedBytes -= length;
     }

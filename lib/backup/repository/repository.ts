@@ -29,6 +29,8 @@ import { type Promotion, readPromotion, timelineOf } from "./promotions.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
+/** Fewer if the broker's buffers have less than a quarter of their full size. */
+const OBJECTS_AT_ONCE = 8;
 
 export const PINS_ALL = ".all";
 
@@ -97,6 +99,8 @@ export function hashOf(bytes: Uint8Array): string {
 
 /** Reads and verifies. Every method throws {@link StoreError}. */
 export class Repository {
+  /** How many whole objects a reader may hold. */
+  readonly objectsAtOnce: number;
   /** Contents by location: those used since the last {@link age}, and those of the period before. */
   #recent = new Map<string, Uint8Array>();
   #older = new Map<string, Uint8Array>();
@@ -104,7 +108,10 @@ export class Repository {
 
   readonly #promotions = new Map<string, Promotion>();
 
-  constructor(readonly store: ObjectStore, readonly mirror?: Mirror) {}
+  /** @param scale see `bufferScale` */
+  constructor(readonly store: ObjectStore, readonly mirror?: Mirror, scale = 1) {
+    this.objectsAtOnce = Math.min(Math.ceil(4 * scale * OBJECTS_AT_ONCE), OBJECTS_AT_ONCE);
+  }
 
   /** Returns the IDs of the backups, oldest first. Leaves out those that a site has made after its successor took over. */
   async ids(): Promise<string[]> {

@@ -26,9 +26,7 @@ import type { SharedProgress } from "./progress.ts";
 import { type Backup, backupKey, type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
 
 /** Each holds up to two objects in memory. */
-const PARTITIONS_AT_ONCE = 4;
 const SEGMENTS_AT_ONCE = 2;
-const OBJECTS_AT_ONCE = 8;
 
 /** An object that is missing or damaged. */
 export interface Loss {
@@ -83,7 +81,7 @@ export class Verifier {
     });
     const holes = await mapLimited(
       partitionsOf(topics),
-      readsAll ? PARTITIONS_AT_ONCE : REQUESTS_AT_ONCE,
+      readsAll ? Math.ceil(repository.objectsAtOnce / SEGMENTS_AT_ONCE) : REQUESTS_AT_ONCE,
       ({ topic, index }) => this.#partition(backup, coverage, topic, index),
     );
     const names = new Set(topics.map(({ name }) => name));
@@ -98,7 +96,8 @@ export class Verifier {
     if (tree) await inventory.add(tree);
     progress.expect(lengthOf(inventory.extents));
     const intact = new Set<string>();
-    await mapLimited([...Map.groupBy(inventory.extents, ({ key }) => key)], OBJECTS_AT_ONCE, async ([key, extents]) => {
+    const objects = [...Map.groupBy(inventory.extents, ({ key }) => key)];
+    await mapLimited(objects, repository.objectsAtOnce, async ([key, extents]) => {
       const bytes = await repository.store.get(key).catch(ignoreLost);
       const matches = (one: Extent) =>
         bytes && matchesExtent(one, bytes.subarray(one.position, one.position + one.length));

@@ -23,13 +23,14 @@ export function connectObjectStores(
 ): ObjectStores {
   const environment = Object.fromEntries(Object.entries(variables).filter(([name]) => /^(AWS_|HOME$)/.test(name)));
   const timeoutMs = config.get("backup.request.timeout.ms");
-  const { stores, close } = connectStores(module, { disk, clock, random }, { environment, timeoutMs });
+  const scale = bufferScale(config);
+  const { stores, close } = connectStores(module, { disk, clock, random }, { environment, timeoutMs, scale });
   // The thread itself may be blocked by a volume that hangs. Its own attempts take up to twice the timeout.
   const deadline = { clock, timeoutMs: 3 * timeoutMs };
   const reader = new RemoteReader(
     clock,
     (url, extent) => withDeadline(deadline, url, () => stores.extent(url, extent)),
-    bufferScale(config),
+    scale,
   );
   return { stores, reader, ...inOrder({ stop: close }, { stop: () => reader.clear() }) };
 }

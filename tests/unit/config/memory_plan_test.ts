@@ -15,6 +15,14 @@ Deno.test("A limit that is too small is refused with the least that would do", (
   }
 });
 
+Deno.test("Backups take their memory before the clients get theirs", () => {
+  const config = BrokerConfig.of({ "backup.url": "s3://backups" });
+  for (const [diskThreads, least] of [[0, 352], [4, 512]]) {
+    assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
+    assert.equal(fitToMemory(config, least * MIB, diskThreads).get("client.memory.max.bytes"), 48 * MIB);
+  }
+});
+
 Deno.test("Defaults shrink and never grow, and given settings stay", () => {
   const config = BrokerConfig.of({ "log.cleaner.dedupe.buffer.size": 100 * MIB });
   const small = fitToMemory(config, 256 * MIB, 0);
