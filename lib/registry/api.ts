@@ -1,5 +1,6 @@
 /** The calls, objects and errors of Confluent's Schema Registry API, for both its ends. */
 
+import { limitReached } from "../base/client.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
 
@@ -113,6 +114,12 @@ export class RegistryError extends CommandFailure {
 
 export function refuseCall(code: keyof typeof RegistryCode, message: string): never {
   throw new RegistryError(RegistryCode[code], message);
+}
+
+/** Refuses a call that has reached a bound, and reports that as {@link limitReached} does. */
+export function refuseAtBound(what: string, code: keyof typeof RegistryCode, message: string): never {
+  limitReached(`the bound on ${what}`);
+  refuseCall(code, message);
 }
 
 /** A `catch` handler that turns a {@link RegistryError} into a reply. Rethrows other errors. */

@@ -1,7 +1,7 @@
 /** The bodies of requests. Null means the same as an absent field. */
 
 import * as z from "zod";
-import { MAX_IMPORTS, refuseCall, type RegistryCode } from "./api.ts";
+import { MAX_IMPORTS, refuseAtBound, refuseCall, type RegistryCode } from "./api.ts";
 import { MAX_NAME_LENGTH, schemaTypes } from "./formats/parsed_schema.ts";
 
 /** Bounds a body without the text of its schema, since the event loop works through the rest. */
@@ -56,7 +56,8 @@ function parser<T>(shape: z.ZodType<T>, code: keyof typeof RegistryCode): (body:
     const { data, error } = shape.safeParse(jsonOf(body));
     if (error) refuseCall(code, `${error.issues[0].path.join(".") || "the body"}: ${error.issues[0].message}`);
     if (JSON.stringify({ ...data, schema: "" }).length > MAX_STRUCTURE_LENGTH) {
-      refuseCall("TOO_LARGE", `references, metadata and rules may take ${MAX_STRUCTURE_LENGTH >> 10} KiB together`);
+      const message = `references, metadata and rules may take ${MAX_STRUCTURE_LENGTH >> 10} KiB together`;
+      refuseAtBound("registry requests", "TOO_LARGE", message);
     }
     return data;
   };
@@ -64,7 +65,9 @@ function parser<T>(shape: z.ZodType<T>, code: keyof typeof RegistryCode): (body:
 
 function jsonOf(body: string): unknown {
   const tokens = body.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|[,[{]/g);
-  if (!tokens.drop(MAX_VALUES).next().done) refuseCall("TOO_LARGE", "the body has too many values");
+  if (!tokens.drop(MAX_VALUES).next().done) {
+    refuseAtBound("registry requests", "TOO_LARGE", "the body has too many values");
+  }
   try {
     return JSON.parse(body, (_, value) => value ?? undefined);
   } catch (error) {

@@ -12,6 +12,7 @@ import {
   MAX_IMPORTS,
   MAX_SOURCE_LENGTH,
   type Reference,
+  refuseAtBound,
   refuseCall,
   type SchemaContent,
 } from "./api.ts";
@@ -342,7 +343,8 @@ export class Registry {
     let length = root.schema.length;
     const visit = (referrer: string, { references = [] }: SchemaContent) => {
       if (seen.size > MAX_IMPORTS || length > MAX_SOURCE_LENGTH) {
-        refuseCall(
+        refuseAtBound(
+          "the size of a schema",
           "INVALID_SCHEMA",
           `Invalid schema: it may use ${MAX_IMPORTS} others, with ${MAX_SOURCE_LENGTH >> 20} MiB in all`,
         );
@@ -377,7 +379,8 @@ export class Registry {
     let spentMs = 0;
     for (const { version, schema } of level === "NONE" ? [] : versions.toReversed()) {
       if (spentMs > COMPARISONS_MS) {
-        refuseCall("INVALID_SCHEMA", `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`);
+        const message = `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`;
+        refuseAtBound("the time for a schema", "INVALID_SCHEMA", message);
       }
       const content = this.store.contentOf(schema);
       if (groupOf(content) !== groupOf(contract)) {

@@ -3,7 +3,7 @@
 import { nextTurn } from "../base/clock.ts";
 import type { AclOperation } from "../security/authorization/acl.ts";
 import type { Access } from "../security/authorization/authorizer.ts";
-import { refuseCall } from "./api.ts";
+import { refuseAtBound, refuseCall } from "./api.ts";
 import { parseBody } from "./bodies.ts";
 import { MAX_NAME_LENGTH } from "./formats/parsed_schema.ts";
 import { LATEST, type Registry, type Submission } from "./registry.ts";
@@ -163,7 +163,7 @@ export class RestCall {
         texts.push(jsonOf(item));
         length += texts.at(-1)!.length;
         if (length > MAX_LIST_LENGTH) {
-          refuseCall("TOO_LARGE", "the list is too long; ask for parts with offset and limit");
+          refuseAtBound("registry lists", "TOO_LARGE", "the list is too long; ask for parts with offset and limit");
         }
         if (texts.length % ITEMS_PER_TURN === 0) await nextTurn();
       }

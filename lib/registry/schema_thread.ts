@@ -8,16 +8,18 @@ import { Thread } from "../base/async/thread.ts";
 import { currentClient, limitReached } from "../base/client.ts";
 import { type Clock, finishesWithin, type Timer } from "../base/clock.ts";
 import { requireDescriptors } from "../volume/disk/machine.ts";
-import { refuseCall, RegistryCode, RegistryError } from "./api.ts";
+import { refuseAtBound, refuseCall, RegistryCode, RegistryError } from "./api.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
-import { runSchemaTask, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
+import { runSchemaTask, type SchemaFailure, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
 
 const MAX_PARTS = 100_000;
 /** Even the smallest broker takes a schema of a few thousand fields. */
 const MIN_SCALE = 0.1;
 /** Time is counted in ticks, so that a pause of the whole process is not blamed on a schema. */
 const TICK_MS = 250;
+/** Both shrink with the broker's buffers: in a small container, the thread takes memory that clients may need. */
 const IDLE_MS = 60_000;
+const MAX_GARBAGE_BYTES = 64 << 20;
 
 /** A task's result, and the time that it took once it had its turn. */
 interface Timed<T> {
@@ -28,7 +30,7 @@ interface Timed<T> {
 export class SchemaThread {
   /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
   readonly maxParts: number;
-  readonly #thread: Thread<SchemaTask & { id: number }, string> | null;
+  readonly #thread: Thread<SchemaTask & { id: number }, SchemaFailure> | null;
   readonly #turns = new FairMutex();
   #idle: Timer | undefined;
   #isClosed = false;
@@ -37,16 +39,24 @@ export class SchemaThread {
    * @param module the program's main module. If null, tasks run on the calling thread, without a time limit.
    * @param scale the part of their full size that the broker's buffers have
    */
-  constructor(private readonly clock: Clock, module: string | null, scale = 1) {
+  constructor(private readonly clock: Clock, module: string | null, private readonly scale = 1) {
     this.maxParts = Math.floor(Math.max(scale, MIN_SCALE) * MAX_PARTS);
     this.#thread = module === null
       ? null
-      : new Thread({ name: "schemas", module, requireDescriptors, errorOf: invalid });
+      : new Thread({ name: "schemas", module, requireDescriptors, errorOf: refusalOf });
   }
 
   /** Runs a task on schemas of `type`. @throws {RegistryError} @throws {DiskError} without descriptors for the thread */
   run<Kind extends keyof SchemaWork>(type: SchemaType, kind: Kind, ...parameters: Parameters<SchemaWork[Kind]>) {
-    const running = this.#turns.run(currentClient(), () => this.#run({ type, kind, parameters }));
+    const task = { type, kind, parameters, maxGarbageBytes: Math.max(this.scale, MIN_SCALE) * MAX_GARBAGE_BYTES };
+    const running = this.#turns.run(currentClient(), () => this.#run(task)).catch((error) => {
+      // Only a new schema is measured against the parts that this broker can afford.
+      const isScaled = kind === "examine" && this.maxParts < MAX_PARTS;
+      if (error instanceof OverLimit) {
+        limitReached(isScaled ? "buffer.memory.max.bytes" : "the bound on the size of a schema");
+      }
+      throw error;
+    });
     return running as Promise<Timed<ReturnType<SchemaWork[Kind]>>>;
   }
 
@@ -68,21 +78,21 @@ export class SchemaThread {
       // The interruption may have left a library in any state.
       this.#end();
     }
-    limitReached("the bound on the time for a schema");
-    throw invalid(`checking it takes more than ${TASK_MS / 1000} s`);
+    const message = `Invalid schema: checking it takes more than ${TASK_MS / 1000} s`;
+    return refuseAtBound("the time for a schema", "INVALID_SCHEMA", message);
   }
 
   async #call(task: SchemaTask): Promise<unknown> {
     if (this.#thread === null) {
       const outcome = await runSchemaTask(task);
-      return "value" in outcome ? outcome.value : Promise.reject(invalid(outcome.failure));
+      return "value" in outcome ? outcome.value : Promise.reject(refusalOf(outcome.failure));
     }
     if (this.#isClosed) refuseCall("NO_OWNER", "the broker is stopping");
     this.#idle?.cancel();
     try {
       return await this.#thread.call((id) => ({ id, ...task }));
     } finally {
-      this.#idle = this.clock.schedule(IDLE_MS, () => this.#end());
+      this.#idle = this.clock.schedule(Math.ceil(this.scale * IDLE_MS), () => this.#end());
     }
   }
 
@@ -92,6 +102,8 @@ export class SchemaThread {
   }
 }
 
-function invalid(reason: string): RegistryError {
-  return new RegistryError(RegistryCode.INVALID_SCHEMA, `Invalid schema: ${reason}`);
+class OverLimit extends RegistryError {}
+
+function refusalOf({ message, isAtLimit }: SchemaFailure): RegistryError {
+  return new (isAtLimit ? OverLimit : RegistryError)(RegistryCode.INVALID_SCHEMA, `Invalid schema: ${message}`);
 }

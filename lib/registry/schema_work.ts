@@ -5,7 +5,14 @@ import type { FromThread } from "../base/async/thread.ts";
 import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
 import { parserOf, type SchemaParser } from "./formats/parse_schema.ts";
-import { BASE64, MAX_NAME_LENGTH, type SchemaSource, type TextForm, workLimit } from "./formats/parsed_schema.ts";
+import {
+  BASE64,
+  MAX_NAME_LENGTH,
+  SchemaLimitError,
+  type SchemaSource,
+  type TextForm,
+  workLimit,
+} from "./formats/parsed_schema.ts";
 
 export const TASK_MS = 6000;
 /** The names are stored with the schema. */
@@ -52,6 +59,13 @@ export interface SchemaTask {
   readonly type: SchemaSource["type"];
   readonly kind: keyof SchemaWork;
   readonly parameters: readonly unknown[];
+  /** By how much the thread's memory may grow between garbage collections. */
+  readonly maxGarbageBytes?: number;
+}
+
+export interface SchemaFailure {
+  readonly message: string;
+  readonly isAtLimit: boolean;
 }
 
 /**
@@ -61,7 +75,7 @@ export interface SchemaTask {
 export async function runSchemaTask(
   { type, kind, parameters }: SchemaTask,
   run = (work: () => unknown) => work(),
-): Promise<{ value: unknown } | { failure: string }> {
+): Promise<{ value: unknown } | { failure: SchemaFailure }> {
   const work = schemaWork(await parserOf(type))[kind];
   try {
     return { value: run(() => Reflect.apply(work, null, parameters)) };
@@ -69,14 +83,14 @@ export async function runSchemaTask(
     const { code, message } = error as Error & { code?: string };
     return code === "ERR_SCRIPT_EXECUTION_TIMEOUT"
       ? { value: null }
-      : { failure: message.slice(0, 2 * MAX_NAME_LENGTH) };
+      : { failure: { message: message.slice(0, 2 * MAX_NAME_LENGTH), isAtLimit: error instanceof SchemaLimitError } };
   }
 }
 
 /** The thread's global scope. */
 declare const self: {
   onmessage: (event: MessageEvent<SchemaTask & { id: number }>) => void;
-  postMessage(message: FromThread<string>): void;
+  postMessage(message: FromThread<SchemaFailure>): void;
 };
 
 /** Serves calls from the main thread until this thread is terminated. */
@@ -87,7 +101,7 @@ export function serveSchemaWork(): void {
     runInContext("work()", Object.assign(context, { work }), { timeout: TASK_MS });
   self.onmessage = async ({ data }) => {
     self.postMessage({ id: data.id, ...await runSchemaTask(data, runInTime) });
-    collectGarbageIfGrown();
+    collectGarbageIfGrown(data.maxGarbageBytes);
   };
   self.postMessage("ready");
 }

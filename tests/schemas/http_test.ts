@@ -7,8 +7,9 @@ import { until } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
 import { checkRegistry, record, Rest, submitted } from "../support/schemas/rest.ts";
 
-async function statusWithHost(url: string, host: string): Promise<number> {
-  const socket = await Deno.connect({ hostname: "127.0.0.1", port: Number(new URL(url).port) });
+const connect = (url: string) => Deno.connect({ hostname: "127.0.0.1", port: Number(new URL(url).port) });
+
+async function statusWithHost(socket: Deno.Conn, host: string): Promise<number> {
   await socket.write(new TextEncoder().encode(`GET /subjects HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`));
   return Number((await new Response(socket.readable).text()).split(" ")[1]);
 }
@@ -32,9 +33,11 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     await Rest.at(url, { "sec-fetch-site": "same-site" }).refuses(403, "GET /subjects");
     await Rest.at(url, { "content-type": "text/plain" }).refuses(415, "POST /subjects/a/versions", submitted('"int"'));
     for (const host of ["schemas.example", "kafka:8081", "kaas-bootstrap.kaas.svc"]) {
-      assert.equal(await statusWithHost(url, host), 200);
+      assert.equal(await statusWithHost(await connect(url), host), 200);
     }
-    for (const host of ["evil.example", "svc.evil.example"]) assert.equal(await statusWithHost(url, host), 403);
+    for (const host of ["evil.example", "svc.evil.example"]) {
+      assert.equal(await statusWithHost(await connect(url), host), 403);
+    }
   });
 
   await t.step("large requests, and large responses that give their memory back", async () => {
@@ -44,6 +47,23 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     await Rest.at(url, {}, client).refuses(413, "POST /subjects/a/versions", ofSize(MAX_REQUEST_BYTES + 1));
     const id = await rest.register("large", { ...record("A"), doc: "x".repeat(2_000_000) });
     for (let count = 0; count < 40; count++) await rest.ok(`GET /schemas/ids/${id}`);
+  });
+
+  await t.step("the serializers of a large job connect at once, and all are answered", async () => {
+    const sockets: Deno.Conn[] = [];
+    while (sockets.length < 600) sockets.push(await connect(url));
+    for (const status of await Promise.all(sockets.map((one) => statusWithHost(one, "kafka")))) {
+      assert.equal(status, 200);
+    }
+  });
+
+  await t.step("the log names the client that reaches a bound", async () => {
+    const symbols = Array.from({ length: 100_001 }, (_, at) => `a${at}`);
+    await rest.refuses(42201, "POST /subjects/b/versions", submitted({ type: "enum", name: "E", symbols }), /parts/);
+    for (const bound of ["registry requests", "the size of a schema"]) {
+      const isLogged = () => new RegExp(`reached a limit.*the bound on ${bound}.*127.0.0.1`).test(broker.logs());
+      await until(isLogged, `the bound on ${bound}`);
+    }
   });
 
   await t.step("a comparison that would never end", async () => {

@@ -6,10 +6,12 @@ import { ErrorCode } from "../../lib/base/errors.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../lib/protocol/messages/api_versions.ts";
 import { Compression } from "../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { startServed } from "../console/served.ts";
 import { overload } from "../support/brokers/overload.ts";
 import { WireClient } from "../support/brokers/wire_broker.ts";
 import { RawClient } from "../support/clients/raw_client.ts";
-import { brokerIsKaas, brokersAreOwned, startBroker } from "../support/processes/broker_process.ts";
+import { brokerIsKaas, brokersAreOwned, startBroker, until } from "../support/processes/broker_process.ts";
+import { Rest, submitted } from "../support/schemas/rest.ts";
 
 const MIB = 1 << 20;
 
@@ -85,3 +87,18 @@ Deno.test("The smallest broker refuses the connections and batches that it has n
   assert.match(broker.logs(), /reached a limit.*max\.connections/);
   assert.match(broker.logs(), /reached a limit.*buffer\.memory\.max\.bytes/);
 });
+
+Deno.test(
+  "The smallest broker soon ends its schema thread, and names the setting that bounds a schema",
+  { ignore },
+  async () => {
+    using cgroup = cgroupOf("256M")!;
+    await using broker = await startServed({ wrapper: cgroup.wrapper });
+    const symbols = Array.from({ length: 10_001 }, (_, at) => `a${at}`);
+    const schema = submitted({ type: "enum", name: "E", symbols });
+    await Rest.at(broker.registryUrl).refuses(42201, "POST /subjects/a/versions", schema, /parts/);
+    await until(() => /reached a limit.*buffer\.memory\.max\.bytes/.test(broker.logs()), "the warning");
+    const hasNoThread = () => shell(`cat /proc/${broker.pid()}/task/*/comm`)?.includes("worker-") === false;
+    await until(hasNoThread, "the thread to end", 40_000);
+  },
+);

@@ -9,7 +9,7 @@ import { listenerSecurities, type ListenerSecurity } from "../../config/listener
 import type { HttpAddress } from "./address.ts";
 
 /** A browser opens up to six. Beyond the limit, idle connections give way. */
-const MAX_CONNECTIONS = 256;
+export const FEW_CONNECTIONS = 256;
 
 interface Answerer extends Pick<HttpOptions, "answer"> {
   close?(): void;
@@ -24,6 +24,8 @@ export interface EndpointOptions {
   /** If null, the endpoint takes `defaultAddress`, or a free port if that is busy. */
   readonly address: HttpAddress | null;
   defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
+  /** Default: {@link FEW_CONNECTIONS}. */
+  maxConnections?(): number;
   /** @param loginListeners the listeners whose ways of logging in the endpoint accepts */
   load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
   /** Returns the JSON for an unexpected failure. */
@@ -53,7 +55,7 @@ export function startEndpoint(options: EndpointOptions): RunningEndpoint | null 
 }
 
 function listen(options: EndpointOptions, loginListeners: readonly ListenerSecurity[]): RunningEndpoint {
-  const { name, broker, logger, address } = options;
+  const { name, broker, logger, address, maxConnections = () => FEW_CONNECTIONS } = options;
   const { hostname, port: wantedPort } = address ?? options.defaultAddress(loginListeners);
   const isLocal = isLoopback(hostname);
   const tls = isLocal ? undefined : broker.authentication.tlsOf(loginListeners.find(({ hasTls }) => hasTls)?.name);
@@ -64,8 +66,8 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   };
   const answer = async (request: Request, clientHost: string) =>
     await (await (answerer ??= options.load(loginListeners))).answer(request, clientHost);
-  const serve = (port: number) =>
-    new HttpServer({ hostname, port, tls, maxConnections: MAX_CONNECTIONS, answer, onError });
+  const onEviction = (clientHost: string) => broker.reportLimit(`the bound on connections to ${name}`, clientHost);
+  const serve = (port: number) => new HttpServer({ hostname, port, tls, maxConnections, onEviction, answer, onError });
   let server: HttpServer;
   try {
     server = serve(wantedPort);

@@ -85,13 +85,16 @@ export class RegistryGateway {
     const pool = this.broker.memory.console;
     const memory = new MemoryReservation(pool);
     let hasRoom = true;
+    let isTooLarge = false;
     const body = await bodyOf(request, (size) => {
       hasRoom = pool.admits(client, size - memory.bytes);
       memory.resize(size, client);
-      return hasRoom && size <= MAX_REQUEST_BYTES;
+      isTooLarge = size > MAX_REQUEST_BYTES;
+      return hasRoom && !isTooLarge;
     });
     memory.release();
     if (!hasRoom) refuseCall("BUSY", "too many requests are being received");
+    if (isTooLarge) this.broker.reportLimit("the bound on registry requests", client);
     return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
   }
 }

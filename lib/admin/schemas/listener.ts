@@ -3,8 +3,13 @@ import type { RunningBroker } from "../../broker/start_broker.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { isWildcard } from "../../network/server/listener_plan.ts";
 import { REGISTRY_PORT, RegistryCode } from "../../registry/api.ts";
-import { type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
+import { FEW_CONNECTIONS, type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
 import type { RegistrySettings } from "./settings.ts";
+
+/** All tasks of a job start at once, each with a serializer that connects. Half of the common limit of 4,096 open files. */
+const MAX_CONNECTIONS = 2048;
+/** A connection takes several times the memory of one to a Kafka listener. */
+const PART_OF_MAX_CONNECTIONS = 1 / 4;
 
 /** Binds the schema registry's port. Returns null if that is turned off, or cannot be served. */
 export function startRegistry(
@@ -13,6 +18,7 @@ export function startRegistry(
   logger: Logger,
 ): RunningEndpoint | null {
   if (registry === null) return null;
+  const affordable = Math.min(MAX_CONNECTIONS, PART_OF_MAX_CONNECTIONS * config.get("max.connections"));
   return startEndpoint({
     name: "the schema registry",
     broker,
@@ -26,6 +32,7 @@ export function startRegistry(
       const shared = hosts.find(isWildcard) ?? hosts[0];
       return { hostname: registry.isContainer && shared ? shared : "127.0.0.1", port: REGISTRY_PORT };
     },
+    maxConnections: () => Math.max(FEW_CONNECTIONS, broker.descriptors.areScarce ? 0 : affordable),
     async load(loginListeners) {
       const { RegistryGateway } = await import("./gateway.ts");
       return new RegistryGateway(broker, await broker.schemas.service(), registry, loginListeners);

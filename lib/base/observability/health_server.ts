@@ -53,7 +53,7 @@ export function serveHealth(
   let server: HttpServer;
   try {
     const onError = () => text(500, "failed");
-    server = new HttpServer({ hostname, port, tls, maxConnections: MAX_CONNECTIONS, answer, onError });
+    server = new HttpServer({ hostname, port, tls, maxConnections: () => MAX_CONNECTIONS, answer, onError });
   } catch (error) {
     throw new Error(`health checks cannot listen on ${hostname}:${port}`, { cause: error });
   }

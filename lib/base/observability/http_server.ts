@@ -30,7 +30,9 @@ export interface HttpOptions {
   readonly hostname: string;
   /** 0 for any free port. */
   readonly port: number;
-  readonly maxConnections: number;
+  maxConnections(): number;
+  /** Called when a connection is closed to make room. */
+  onEviction?(clientHost: string): void;
   /** The current key pair. Without it, the server speaks plain HTTP. */
   readonly tls?: {
     readonly identity: Deno.TlsCertifiedKeyPem;
@@ -124,7 +126,8 @@ export class HttpServer {
   }
 
   #serve(socket: Deno.Conn, { hostname }: Deno.NetAddr): void {
-    const { maxConnections, answer, onError } = this.options;
+    const { answer, onError } = this.options;
+    const maxConnections = this.options.maxConnections();
     const connections = this.#connections;
     if (connections.size >= maxConnections) this.#evict([...connections], () => 1);
     const clientHost = hostname.replace(/^::ffff:(?=\d+\.)/, "");
@@ -167,6 +170,7 @@ export class HttpServer {
     const [oldest] = byHost.values().reduce((most, own) => sum(own, weight) > sum(most, weight) ? own : most);
     this.#connections.delete(oldest);
     oldest.closing.abort();
+    this.options.onEviction?.(oldest.clientHost);
   }
 }
 

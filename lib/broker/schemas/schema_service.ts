@@ -83,6 +83,7 @@ export class SchemaService {
     const bytes = CALL_BYTES + call.path.length + 2 * call.body.length;
     const deadlineMs = clock.monotonicMs() + FAILOVER_SESSIONS * sessionMs;
     if (call.path.length > MAX_PATH_LENGTH) {
+      this.options.reportLimit?.("the bound on registry requests", client);
       return new RegistryError(RegistryCode.TOO_LARGE, "the path is too long").reply;
     }
     if (!pool.admitsBriefly(client, bytes)) {

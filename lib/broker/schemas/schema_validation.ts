@@ -6,7 +6,7 @@
  */
 
 import { andThen } from "../../base/async/yielding.ts";
-import { currentClient, FairCache } from "../../base/client.ts";
+import { currentClient, FairCache, limitReached } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { BROKER_PRINCIPAL } from "../../base/principal.ts";
@@ -45,7 +45,10 @@ export class SchemaValidation {
       if (firsts.has(null)) {
         return invalid(firsts.get(null)!, `The ${part} has no schema ID, which ${topic.name} requires`);
       }
-      if (firsts.size > MAX_SCHEMAS_PER_BATCH) return invalid(0, `A batch may use ${MAX_SCHEMAS_PER_BATCH} schemas`);
+      if (firsts.size > MAX_SCHEMAS_PER_BATCH) {
+        limitReached("the bound on schemas in a batch");
+        return invalid(0, `A batch may use ${MAX_SCHEMAS_PER_BATCH} schemas`);
+      }
       const subject = subjectOf(topic, part);
       const unknown = [...firsts as Map<SchemaId, number>].filter(([id]) => !this.#isAccepted(subject, id));
       return unknown.length === 0 ? null : this.#checkUnknown(subject, unknown);

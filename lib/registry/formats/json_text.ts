@@ -1,6 +1,6 @@
 /** JSON as schemas use it: with comments, as Java Avro allows, and with numbers that keep their spelling, such as `1.0`. */
 
-import { MAX_DEPTH, SchemaError } from "./parsed_schema.ts";
+import { MAX_DEPTH, SchemaError, SchemaLimitError } from "./parsed_schema.ts";
 
 export type JsonObject = Record<string, unknown>;
 
@@ -19,7 +19,7 @@ export function parseJson(text: string): unknown {
   const bare = text.replace(STRING_COMMENT_OR_BRACKET, (token) => {
     if (token === "]" || token === "}") depth--;
     if (token === "[" || token === "{") depth++;
-    if (depth > MAX_DEPTH) throw new SchemaError(`nested more than ${MAX_DEPTH} levels deep`);
+    if (depth > MAX_DEPTH) throw new SchemaLimitError(`nested more than ${MAX_DEPTH} levels deep`);
     return token.startsWith("/") ? " " : token;
   });
   try {

@@ -41,6 +41,9 @@ export class SchemaError extends Error {
   override readonly name = "SchemaError";
 }
 
+/** A schema may be valid, but is too large or too much work. */
+export class SchemaLimitError extends SchemaError {}
+
 /** The deepest nesting of brackets in a schema. */
 export const MAX_DEPTH = 200;
 /** Full names repeat their prefix, so long names would multiply the size of a schema. */
@@ -52,11 +55,11 @@ export const MAX_PROBLEMS = 20;
 
 const MAX_STEPS = 1 << 20;
 
-/** Returns a function that counts work, and throws {@link SchemaError} at the limit. `unit` is a plural. */
+/** Returns a function that counts work, and throws {@link SchemaLimitError} at the limit. `unit` is a plural. */
 export function workLimit(unit: string, limit = MAX_STEPS): (count?: number) => void {
   let left = limit;
   return (count = 1) => {
-    if ((left -= count) < 0) throw new SchemaError(`more than ${limit} ${unit}`);
+    if ((left -= count) < 0) throw new SchemaLimitError(`more than ${limit} ${unit}`);
   };
 }
 
@@ -65,7 +68,7 @@ export function nameLimit(): (name: string) => string {
   const spend = workLimit("characters in full names", MAX_EXPANDED_LENGTH);
   return (name) => {
     if (name.length > MAX_NAME_LENGTH) {
-      throw new SchemaError(`${name.slice(0, 80)}…: a full name has at most ${MAX_NAME_LENGTH} characters`);
+      throw new SchemaLimitError(`${name.slice(0, 80)}…: a full name has at most ${MAX_NAME_LENGTH} characters`);
     }
     spend(name.length);
     return name;

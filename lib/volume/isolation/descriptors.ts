@@ -50,6 +50,11 @@ export class Descriptors {
 
   constructor(private readonly clock: Clock, private readonly logger: Logger) {}
 
+  /** Whether the process has reached its limit. */
+  get areScarce(): boolean {
+    return this.#maxFiles < Infinity;
+  }
+
   /** Runs `open` when a descriptor is free, or at once if it is urgent. The file counts until {@link closed}. */
   async open<T>(open: () => Promise<T>, isUrgent: boolean): Promise<T> {
     if (isUrgent || this.#hasRoom()) this.#opening++;

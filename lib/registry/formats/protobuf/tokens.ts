@@ -2,7 +2,7 @@
 
 import { fromText } from "@bufbuild/protobuf/txtpb";
 import { StringValueSchema } from "@bufbuild/protobuf/wkt";
-import { MAX_DEPTH, SchemaError } from "../parsed_schema.ts";
+import { MAX_DEPTH, SchemaError, SchemaLimitError } from "../parsed_schema.ts";
 
 const TOKEN =
   /(\s+|\/\/.*|\/\*[^]*?(?:\*\/|$))|"[^"\\\n]*(?:\\.[^"\\\n]*)*"?|'[^'\\\n]*(?:\\.[^'\\\n]*)*'?|\.?\d(?:[eE][+-]|[\w.])*|\w+|[^]/y;
@@ -90,7 +90,7 @@ export class Tokens {
   #advance(): void {
     if (this.next === "}") this.#depth--;
     if (this.next === "{" && ++this.#depth > MAX_DEPTH) {
-      throw new SchemaError(`nested more than ${MAX_DEPTH} levels deep`);
+      throw new SchemaLimitError(`nested more than ${MAX_DEPTH} levels deep`);
     }
     TOKEN.lastIndex = this.#end;
     let match = TOKEN.exec(this.text);
