@@ -3,6 +3,7 @@
 import { dirname } from "node:path";
 import { mapLimited } from "../base/async/map_limited.ts";
 import type { Clock, Random } from "../base/clock.ts";
+import { collectGarbageIfGrown, limitGarbage } from "../base/observability/garbage.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
 import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
@@ -48,6 +49,8 @@ import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs
 
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
+/** Shrinks with the buffers. At their full size, collecting is left to V8. */
+const FULL_GARBAGE_BYTES = 256 << 20;
 
 /** How stores are reached. */
 export interface StoreAccess {
@@ -362,6 +365,14 @@ export class StoreWork {
     if (!this.#stores.has(url)) this.#stores.set(url, connectStore(url, this.machine, this.access));
     return this.#stores.get(url)!;
   }
+}
+
+/** Each object that passes leaves a buffer behind. Collects those of earlier work now, and further ones until disposed. */
+export function limitStoreGarbage(clock: Clock, { scale = 1 }: StoreAccess): Disposable {
+  const maxBytes = scale < 1 ? scale * FULL_GARBAGE_BYTES : Infinity;
+  if (scale < 1) collectGarbageIfGrown(maxBytes);
+  const limit = limitGarbage(clock, maxBytes);
+  return { [Symbol.dispose]: () => void limit.stop?.() };
 }
 
 export async function connectStore(

@@ -62,6 +62,12 @@ export function bufferScale(config: BrokerConfig, copies = 1): number {
   return Math.min(bufferBytes(config) / copies / FULL_BUFFER_BYTES, 1);
 }
 
+/** Like {@link bufferScale}, for a command that works on backups in a broker's container. */
+export function commandScale(limitBytes: number): number {
+  const budgetsBytes = Math.max(limitBytes - PROCESS_BYTES - WORKER_BYTES - BACKUP_BYTES, MIN_BUDGETS_BYTES);
+  return Math.min(budgetsBytes / (DEFAULT_BUDGET_BYTES + FULL_BUFFER_BYTES), 1);
+}
+
 /** Returns by how much a worker's memory may grow between garbage collections; Infinity leaves that to V8. */
 export function maxGarbageBytes(config: BrokerConfig): number {
   return GARBAGE_PART * bufferBytes(config);

@@ -20,7 +20,7 @@ import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.
 import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
 import { findPoint } from "../../../lib/backup/restore_point.ts";
 import { omissionLines } from "../../../lib/backup/restore_source.ts";
-import { type StoreAccess, type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import { limitStoreGarbage, type StoreAccess, type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
@@ -28,10 +28,12 @@ import { counted } from "../../../lib/base/counted.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
+import { commandScale } from "../../../lib/config/memory_plan.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
+import { memoryLimit } from "../../../lib/volume/disk/machine.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
@@ -221,7 +223,8 @@ export async function withStores<T>(
     shown = fraction;
   });
   try {
-    const access = { environment, timeoutMs: timeout * 1000 };
+    const access = { environment, timeoutMs: timeout * 1000, scale: commandScale(memoryLimit()) };
+    using _ = limitStoreGarbage(systemClock, access);
     return await keepAlive(work(new StoreWork(machine, access), progress, access));
   } catch (error) {
     if (error instanceof KafkaError) throw new CommandFailure(error.message);

@@ -13,8 +13,6 @@ import { fileKey, Mirror, mirroredName, mirroredPrefix } from "../repository/mir
 import { SharedProgress } from "../repository/progress.ts";
 import { type Backup, Repository, REQUESTS_AT_ONCE, type TreeNode } from "../repository/repository.ts";
 
-const SEGMENTS_AT_ONCE = 8;
-
 interface WantedSegment {
   readonly prefix: string;
   readonly name: string;
@@ -65,7 +63,7 @@ export class MirrorUpdate {
     progress.expect(missing.reduce((sum, { node }) => sum + node.source!.size, 0));
     await mapLimited(
       missing,
-      SEGMENTS_AT_ONCE,
+      this.options.repository.objectsAtOnce,
       (one) => this.#noting(this.#download(one, reusable.get(one.prefix)?.[0])),
     );
     return this.#losses;
@@ -117,7 +115,7 @@ export class MirrorUpdate {
     const file = await fence.open(path, "write");
     try {
       const sizeBytes = await file.size();
-      await mapLimited([...blocks.entries()], SEGMENTS_AT_ONCE, async ([at, block]) => {
+      await mapLimited([...blocks.entries()], repository.objectsAtOnce, async ([at, block]) => {
         const { key, position, start, length } = block;
         const isVerified = verified[at]?.key === key && verified[at].position === position &&
           verified[at].start === start;

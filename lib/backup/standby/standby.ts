@@ -17,7 +17,7 @@ import { Mirror } from "../repository/mirror.ts";
 import { SharedProgress } from "../repository/progress.ts";
 import { backupKey, Repository, REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { withTrimmedPacks } from "../repository/trimmed_packs.ts";
-import { connectStore, StoreWork } from "../store_work.ts";
+import { connectStore, limitStoreGarbage, StoreWork } from "../store_work.ts";
 import { type KnownBlocks, MirrorUpdate } from "./mirror_update.ts";
 import {
   fenceStandby,
@@ -57,7 +57,7 @@ export class Standby {
   static async open(volume: StandbyVolume, url: string): Promise<Standby> {
     const mirror = new Mirror(volume, mirrorFolder(volume));
     const store = withTrimmedPacks(await connectStore(url, volume, volume.access));
-    return new Standby(volume, new Repository(store, mirror), mirror);
+    return new Standby(volume, new Repository(store, mirror, volume.access.scale), mirror);
   }
 
   /** Runs one round. Resolves to false once the folder has been promoted. Never rejects. */
@@ -65,6 +65,7 @@ export class Standby {
     const { clock, logger } = this.volume;
     const startMs = clock.monotonicMs();
     const file = standbyStateFile(this.volume);
+    using _ = limitStoreGarbage(clock, this.volume.access);
     try {
       const state = await file.readOrThrow();
       if (state === null) return false;

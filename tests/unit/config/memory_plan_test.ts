@@ -2,7 +2,13 @@
 
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { affordableSpareThreads, bufferScale, fitToMemory, maxGarbageBytes } from "../../../lib/config/memory_plan.ts";
+import {
+  affordableSpareThreads,
+  bufferScale,
+  commandScale,
+  fitToMemory,
+  maxGarbageBytes,
+} from "../../../lib/config/memory_plan.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 
 const MIB = 1 << 20;
@@ -37,4 +43,8 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
     assert.equal(large.get(name), config.get(name));
   }
   assert.deepEqual([bufferScale(large), bufferScale(config), maxGarbageBytes(config)], [1, 1, Infinity]);
+});
+
+Deno.test("A restore or standby in a broker's container has buffers that fit there", () => {
+  assert.deepEqual([128 * MIB, 352 * MIB, 1792 * MIB, Infinity].map(commandScale), [1 / 32, 1 / 32, 1 / 2, 1]);
 });
