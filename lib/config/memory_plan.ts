@@ -10,7 +10,7 @@ const PROCESS_BYTES = 80 * MIB;
 const WORKER_BYTES = 80 * MIB;
 const DISK_THREAD_BYTES = 40 * MIB;
 /** The store thread, which stays while backups are on, with the objects that are on their way. */
-const BACKUP_BYTES = 96 * MIB;
+const BACKUP_BYTES = 128 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
 /** Half of any more, up to this, is left for the freed memory that the C library's allocator keeps. */

@@ -1,11 +1,13 @@
 /** What an upload costs after a failure, and after many small changes. */
 
 import assert from "node:assert/strict";
+import { EntryKind } from "../../lib/backup/increments/increment.ts";
 import { OBJECT_BYTES } from "../../lib/backup/repository/object_writer.ts";
 import { SharedProgress } from "../../lib/backup/repository/progress.ts";
 import { backupKey, type FoundBackup, hashOf } from "../../lib/backup/repository/repository.ts";
-import { StoreWork } from "../../lib/backup/store_work.ts";
+import { type Stores, StoreWork } from "../../lib/backup/store_work.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { PartWriter } from "../../lib/broker/backup/increments/part_writer.ts";
 import { segmentStem } from "../../lib/partition_state.ts";
 import { concatenate } from "../../lib/protocol/records/concatenate.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
@@ -106,4 +108,14 @@ Deno.test("The smallest broker verifies one object at a time", async () => {
   };
   assert.deepEqual((await stores.verify(url, "b", { readsAll: true }, new SharedProgress())).losses, []);
   assert.equal(most, 1);
+});
+
+Deno.test("The smallest broker uploads one part of an increment at a time", () => {
+  const stores = { create: () => new Promise(() => {}) } as unknown as Stores;
+  for (const [scale, atOnce] of [[1 / 32, 1], [1, 4]]) {
+    const writer = new PartWriter({ stores, random: systemRandom, url: () => "", key: "k", scale });
+    let uploads = 0;
+    while (!writer.add(EntryKind.records, 0, new Uint8Array(OBJECT_BYTES))) uploads++;
+    assert.equal(uploads, atOnce);
+  }
 });

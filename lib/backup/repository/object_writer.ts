@@ -10,7 +10,6 @@ import { SharedProgress } from "./progress.ts";
 export const OBJECT_BYTES = 4 << 20;
 /** Smaller extents share a pack of at most this size. */
 export const PACK_BYTES = 1 << 20;
-const UPLOADS_AT_ONCE = 6;
 
 /** Fills a buffer completely. */
 type Fill = (into: Uint8Array) => void | Promise<void>;
@@ -33,12 +32,13 @@ export class ObjectWriter {
     private readonly store: ObjectStore,
     private readonly random: Random,
     private readonly progress: SharedProgress,
+    private readonly uploadsAtOnce: number,
   ) {}
 
   /** Writes 1 to {@link OBJECT_BYTES} bytes. */
   write(length: number, fill: Fill, kind: PackKind = "records"): Promise<Extent> {
     return this.#writing.run(async () => {
-      await this.#uploadsBelow(UPLOADS_AT_ONCE);
+      await this.#uploadsBelow(this.uploadsAtOnce);
       return await (length < PACK_BYTES
         ? this.#writePacked(length, fill, this.#isLarge ? kind : "records")
         : this.#writeAlone(length, fill));

@@ -99,7 +99,7 @@ export function hashOf(bytes: Uint8Array): string {
 
 /** Reads and verifies. Every method throws {@link StoreError}. */
 export class Repository {
-  /** How many whole objects a reader may hold. */
+  /** How many whole objects a reader or writer may hold. */
   readonly objectsAtOnce: number;
   /** Contents by location: those used since the last {@link age}, and those of the period before. */
   #recent = new Map<string, Uint8Array>();

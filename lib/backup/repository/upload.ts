@@ -28,6 +28,7 @@ const INLINE_BYTES = 1024;
 /** Larger extents are never uploaded again to merge them. */
 const SMALL_EXTENT_BYTES = 256 << 10;
 const COPIED_AT_ONCE = 2;
+const UPLOADS_AT_ONCE = 6;
 
 export interface UploadOptions {
   readonly disk: ReadOnlyDisk;
@@ -64,7 +65,8 @@ export class Upload {
   readonly #unavailableUrls = new Set<string>();
 
   constructor(private readonly options: UploadOptions) {
-    this.#writer = new ObjectWriter(options.repository.store, options.random, options.progress);
+    const { repository: { store, objectsAtOnce }, random, progress } = options;
+    this.#writer = new ObjectWriter(store, random, progress, Math.min(objectsAtOnce, UPLOADS_AT_ONCE));
   }
 
   /** Resolves when all that was stored is durable. */

@@ -23,7 +23,7 @@ Deno.test("A limit that is too small is refused with the least that would do", (
 
 Deno.test("Backups take their memory before the clients get theirs", () => {
   const config = BrokerConfig.of({ "backup.url": "s3://backups" });
-  for (const [diskThreads, least] of [[0, 352], [4, 512]]) {
+  for (const [diskThreads, least] of [[0, 384], [4, 544]]) {
     assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
     assert.equal(fitToMemory(config, least * MIB, diskThreads).get("client.memory.max.bytes"), 48 * MIB);
   }
@@ -46,5 +46,5 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
 });
 
 Deno.test("A restore or standby in a broker's container has buffers that fit there", () => {
-  assert.deepEqual([128 * MIB, 352 * MIB, 1792 * MIB, Infinity].map(commandScale), [1 / 32, 1 / 32, 1 / 2, 1]);
+  assert.deepEqual([128 * MIB, 384 * MIB, 1824 * MIB, Infinity].map(commandScale), [1 / 32, 1 / 32, 1 / 2, 1]);
 });
