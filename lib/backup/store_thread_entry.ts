@@ -6,7 +6,7 @@ import { errorText } from "../base/observability/logger.ts";
 import { StoreError } from "../storage/remote/object_store.ts";
 import { realDisk } from "../volume/disk/real_disk.ts";
 import type { StoreCall, StoreFailure } from "./store_thread.ts";
-import { StoreWork } from "./store_work.ts";
+import { limitStoreGarbage, StoreWork } from "./store_work.ts";
 
 /** The thread's global scope. */
 declare const self: {
@@ -19,6 +19,7 @@ export function serveStores(): void {
   let work: StoreWork;
   self.onmessage = async ({ data: { id, access, method, args } }) => {
     work ??= new StoreWork({ disk: realDisk, clock: systemClock, random: systemRandom }, access);
+    using _ = limitStoreGarbage(systemClock, access);
     try {
       self.postMessage({ id, value: await keepAlive(Reflect.apply(work[method], work, args)) });
     } catch (error) {

@@ -2,7 +2,13 @@
 
 import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { affordableSpareThreads, bufferScale, fitToMemory, maxGarbageBytes } from "../../../lib/config/memory_plan.ts";
+import {
+  affordableSpareThreads,
+  bufferScale,
+  commandScale,
+  fitToMemory,
+  maxGarbageBytes,
+} from "../../../lib/config/memory_plan.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 
 const MIB = 1 << 20;
@@ -10,6 +16,14 @@ const MIB = 1 << 20;
 Deno.test("A limit that is too small is refused with the least that would do", () => {
   for (const [workers, diskThreads, least] of [[1, 0, 256], [1, 4, 416], [3, 4, 1088]]) {
     const config = BrokerConfig.of({ "num.workers": `${workers}` });
+    assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
+    assert.equal(fitToMemory(config, least * MIB, diskThreads).get("client.memory.max.bytes"), 48 * MIB);
+  }
+});
+
+Deno.test("Backups take their memory before the clients get theirs", () => {
+  const config = BrokerConfig.of({ "backup.url": "s3://backups" });
+  for (const [diskThreads, least] of [[0, 384], [4, 544]]) {
     assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
     assert.equal(fitToMemory(config, least * MIB, diskThreads).get("client.memory.max.bytes"), 48 * MIB);
   }
@@ -29,4 +43,8 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
     assert.equal(large.get(name), config.get(name));
   }
   assert.deepEqual([bufferScale(large), bufferScale(config), maxGarbageBytes(config)], [1, 1, Infinity]);
+});
+
+Deno.test("A restore or standby in a broker's container has buffers that fit there", () => {
+  assert.deepEqual([128 * MIB, 384 * MIB, 1824 * MIB, Infinity].map(commandScale), [1 / 32, 1 / 32, 1 / 2, 1]);
 });
