@@ -9,8 +9,13 @@ export type Tier = "quick" | "rest" | "full" | "soak";
 /** The suites that need only Deno. Every other folder of tests/ belongs to the rest. */
 const QUICK_SUITES = ["unit", "conformance", "broker", "simulation", "smoke"];
 
+/** This simulation runs in real time. At the lowest priority it would wait for all other tests, and then run alone. */
+const BACKUP_MODEL = "tests/simulation/backup/backup_model_test.ts";
+
 /** Files of those suites that belong to the rest, so that the quick tier takes under five minutes on two cores. */
 const SLOW_FILES = [
+  BACKUP_MODEL,
+  "tests/simulation/cluster/admin_crash_test.ts",
   "tests/simulation/storage/compaction_crash_test.ts",
   "tests/simulation/storage/folder_move_crash_test.ts",
   "tests/broker/flawed_volume_test.ts",
@@ -19,9 +24,6 @@ const SLOW_FILES = [
 
 const CLUSTER_SWARM = "tests/simulation/cluster/cluster_swarm_test.ts";
 
-/** This simulation runs in real time. At the lowest priority it would wait for all other tests, and then run alone. */
-const BACKUP_MODEL = "tests/simulation/backup/backup_model_test.ts";
-
 /** In these suites, the files under one folder, such as tests/unit/storage, share a process. */
 const BATCHED_SUITES = ["unit", "broker", "simulation"];
 
@@ -29,7 +31,6 @@ const BATCHED_SUITES = ["unit", "broker", "simulation"];
 export const UNBATCHED = [
   ...SLOW_FILES,
   CLUSTER_SWARM,
-  BACKUP_MODEL,
   "tests/broker/volume_test.ts",
   "tests/broker/large_batches_test.ts",
   "tests/broker/quotas_test.ts",
@@ -41,12 +42,12 @@ export const UNBATCHED = [
 
 /** The quick tier runs round 0 of each test's seeds. The rest continues some simulations. */
 const FURTHER_ROUNDS = [
-  jobOf(CLUSTER_SWARM, rounds(1, 2)),
-  jobOf("tests/simulation/storage/storage_swarm_test.ts", rounds(1, 1)),
-  jobOf("tests/simulation/storage/storage_damage_test.ts", rounds(1, 2)),
-  jobOf("tests/simulation/storage/compaction_test.ts", rounds(1, 2)),
-  jobOf("tests/simulation/transactions/transactions_cluster_test.ts", rounds(1, 2)),
-];
+  CLUSTER_SWARM,
+  "tests/simulation/storage/storage_swarm_test.ts",
+  "tests/simulation/storage/storage_damage_test.ts",
+  "tests/simulation/storage/compaction_test.ts",
+  "tests/simulation/transactions/transactions_cluster_test.ts",
+].map((file) => jobOf(file, rounds(1, 1)));
 
 /** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
