@@ -198,7 +198,7 @@ class Production {
     if (log instanceof Promise) {
       return log.then((opened) => {
         if (typeof opened !== "number") return this.#whenRoom(opened, write) ?? undefined;
-        this.#refuse(write, isDeleted(this.broker, topic) ? unknownTopicError(this.context.apiVersion) : opened);
+        this.#refuse(write, unlessDeleted(this.broker, { topic, apiVersion: this.context.apiVersion }, opened));
       });
     }
     if (typeof log === "object") return this.#whenRoom(log, write);
@@ -438,15 +438,24 @@ class Production {
  */
 function acknowledge(broker: Broker, batch: PendingBatch, syncing: Promise<ErrorCode>): Promise<void> {
   return syncing.then((errorCode) => {
-    const { topic, destination, origin, reply, apiVersion } = batch;
+    const { destination, origin, reply } = batch;
     if (errorCode !== ErrorCode.NONE) {
       broker.awaitedRetries.record(destination, origin);
-      return fail(reply, isDeleted(broker, topic) ? unknownTopicError(apiVersion) : errorCode);
+      return fail(reply, unlessDeleted(broker, batch, errorCode));
     }
     return andThen(broker.session.confirm(), (isValid) => {
       if (!isValid) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     });
   });
+}
+
+/** Returns the error of a log, unless its topic was deleted meanwhile. */
+function unlessDeleted(
+  broker: Broker,
+  { topic, apiVersion }: Pick<PendingBatch, "topic" | "apiVersion">,
+  errorCode: ErrorCode,
+): ErrorCode {
+  return isDeleted(broker, topic) ? unknownTopicError(apiVersion) : errorCode;
 }
 
 function isDeleted({ topics }: Broker, { topicId }: Topic): boolean {
