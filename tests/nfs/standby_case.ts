@@ -7,7 +7,7 @@ import { MOUNT, outputOf } from "./lab/lab.ts";
 import { DATA, HEALTH_PORT, kaasInGuest, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 
 export const STORE = `file://${MOUNT}`;
-const STANDBY_PORT = HEALTH_PORT + 1;
+const STANDBY_PORT = HEALTH_PORT + 2;
 const RECORDS = 20;
 
 /** Each broker has an idempotent producer that writes through both switches. */
