@@ -6,9 +6,15 @@ import { memoryBudget, MemoryPool, MemoryReservation } from "../base/memory_budg
 /** New groups and ids must leave room for their client's existing state to grow by this part. */
 const HEADROOM = 1 / 32;
 
-/** The memory of one shard. */
+/** The memory of an entry for which one client pays. There can be millions, and a reservation is four times as large. */
+interface Charge {
+  readonly client: string;
+  bytes: number;
+}
+
+/** The memory of one shard, or of the share groups of one partition. */
 export class StateMemory {
-  readonly #reservations = new Map<object | string, MemoryReservation>();
+  readonly #charges = new Map<object | string, Charge | MemoryReservation>();
   #isClosed = false;
 
   constructor(readonly pool: MemoryPool = memoryBudget().coordinators) {}
@@ -28,15 +34,31 @@ export class StateMemory {
   /** Records the size of an entry; 0 when it is removed. */
   set(entry: object | string, bytes: number): void {
     if (this.#isClosed) return;
-    const reservation = this.#reservations.get(entry) ?? new MemoryReservation(this.pool);
-    reservation.resize(bytes);
-    if (bytes === 0) this.#reservations.delete(entry);
-    else this.#reservations.set(entry, reservation);
+    const client = currentClient();
+    let charge = this.#charges.get(entry) ?? { client, bytes: 0 };
+    if ("client" in charge && charge.client !== client && bytes > charge.bytes) charge = this.#toReservation(charge);
+    this.#resize(charge, bytes);
+    if (bytes === 0) this.#charges.delete(entry);
+    else this.#charges.set(entry, charge);
   }
 
   /** Frees everything, for good. */
   close(): void {
     this.#isClosed = true;
-    for (const reservation of this.#reservations.values()) reservation.release();
+    for (const charge of this.#charges.values()) this.#resize(charge, 0);
+    this.#charges.clear();
+  }
+
+  #resize(charge: Charge | MemoryReservation, bytes: number): void {
+    if (charge instanceof MemoryReservation) return charge.resize(bytes);
+    this.pool.charge(charge.client, bytes - charge.bytes);
+    charge.bytes = bytes;
+  }
+
+  #toReservation(charge: Charge): MemoryReservation {
+    const reservation = new MemoryReservation(this.pool);
+    reservation.resize(charge.bytes, charge.client);
+    this.#resize(charge, 0);
+    return reservation;
   }
 }

@@ -11,6 +11,7 @@ import type { Disk } from "../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
+import { LooseClient } from "../support/clients/loose_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { commit, scrape, scrapes, scrapeText, withHealth } from "./scrape.ts";
 
@@ -137,6 +138,15 @@ Deno.test("Limits leave series out and say so, but not out of the totals", async
     'kaas_metrics_omitted{kind="groups"}': 1,
   });
   assert.deepEqual(Object.keys(all).filter((name) => /partition="[12]"/.test(name)), []);
+});
+
+Deno.test("Idle groups do not keep a group with members out of the metrics", async () => {
+  await using wire = await WireBroker.start({ ...eager, "metrics.max.group.offsets": 1 }, withHealth);
+  await wire.createTopic("t");
+  for (const groupId of [..."abcdef", "live"]) await commit([wire], groupId, "t", [0]);
+  const member = { memberId: "m", rebalanceTimeoutMs: 60_000, subscribedTopicNames: ["t"], topicPartitions: [] };
+  await new LooseClient(wire.client).call("ConsumerGroupHeartbeat", { groupId: "live", ...member });
+  await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("live")}`]: 0 });
 });
 
 Deno.test("A scrape is answered while the volume hangs, without the values that it would have to read", async () => {

@@ -8,7 +8,6 @@ import { type Clock, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { CommittedOffsets } from "../../coordinator/groups/offsets.ts";
 import type { BrokerConnections } from "../../network/client/broker_connections.ts";
 import { describeLagRequest, describeLagResponse, MAX_LAG_POSITIONS } from "../../protocol/messages/describe_lag.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
@@ -68,7 +67,7 @@ export class GroupLag {
 
   /** Returns the last measurement of the groups that are still here. */
   groups(): MeasuredGroup[] {
-    return this.#measured.read()?.filter(({ groupId }) => this.#offsetsOf(groupId) !== undefined) ?? [];
+    return this.#measured.read()?.filter(({ groupId }) => this.#offsetCount(groupId) !== undefined) ?? [];
   }
 
   *metrics(): Iterable<Metric> {
@@ -114,9 +113,9 @@ export class GroupLag {
     );
   }
 
-  #offsetsOf(groupId: string): CommittedOffsets | undefined {
+  #offsetCount(groupId: string): number | undefined {
     const coordinator = this.options.groups.of(groupId);
-    return coordinator.availability === ErrorCode.NONE ? coordinator.offsetsOf(groupId) : undefined;
+    return coordinator.availability === ErrorCode.NONE ? coordinator.offsetCount(groupId) : undefined;
   }
 
   async #measure(signal: AbortSignal, last: readonly MeasuredGroup[]): Promise<MeasuredGroup[]> {
@@ -147,19 +146,20 @@ export class GroupLag {
     return groups;
   }
 
-  /** Returns the groups that fit into the limit as a whole, with unknown lag. */
+  /** Returns the groups that fit into the limit as a whole, with unknown lag. Groups with members come first. */
   async #committed(): Promise<MeasuredGroup[]> {
     const { config, groups } = this.options;
     const items = new YieldingItems();
     const taken: MeasuredGroup[] = [];
     const all = groups.list();
     let room = config.get("metrics.max.group.offsets");
-    for (const { groupId, type } of all) {
+    const { live = [], idle = [] } = Object.groupBy(all, ({ state }) => state === "Empty" ? "idle" : "live");
+    for (const { groupId, type } of live.concat(idle)) {
       if (room === 0) break;
-      if ((this.#offsetsOf(groupId)?.size ?? 0) > room) continue;
+      if ((this.#offsetCount(groupId) ?? Infinity) > room) continue;
       const positions: readonly Position[] = type === "share"
         ? await this.#startOffsets(groupId)
-        : this.#offsetsOf(groupId)?.all() ?? [];
+        : groups.of(groupId).offsetsOf(groupId)?.all() ?? [];
       const offsets = positions.filter(({ offset }) => offset >= 0);
       if (offsets.length > room || groupId.length > MAX_GROUP_ID_LENGTH) continue;
       room -= Math.max(1, offsets.length);

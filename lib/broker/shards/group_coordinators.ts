@@ -7,7 +7,7 @@ import type { Random } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { ANONYMOUS_PRINCIPAL, userPrincipal } from "../../base/principal.ts";
 import { groupShardOf } from "../../cluster/membership/shard_layout.ts";
-import { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
+import { DeletedTopics, type GroupOffset } from "../../cluster/topics/deleted_topics.ts";
 import { Topics } from "../../cluster/topics/topic_registry.ts";
 import { type TopicIdentity } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -37,6 +37,9 @@ export interface GroupCoordinatorsOptions {
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
 }
+
+/** The offsets of a deleted topic are saved in files of about so many, and the event loop runs in between. */
+const OFFSETS_PER_FILE = 10_000;
 
 /** The owned group shards. */
 export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListing> {
@@ -78,13 +81,7 @@ async function dropMissedDeletions(
   coordinator: GroupCoordinator,
 ): Promise<void> {
   await coordinator.loaded;
-  const names = new Map<string, string>();
-  for (const { groupId } of coordinator.list()) {
-    for (const { topic, topicId } of coordinator.offsetsOf(groupId)?.all() ?? []) {
-      if (topicId) names.set(topicId, topic);
-    }
-  }
-  for (const [topicId, name] of names) {
+  for (const [topicId, name] of coordinator.loadedTopics) {
     const wasDeleted = await options.topics.wasDeleted({ name, topicId }).catch(ignoreDiskError);
     if (!wasDeleted) continue;
     try {
@@ -100,20 +97,36 @@ async function dropMissedDeletions(
 
 /** Moves the offsets of a deleted topic from a coordinator into that topic's folder. */
 async function dropOffsets(
-  { deleted, shards: { logger } }: GroupCoordinatorsOptions,
+  { deleted, random, shards: { logger } }: GroupCoordinatorsOptions,
   shard: number,
   coordinator: GroupCoordinator,
   { name, topicId }: TopicIdentity,
 ): Promise<void> {
   await coordinator.loaded;
-  const offsets = coordinator.list().flatMap(({ groupId }) =>
-    (coordinator.offsetsOf(groupId)?.ofTopic(name) ?? []).filter((one) => (one.topicId ?? topicId) === topicId)
-      .map(({ partition, offset, metadata }) => ({ groupId, partition, offset, metadata }))
-  );
-  await deleted?.saveOffsets({ name, topicId }, `${shard}-${coordinator.journal?.epoch}`, offsets).catch((error) =>
-    logger.warn("offsets of a deleted topic could not be saved", { topic: name, error: errorText(error) })
-  );
+  const owner = `${shard}-${coordinator.journal?.epoch}`;
+  try {
+    if (deleted !== undefined && deleted.retentionMs !== 0) {
+      for (const offsets of offsetsIn(coordinator, { name, topicId })) {
+        await deleted.saveOffsets({ name, topicId }, `${owner}-${random.uuid()}`, offsets);
+      }
+    }
+  } catch (error) {
+    logger.warn("offsets of a deleted topic could not be saved", { topic: name, error: errorText(error) });
+  }
   await coordinator.topicDeleted(name, topicId);
+}
+
+/** Returns a topic's offsets, those of one file at a time. */
+function* offsetsIn(coordinator: GroupCoordinator, { name, topicId }: TopicIdentity): Generator<GroupOffset[]> {
+  const offsets: GroupOffset[] = [];
+  for (const groupId of coordinator.idsWithTopic(name)) {
+    for (const one of coordinator.offsetsOf(groupId)?.ofTopic(name) ?? []) {
+      const { partition, offset, metadata } = one;
+      if ((one.topicId ?? topicId) === topicId) offsets.push({ groupId, partition, offset, metadata });
+    }
+    if (offsets.length >= OFFSETS_PER_FILE) yield offsets.splice(0);
+  }
+  yield offsets;
 }
 
 function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {

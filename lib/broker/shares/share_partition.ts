@@ -3,12 +3,14 @@
  *
  * The window changes at once, and is then saved as a whole, so all acknowledgements during one sync share the next.
  * Nothing is rolled back: a failed save stalls the log, and the next leader starts from the volume.
+ *
+ * An instance exists only while its group uses the partition. Of an idle group, only the stored state remains.
  */
 
 import { CoalescedTask } from "../../base/async/coalesced_task.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
-import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { StateMemory } from "../../coordinator/state_memory.ts";
@@ -51,6 +53,8 @@ export interface SharePartitionContext {
   readonly counts: DeliveryCounts;
   readonly deadLetters: Pick<DeadLetters, "write">;
   rulesOf(groupId: string): ShareRules;
+  /** Called when a group's instance has closed because the stored state is all that it had. */
+  onIdle(groupId: string): void;
 }
 
 /** What a member asks for, and the limits of its read. */
@@ -81,6 +85,8 @@ export const SHARE_PARTITION_BYTES = 2048;
 const RUN_BYTES = 256;
 const MIN_READ_BYTES = 16 * 1024;
 const REMOTE_WAIT_MS = 500;
+/** The time between two checks for idleness. */
+const IDLE_MS = 10_000;
 
 export class SharePartition {
   /** The waiting fetches, in order of arrival. Only one is woken at a time, and passes on what it leaves. */
@@ -88,6 +94,10 @@ export class SharePartition {
   readonly #reads = new Mutex();
   readonly #saves = new CoalescedTask(() => this.#write());
   #saving = Promise.resolve();
+  #unfinishedSaves = 0;
+  /** Whether a member has asked for the partition since the last check for idleness. */
+  #isUsed = false;
+  readonly #idleChecks: Timer;
   #timer: Timer | null = null;
   #timerDueMs = Infinity;
   #isClosed = false;
@@ -103,10 +113,29 @@ export class SharePartition {
     private readonly window: ShareWindow,
     private readonly context: SharePartitionContext,
   ) {
+    this.#idleChecks = repeat(context.clock, () => IDLE_MS, () => {
+      this.closeIfIdle();
+      this.#isUsed = false;
+    });
     this.#changed();
   }
 
-  /** Whether requests have to look the group up again: it has been reset, or the log takes no more writes. */
+  /** Keeps the instance open for a member's request. */
+  use(): this {
+    this.#isUsed = true;
+    return this;
+  }
+
+  /** Closes the instance unless it is in use, or has locks, delays, dead letters or unsaved changes. */
+  closeIfIdle(): void {
+    const isInUse = this.#isUsed || this.waiters.size > 0 || !this.#reads.isIdle;
+    const hasWork = this.window.dueMs < Infinity || this.#isWritingDeadLetters || this.#unfinishedSaves > 0;
+    if (this.#isClosed || isInUse || hasWork) return;
+    this.close();
+    this.context.onIdle(this.groupId);
+  }
+
+  /** Whether requests have to look the group up again: it was reset or idle, or the log takes no more writes. */
   get isClosed(): boolean {
     return this.#isClosed || this.context.log.refusal !== null;
   }
@@ -186,7 +215,7 @@ export class SharePartition {
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
-    this.context.memory.set(this, 0);
+    this.#idleChecks.cancel();
     this.wake();
   }
 
@@ -260,9 +289,10 @@ export class SharePartition {
     if (window.isDirty) {
       window.isDirty = false;
       this.#saving = this.#saves.run("");
-      this.#saving.catch(() => this.close());
+      this.#unfinishedSaves++;
+      this.#saving.then(() => this.#unfinishedSaves--, () => this.close());
     }
-    memory.set(this, SHARE_PARTITION_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
+    memory.set(this.groupId, SHARE_PARTITION_BYTES + 4 * this.groupId.length + RUN_BYTES * window.runs.length);
     this.#arm();
     if (!this.#isWritingDeadLetters && window.runs.some(awaitsDeadLetter)) void this.#writeDeadLetters();
     this.wake();

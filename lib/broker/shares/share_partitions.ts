@@ -3,6 +3,8 @@
  * its log closes. The coordinator is asked only once in a group's life in a partition, so that it knows of all state.
  */
 
+import { Buffer } from "node:buffer";
+import type { StoredShare } from "../../storage/log/share_store.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { NO_CLIENT, runAsClient } from "../../base/client.ts";
@@ -38,12 +40,16 @@ export type ShareStatus = ValueOf<typeof shareStateResponse>["results"][number];
 
 /** The groups of one open log. */
 interface LoadedPartition extends SharePartitionContext {
-  readonly groups: Map<string, SharePartition>;
+  /** The groups that are in use. Null while a group is being reset. */
+  readonly groups: Map<string, SharePartition | null>;
   /** Serializes the creation and replacement of each group's state. */
   readonly changes: KeyedMutex;
 }
 
 const OPENED_AT_ONCE = 16;
+/** Approximate memory of stored state, excluding the group id. */
+const STORED_BYTES = 200;
+const STORED_RUN_BYTES = 24;
 
 /** Returns the status of a partition in which the group has no state, or that has an error. */
 export function noShareStatus(errorCode: number): ShareStatus {
@@ -55,7 +61,6 @@ export class SharePartitions {
   readonly sessions: ShareSessions;
   readonly deadLetters: DeadLetters;
   readonly #counts: DeliveryCounts = { gap: 0, accept: 0, release: 0, reject: 0, renew: 0, expire: 0 };
-  readonly #memory: StateMemory;
   readonly #loaded = new WeakMap<PartitionLog, LoadedPartition>();
 
   constructor(readonly context: ShareContext) {
@@ -63,12 +68,11 @@ export class SharePartitions {
     this.rulesOf = shareRulesOf(config);
     this.sessions = new ShareSessions(() => config.get("group.share.max.share.sessions"), memory.fetchSessions);
     this.deadLetters = new DeadLetters(context);
-    this.#memory = new StateMemory(memory.coordinators);
   }
 
   /** Returns a group's state in a partition, if it has any. @throws {KafkaError} */
   async find(groupId: string, at: TopicIdPartition): Promise<SharePartition | undefined> {
-    return (await this.#load(at)).groups.get(groupId);
+    return this.#restore(await this.#load(at), groupId)?.use();
   }
 
   /**
@@ -78,16 +82,16 @@ export class SharePartitions {
    */
   async open(groupId: string, at: TopicIdPartition): Promise<SharePartition> {
     const home = await this.#load(at);
-    const present = home.groups.get(groupId);
-    this.#admit(present);
-    return present ?? await home.changes.run(groupId, async () => {
-      if (!home.groups.has(groupId)) {
+    const known = home.groups.get(groupId) ?? home.log.shares.get(groupId);
+    if (!home.memory.admits(known, SHARE_PARTITION_BYTES)) throw noMemory();
+    return this.#restore(home, groupId)?.use() ?? await home.changes.run(groupId, async () => {
+      if (home.log.shares.get(groupId) === undefined) {
         const resetOffset = await this.#initialOffset(home.log, groupId);
         const initial = await this.#verify(groupId, home.partition.topic);
         const isAdded = initial && (at.topicId !== initial.topicId || at.partition >= initial.partitionCount);
         await this.#reset(home, groupId, isAdded ? home.log.logStartOffset : resetOffset);
       }
-      return home.groups.get(groupId)!;
+      return this.#restore(home, groupId)!.use();
     });
   }
 
@@ -100,12 +104,16 @@ export class SharePartitions {
           // Only the present coordinator knows that the group has no members.
           if (coordinatorId !== this.#coordinatorOf(groupId)) throw new KafkaError(ErrorCode.NOT_COORDINATOR);
           return runAsClient(new TextDecoder().decode(client), () => {
-            if (at.startOffset >= 0 && !home.groups.has(groupId)) this.#admit(undefined);
+            const isNew = at.startOffset >= 0 && home.log.shares.get(groupId) === undefined;
+            if (isNew && !home.memory.admitsIdle(STORED_BYTES)) throw noMemory();
             return this.#reset(home, groupId, at.startOffset);
           });
         });
       }
-      const status = home.groups.get(groupId)?.status();
+      const wasIdle = !home.groups.has(groupId);
+      const share = this.#restore(home, groupId);
+      const status = share?.status();
+      if (wasIdle) share?.closeIfIdle();
       return { ...noShareStatus(ErrorCode.NONE), ...status && { ...status, leaderEpoch: home.log.leaderEpoch } };
     };
     return await mapLimited(
@@ -126,9 +134,18 @@ export class SharePartitions {
     yield counter("kaas_share_dead_letters_total", "Dead letters written.", this.deadLetters.written);
   }
 
-  #admit(present: SharePartition | undefined): void {
-    if (this.#memory.admits(present, SHARE_PARTITION_BYTES)) return;
-    throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
+  /** Returns a group's instance, made from the stored state if the group was idle. @throws {KafkaError} */
+  #restore(home: LoadedPartition, groupId: string): SharePartition | undefined {
+    const { groups, log, clock } = home;
+    if (log.refusal !== null) throw new KafkaError(log.refusal);
+    if (groups.has(groupId)) return groups.get(groupId) ?? undefined;
+    const stored = log.shares.get(groupId);
+    if (stored === undefined) return undefined;
+    const { maxBackoffMs } = this.rulesOf(groupId);
+    const dueMsOf = (wallMs: number) => clock.monotonicMs() + Math.min(wallMs - clock.wallMs(), maxBackoffMs);
+    const share = new SharePartition(groupId, ShareWindow.restored(stored, dueMsOf), home);
+    groups.set(groupId, share);
+    return share;
   }
 
   async #load(at: TopicIdPartition): Promise<LoadedPartition> {
@@ -137,19 +154,13 @@ export class SharePartitions {
     if (log.refusal !== null) throw new KafkaError(log.refusal);
     const home = this.#loaded.get(log);
     if (home !== undefined) return home;
-    const { clock } = this.context;
     const fresh = this.#newHome(partition, log);
-    for (const share of stored) {
-      const { maxBackoffMs } = this.rulesOf(share.groupId);
-      const dueMsOf = (wallMs: number) => clock.monotonicMs() + Math.min(wallMs - clock.wallMs(), maxBackoffMs);
-      const window = ShareWindow.restored(share, dueMsOf);
-      fresh.groups.set(share.groupId, runAsClient(NO_CLIENT, () => new SharePartition(share.groupId, window, fresh)));
-    }
+    runAsClient(NO_CLIENT, () => stored.forEach((share) => fresh.memory.set(share.groupId, memoryOfStored(share))));
     return fresh;
   }
 
   #newHome(partition: Partition, log: PartitionLog): LoadedPartition {
-    const { context: { clock, logger }, rulesOf, deadLetters } = this;
+    const { context: { clock, logger, memory }, rulesOf, deadLetters } = this;
     const home: LoadedPartition = {
       partition,
       log,
@@ -157,16 +168,21 @@ export class SharePartitions {
       logger,
       rulesOf,
       deadLetters,
-      memory: this.#memory,
+      memory: new StateMemory(memory.coordinators),
       counts: this.#counts,
       groups: new Map(),
       changes: new KeyedMutex(),
+      onIdle(groupId) {
+        home.groups.delete(groupId);
+        home.memory.set(groupId, memoryOfStored(log.shares.get(groupId)));
+      },
     };
     log.onHighWatermark(() => {
       for (const share of home.groups.values()) {
-        if (share.isClosed) share.close();
-        else share.wake();
+        if (share?.isClosed) share.close();
+        else share?.wake();
       }
+      if (log.refusal !== null) home.memory.close();
     });
     this.#loaded.set(log, home);
     return home;
@@ -176,13 +192,13 @@ export class SharePartitions {
   async #reset(home: LoadedPartition, groupId: string, startOffset: number): Promise<void> {
     const { groups, log } = home;
     const former = groups.get(groupId);
-    if (former === undefined && startOffset < 0) return;
-    groups.delete(groupId);
+    if (startOffset < 0 && log.shares.get(groupId) === undefined) return;
+    groups.set(groupId, null);
     former?.close();
     await former?.saved;
     await log.shares.save(groupId, startOffset < 0 ? null : { groupId, startOffset, runs: [] });
     if (log.refusal !== null) throw new KafkaError(log.refusal);
-    if (startOffset >= 0) groups.set(groupId, new SharePartition(groupId, new ShareWindow(startOffset), home));
+    home.onIdle(groupId);
   }
 
   async #initialOffset(log: PartitionLog, groupId: string): Promise<number> {
@@ -208,4 +224,14 @@ export class SharePartitions {
   #coordinatorOf(groupId: string): number | null {
     return this.context.cluster.coordinatorOf(GROUP_SHARDS, groupShardOf(groupId));
   }
+}
+
+function memoryOfStored(share: StoredShare | undefined): number {
+  return share === undefined
+    ? 0
+    : STORED_BYTES + 2 * Buffer.byteLength(share.groupId) + STORED_RUN_BYTES * share.runs.length;
+}
+
+function noMemory(): KafkaError {
+  return new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
 }

@@ -2,7 +2,7 @@
  * What lets a deleted topic come back. A folder in `DATA/.deleted/` is kept while it has a recent deletion record.
  *
  *     <topic>-<topic id>/.deletion.json               the topic, and when it was deleted
- *     <topic>-<topic id>/.offsets-<shard>-<epoch>.json   its groups' offsets, saved before a coordinator drops them
+ *     <topic>-<topic id>/.offsets-<id>.json           its groups' offsets, saved before a coordinator drops them
  *     <topic>-<topic id>/.commit-<producer id>        empty, or `.abort-`: how a transaction ended after the deletion
  *
  * The record is durably removed before any other file, so a folder that has its record is complete.
@@ -105,12 +105,12 @@ export class DeletedTopics {
     return records.flatMap((record) => record?.value ?? []).sort((a, b) => a.deletedMs - b.deletedMs);
   }
 
-  /** @param owner the shard and epoch of the coordinator */
-  async saveOffsets(topic: TopicIdentity, owner: string, offsets: readonly GroupOffset[]): Promise<void> {
-    if (offsets.length === 0 || this.retentionMs === 0) return;
+  /** Adds a file of offsets. @param id unique, and begins with the shard and epoch of the coordinator */
+  async saveOffsets(topic: TopicIdentity, id: string, offsets: readonly GroupOffset[]): Promise<void> {
+    if (offsets.length === 0) return;
     const { disk, dataFolder } = this.options;
     await disk.refresh(`${dataFolder}/${DELETED_FOLDER}`);
-    await this.#offsetsFile(topic, `.offsets-${owner}.json`).write(unfenced(disk), { offsets }).catch(ignoreGone);
+    await this.#offsetsFile(topic, `.offsets-${id}.json`).write(unfenced(disk), { offsets }).catch(ignoreGone);
   }
 
   /** @throws {DamagedFileError} */

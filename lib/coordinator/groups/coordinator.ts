@@ -46,7 +46,7 @@ import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
 import { combineChanges } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
-import type { CommittedOffsets } from "./offsets.ts";
+import type { CommittedOffsets } from "./durable_offsets.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
 import {
@@ -360,6 +360,21 @@ export class GroupCoordinator {
   /** Returns the group's offsets, or undefined for an unknown group. Call only while {@link availability} is NONE. */
   offsetsOf(groupId: string): CommittedOffsets | undefined {
     return this.#registry.offsetsOf(groupId);
+  }
+
+  /** Like {@link offsetsOf}, for only their number. */
+  offsetCount(groupId: string): number | undefined {
+    return this.#registry.offsetCount(groupId);
+  }
+
+  /** See {@link GroupRegistry.idsWithTopic}. */
+  idsWithTopic(topic: string): string[] {
+    return this.#registry.idsWithTopic(topic);
+  }
+
+  /** See {@link GroupRegistry.loadedTopics}. */
+  get loadedTopics(): ReadonlyMap<string, string> {
+    return this.#registry.loadedTopics;
   }
 
   /**

@@ -4,13 +4,14 @@
  */
 
 import { limitReached } from "../../base/client.ts";
-import { type Clock, repeat, type Timer } from "../../base/clock.ts";
+import { type Clock, repeat, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import type { Int64 } from "../../base/int64.ts";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
-import { type GroupEntry, type GroupRegistry, type IdleGroup, MAX_WAITING_BYTES } from "./group_registry.ts";
+import { DurableOffsets } from "./durable_offsets.ts";
+import { type GroupEntry, type GroupRegistry, MAX_WAITING_BYTES } from "./group_registry.ts";
 import { combineChanges, OffsetLedger, type OffsetSelector } from "./offset_ledger.ts";
 import { hasMembers, subscriptionsOf, topicsIn } from "./offset_retention.ts";
 import type { PartitionOffset } from "./offsets.ts";
@@ -50,6 +51,8 @@ export interface OffsetToCommit {
 
 /** Approximate memory of an offset, excluding its strings. */
 const OFFSET_BYTES = 128;
+/** A sweep pauses after so many groups and offsets. */
+const SWEPT_AT_ONCE = 2048;
 
 /** The offset operations of one group coordinator. */
 export class GroupOffsets {
@@ -105,7 +108,10 @@ export class GroupOffsets {
       return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
     }
     const present = this.#registry.get(groupId);
-    const growth = (present?.offsets ?? new OffsetLedger(groupId)).growthBy(taken, producerId);
+    const growth = (present?.offsets ?? new OffsetLedger(new DurableOffsets(groupId, null))).growthBy(
+      taken,
+      producerId,
+    );
     const { memory } = this.#registry;
     if (!(present ? memory.admits(present, growth) : memory.admitsIdle(growth))) {
       return ErrorCode.INVALID_COMMIT_OFFSET_SIZE;
@@ -214,11 +220,10 @@ export class GroupOffsets {
   async topicDeleted(topic: string, topicId?: string): Promise<void> {
     const select: OffsetSelector = (offsets) =>
       offsets.ofTopic(topic).filter((one) => (one.topicId ?? topicId) === topicId);
-    const removals: Promise<ErrorCode>[] = [];
-    for (const entry of this.#registry.all(({ visible }) => visible.hasTopic(topic))) {
-      if (entry.offsets.hasTopic(topic)) removals.push(this.#delete(entry, select));
-    }
-    await Promise.all(removals);
+    await this.#sweep(this.#registry.idsWithTopic(topic), (groupId) => {
+      const entry = this.#registry.get(groupId);
+      return entry?.offsets.hasTopic(topic) ? this.#delete(entry, select) : null;
+    });
   }
 
   /** Starts the periodic expiry check. */
@@ -234,29 +239,46 @@ export class GroupOffsets {
   /** Deletes expired offsets, and empty groups with no offsets left. Resolves when that is durable or has failed. */
   async expire(): Promise<void> {
     if (this.#registry.availability !== ErrorCode.NONE) return;
+    await Promise.all([
+      this.#save(this.#registry.producers.expire()),
+      this.#sweep(this.#registry.ids(), (groupId) => this.#expire(groupId)),
+    ]);
+  }
+
+  #expire(groupId: string): Promise<ErrorCode> | null {
+    // A share group has its progress at the partitions, and lasts until it is deleted.
+    if (this.#registry.typeOf(groupId) === "share") return null;
     const nowMs = this.#clock.monotonicMs();
     const retentionMs = this.#settings().offsetRetentionMs;
-    const removals = [this.#save(this.#registry.producers.expire())];
-    const isDue = ({ type, visible, departures }: IdleGroup) =>
-      type !== "share" &&
-      (visible.isEmpty || visible.all().some((one) => departures.expiryOf(one, retentionMs, false) <= nowMs));
-    for (const entry of this.#registry.all(isDue)) {
-      const { group, offsets, departures } = entry;
-      // A share group has its progress at the partitions, and lasts until it is deleted.
-      if (group.type === "share") continue;
-      // Until a rebalance is over, it is open which topics the group consumes.
-      if (group.type === "classic" && group.state !== "Empty" && group.state !== "Stable") continue;
-      const subscribed = subscriptionsOf(group);
-      if (subscribed === "all") continue;
-      const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));
-      const gone = unused.filter((one) =>
-        departures.expiryOf(one, retentionMs, hasMembers(group)) <= nowMs && !offsets.isChanging(one)
-      );
-      const isOver = group.isIdle && offsets.isSettled && gone.length === unused.length;
-      if (isOver) removals.push(this.#registry.delete(entry));
-      else if (gone.length > 0) removals.push(this.#registry.append(offsets.remove(gone)));
+    const visible = this.#registry.offsetsOf(groupId);
+    if (visible === undefined || (!visible.isEmpty && visible.retainedUntilMs(retentionMs) > nowMs)) return null;
+    const entry = this.#registry.get(groupId)!;
+    const { group, offsets, departures } = entry;
+    // Until a rebalance is over, it is open which topics the group consumes.
+    if (group.type === "classic" && group.state !== "Empty" && group.state !== "Stable") return null;
+    const subscribed = subscriptionsOf(group);
+    if (subscribed === "all") return null;
+    const unused = [...offsets.topics().difference(subscribed)].flatMap((topic) => offsets.visible.ofTopic(topic));
+    const gone = unused.filter((one) =>
+      departures.expiryOf(one, retentionMs, hasMembers(group)) <= nowMs && !offsets.isChanging(one)
+    );
+    if (group.isIdle && offsets.isSettled && gone.length === unused.length) return this.#registry.delete(entry);
+    return gone.length > 0 ? this.#registry.append(offsets.remove(gone)) : null;
+  }
+
+  /** Changes groups a few at a time, so that the changes leave room and time for requests. Ends with the shard. */
+  async #sweep(groupIds: readonly string[], change: (groupId: string) => Promise<ErrorCode> | null): Promise<void> {
+    const changes: (Promise<ErrorCode> | null)[] = [];
+    let count = 0;
+    for (const groupId of groupIds) {
+      if (this.#registry.availability !== ErrorCode.NONE) break;
+      count += 1 + (this.#registry.offsetCount(groupId) ?? 0);
+      changes.push(change(groupId));
+      if (count < SWEPT_AT_ONCE) continue;
+      await Promise.all([...changes.splice(0), yieldToEventLoop()]);
+      count = 0;
     }
-    await Promise.all(removals);
+    await Promise.all(changes);
   }
 
   #delete(entry: GroupEntry, select: OffsetSelector, bytes = 0): Promise<ErrorCode> {

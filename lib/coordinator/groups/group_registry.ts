@@ -13,6 +13,7 @@
  *   upgrade removes the classic entry last, and a downgrade writes it first.
  */
 
+import { Buffer } from "node:buffer";
 import { limitReached, NO_CLIENT, runAsClient } from "../../base/client.ts";
 import { type Clock, type Random, type Timer, yieldToEventLoop } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
@@ -31,13 +32,15 @@ import {
   type StoredEntry,
   type StoredGroup,
 } from "./group_store.ts";
-import { type AnyGroup, type ManagedGroup, newGroup } from "./group_types.ts";
+import { type AnyGroup, type ManagedGroup, type ManagedType, newGroup } from "./group_types.ts";
 import { GroupMembership, type GroupPhase } from "./membership/group_membership.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
-import type { CommittedOffsets, PartitionOffset } from "./offsets.ts";
+import { type PartitionOffset, partitionOffsetOf } from "./offsets.ts";
+import { DurableOffsets } from "./durable_offsets.ts";
+import { IdleGroup } from "./idle_group.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
 
@@ -73,10 +76,14 @@ export interface GroupListing {
   readonly state: GroupState | GroupPhase;
 }
 
-/** What remains in memory of a group without members or changes in flight. */
-export interface IdleGroup extends GroupListing {
-  readonly visible: CommittedOffsets;
-  readonly departures: Departures;
+/** What a pass over the journal has found of a group. Small, because most groups turn out to be idle. */
+interface LoadedGroup {
+  readonly offsets: DurableOffsets;
+  /** The types under which the group is stored. */
+  types: readonly AnyGroup["type"][];
+  /** The entries of members, and pending offsets. Missing if the group is idle. */
+  parts?: StoredEntry[];
+  hasDepartures?: boolean;
 }
 
 /** A member id starts with the client's own id, and must fit into a string of the protocol. */
@@ -88,12 +95,15 @@ const CHANGE_BYTES = 2048;
 /** Approximate memory of an empty group. */
 const GROUP_BYTES = 4096;
 /** The same for an {@link IdleGroup}. */
-const IDLE_GROUP_BYTES = 1024;
+const IDLE_GROUP_BYTES = 240;
+/** The same for the journal entry of an empty group. */
+const GROUP_ENTRY_BYTES = 104;
 /** So many idle groups of a shard stay whole, those that were used last. */
 const WHOLE_IDLE_GROUPS = 32;
 /** A larger group, such as one with a large topology, would take long to restore. */
 const MAX_RESTORED_BYTES = 16 * 1024;
-/** The event loop runs whenever so many entries have been loaded. */
+const MAX_RESTORED_OFFSETS = 256;
+/** The event loop runs whenever so many entries or groups have been loaded. */
 const LOADED_AT_ONCE = 4096;
 
 /** The in-memory groups of one shard, backed by its journal. */
@@ -107,6 +117,8 @@ export class GroupRegistry {
   readonly producers: ProducerEpochs;
   /** The highest sequence number of any offset. */
   sequence = 0;
+  /** The names of the topics in which offsets were loaded, by topic id. */
+  readonly loadedTopics = new Map<string, string>();
   readonly memory: StateMemory;
   /** The blank groups that stand in for those whose deletion is being written. */
   readonly #deleting = new WeakSet<AnyGroup>();
@@ -143,31 +155,48 @@ export class GroupRegistry {
   /** Returns a group. The entry of an idle group is valid only until other groups are used. */
   get(groupId: string): GroupEntry | undefined {
     const kept = this.#groups.get(groupId);
-    return kept === undefined || "group" in kept ? kept : this.#restoreIdle(kept);
+    return kept instanceof IdleGroup ? this.#restoreIdle(groupId, kept) : kept;
   }
 
   /** Like {@link get}, but restores no idle group. */
   active(groupId: string): GroupEntry | undefined {
     const kept = this.#groups.get(groupId);
-    return kept && "group" in kept ? kept : undefined;
+    return kept instanceof IdleGroup ? undefined : kept;
   }
 
-  /** Returns a group's durable offsets. */
-  offsetsOf(groupId: string): CommittedOffsets | undefined {
+  /** Returns a group's durable offsets, for immediate use. */
+  offsetsOf(groupId: string): DurableOffsets | undefined {
     const kept = this.#groups.get(groupId);
-    return kept && "group" in kept ? kept.offsets.visible : kept?.visible;
+    if (kept instanceof IdleGroup) return kept.unpack(groupId, this.#journal!, this.#options.clock).offsets;
+    return kept?.offsets.visible;
+  }
+
+  /** Returns the number of a group's durable offsets. */
+  offsetCount(groupId: string): number | undefined {
+    const kept = this.#groups.get(groupId);
+    return kept instanceof IdleGroup ? kept.offsetCount : kept?.offsets.visible.size;
+  }
+
+  typeOf(groupId: string): AnyGroup["type"] | undefined {
+    const kept = this.#groups.get(groupId);
+    return kept instanceof IdleGroup ? kept.type : kept?.group.type;
   }
 
   list(): GroupListing[] {
-    return Array.from(this.#groups.values(), listingOf);
+    return Array.from(this.#groups, ([groupId, kept]) => listingOf(groupId, kept));
   }
 
-  /** Returns all groups, except the idle groups that are not wanted. */
-  *all(isWanted?: (idle: IdleGroup) => boolean): Iterable<GroupEntry> {
-    for (const kept of this.#groups.values()) {
-      if ("group" in kept) yield kept;
-      else if (isWanted?.(kept)) yield this.#restoreIdle(kept);
+  ids(): string[] {
+    return [...this.#groups.keys()];
+  }
+
+  /** Returns the groups that have offsets of any stage in a topic, and possibly some that once had. */
+  idsWithTopic(topic: string): string[] {
+    const groupIds: string[] = [];
+    for (const [groupId, kept] of this.#groups) {
+      if (kept instanceof IdleGroup ? kept.mayHaveTopic(topic) : kept.offsets.hasTopic(topic)) groupIds.push(groupId);
     }
+    return groupIds;
   }
 
   /** Loads the state once `ready` resolves. Resolves when loading has finished or failed. */
@@ -177,30 +206,17 @@ export class GroupRegistry {
       const wallMs = () => this.#options.clock.wallMs();
       const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, wallMs });
       this.#journal = journal;
-      const memberships = new Map<string, StoredMembership>();
-      const classicGroups = new Map<string, StoredGroup>();
+      const groups = await this.#scan(journal);
       let count = 0;
-      for (const entry of journal.entries()) {
+      for (const [groupId, loaded] of groups) {
         if (++count % LOADED_AT_ONCE === 0) await yieldToEventLoop();
-        const stored = this.#read(entry);
-        if (stored?.kind === "group") classicGroups.set(stored.groupId, stored.group);
-        else if (stored?.kind === "offset" || stored?.kind === "pending-offset") this.#restoreOffset(stored);
-        else if (stored?.kind === "departures") this.getOrCreate(stored.groupId).departures.restore(stored.leftAtMs);
-        else if (stored !== null) {
-          const key = `${stored.kind} ${stored.groupId}`;
-          if (!memberships.has(key)) memberships.set(key, new StoredMembership(stored.kind, stored.groupId));
-          memberships.get(key)!.add(stored);
-        }
+        if (loaded.parts !== undefined) continue;
+        this.#restoreLoaded(loaded);
+        groups.delete(groupId);
       }
-      // The sessions of members begin when their heartbeats can be served.
-      const nowMs = this.#options.clock.monotonicMs();
-      for (const [groupId, stored] of classicGroups) this.#restoreClassic(groupId, stored, nowMs);
-      for (const stored of memberships.values()) this.#restoreMembership(stored, nowMs);
+      // Groups with members come last, so that their sessions begin when their heartbeats can be served.
+      for (const loaded of groups.values()) this.#restoreLoaded(loaded);
       this.#refusal = ErrorCode.NONE;
-      for (const entry of this.all()) {
-        runAsClient(NO_CLIENT, () => this.#measure(entry));
-        this.#arm(entry);
-      }
     } catch (error) {
       this.#refusal = ErrorCode.COORDINATOR_NOT_AVAILABLE;
       this.#options.onProblem("group coordinator unavailable: group state cannot be read", error);
@@ -212,19 +228,21 @@ export class GroupRegistry {
   async stop(): Promise<void> {
     this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.memory.close();
-    for (const { group, timer } of this.all()) {
-      timer?.cancel();
-      if (group.type === "classic") group.dissolve(ErrorCode.NOT_COORDINATOR);
+    for (const kept of this.#groups.values()) {
+      if (kept instanceof IdleGroup) continue;
+      kept.timer?.cancel();
+      if (kept.group.type === "classic") kept.group.dissolve(ErrorCode.NOT_COORDINATOR);
     }
     await this.#journal?.close();
   }
 
   /** Returns the group, creating an empty classic group if none exists. */
   getOrCreate(groupId: string): GroupEntry {
-    return this.get(groupId) ?? this.#create(groupId);
+    return this.get(groupId) ?? this.#create(new DurableOffsets(groupId, this.#journal));
   }
 
-  #create(groupId: string, idle?: IdleGroup): GroupEntry {
+  #create(visible: DurableOffsets, departures = new Departures(this.#options.clock)): GroupEntry {
+    const { groupId } = visible;
     const effects: GroupEffects = {
       save: () => {
         if (entry.group.type === "classic") this.save(entry, [groupEntry(entry.group)]);
@@ -247,8 +265,8 @@ export class GroupRegistry {
       groupId,
       group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
       effects,
-      offsets: new OffsetLedger(groupId, () => this.#resized(groupId), idle?.visible),
-      departures: idle?.departures ?? new Departures(this.#options.clock),
+      offsets: new OffsetLedger(visible, () => this.#resized(groupId)),
+      departures,
       saving: null,
       isSaved: false,
       timer: null,
@@ -365,13 +383,10 @@ export class GroupRegistry {
   }
 
   #measure(entry: GroupEntry): void {
-    const { groupId, group, offsets } = entry;
+    const { groupId } = entry;
     if (this.#groups.get(groupId) !== entry) return;
     const isIdle = this.#canShrink(entry);
-    this.memory.set(
-      groupId,
-      (isIdle ? IDLE_GROUP_BYTES : GROUP_BYTES) + 3 * groupId.length + group.bytes + offsets.bytes,
-    );
+    this.memory.set(groupId, isIdle ? memoryOfIdle(entry) : memoryOfWhole(entry));
     this.#shrinkable.delete(entry);
     if (isIdle) this.#shrinkLater(entry);
   }
@@ -385,6 +400,7 @@ export class GroupRegistry {
   #canShrink({ group, offsets, saving, isSaved }: GroupEntry): boolean {
     if (!group.isIdle || !offsets.isSettled || saving !== null || this.#deleting.has(group)) return false;
     if (group.type === "share" && group.isResetting) return false;
+    if (!offsets.visible.canPack || offsets.visible.size > MAX_RESTORED_OFFSETS) return false;
     return (isSaved || !hadMembers(group)) && group.bytes <= MAX_RESTORED_BYTES;
   }
 
@@ -394,27 +410,65 @@ export class GroupRegistry {
     this.#shrinkable.delete(oldest);
     if (this.active(oldest.groupId) !== oldest || !this.#canShrink(oldest)) return;
     oldest.timer?.cancel();
-    const { groupId, protocolType, type, state } = listingOf(oldest);
-    const { offsets: { visible }, departures } = oldest;
-    this.#groups.set(groupId, { groupId, protocolType, type, state, visible, departures });
+    const { groupId, protocolType, type } = listingOf(oldest.groupId, oldest);
+    this.#groups.set(groupId, new IdleGroup(type, protocolType, oldest.offsets.visible, oldest.departures));
   }
 
-  #restoreIdle(idle: IdleGroup): GroupEntry {
-    const { groupId, type } = idle;
-    const entry = this.#create(groupId, idle);
-    const nowMs = this.#options.clock.monotonicMs();
-    if (type !== "classic") entry.group = newGroup(type, groupId, this.#options);
-    for (const { key } of removalOf(idle)) {
-      const found = this.#journal!.get(key);
-      const stored = found && this.#read(found);
-      if (!stored || !("group" in stored)) continue;
-      if (stored.kind === "group") this.#restoreClassic(groupId, stored.group, nowMs);
-      else Object.assign(entry.group, stored.group);
-      entry.isSaved = true;
-    }
-    if (entry.group.type !== "classic") entry.group.restored();
+  #restoreIdle(groupId: string, idle: IdleGroup): GroupEntry {
+    const { offsets, departures } = idle.unpack(groupId, this.#journal!, this.#options.clock);
+    const entry = this.#create(offsets, departures);
+    this.#restoreGroup(entry, idle.type, []);
     this.#shrinkLater(entry);
     return entry;
+  }
+
+  /** Sorts the journal's entries by group. */
+  async #scan(journal: Journal): Promise<Map<string, LoadedGroup>> {
+    const groups = new Map<string, LoadedGroup>();
+    let count = 0;
+    for (const entry of journal.entries()) {
+      if (++count % LOADED_AT_ONCE === 0) await yieldToEventLoop();
+      const stored = this.#read(entry);
+      if (stored === null) continue;
+      const { groupId } = stored;
+      const loaded = groups.get(groupId) ?? { offsets: new DurableOffsets(groupId, journal), types: [] };
+      groups.set(groupId, loaded);
+      if (stored.kind === "offset") loaded.offsets.set(this.#restoreOffset(stored));
+      else if (stored.kind === "departures") loaded.hasDepartures = true;
+      else if (stored.kind === "pending-offset") (loaded.parts ??= []).push(stored);
+      else if (stored.kind === "group") {
+        loaded.types = ["classic", ...loaded.types];
+        if (stored.group.members.length > 0 || stored.group.isRebalancing) loaded.parts ??= [];
+      } else {
+        if (!loaded.types.includes(stored.kind)) loaded.types = loaded.types.concat(stored.kind);
+        if (stored.part !== "group") (loaded.parts ??= []).push(stored);
+      }
+    }
+    return groups;
+  }
+
+  #restoreLoaded({ offsets, types, parts = [], hasDepartures }: LoadedGroup): void {
+    const entry = this.#create(offsets);
+    for (const stored of [...parts, ...hasDepartures ? this.#find([departuresRemoval(entry.groupId)]) : []]) {
+      if (stored.kind === "departures") entry.departures.restore(stored.leftAtMs);
+      if (stored.kind === "pending-offset") this.hold(entry, stored.producerId, [this.#restoreOffset(stored)]);
+    }
+    for (const type of types) this.#restoreGroup(entry, type, parts);
+    this.saveChanges(entry);
+    runAsClient(NO_CLIENT, () => this.#measure(entry));
+    this.#arm(entry);
+  }
+
+  /** Restores what the journal has under one type. @param parts includes the entries of the members */
+  #restoreGroup(entry: GroupEntry, type: AnyGroup["type"], parts: readonly StoredEntry[]): void {
+    const own = this.#find(removalOf({ type, groupId: entry.groupId }));
+    if (type !== "classic") this.#restoreMembership(entry, type, [...own, ...parts]);
+    else if (own[0]?.kind === "group") this.#restoreClassic(entry, own[0].group);
+  }
+
+  /** Returns the entries that these tombstones would remove. */
+  #find(tombstones: readonly JournalEntry[]): StoredEntry[] {
+    return tombstones.flatMap(({ key }) => this.#journal!.get(key) ?? []).flatMap((found) => this.#read(found) ?? []);
   }
 
   #read(entry: JournalEntry): StoredEntry | null {
@@ -427,16 +481,14 @@ export class GroupRegistry {
     }
   }
 
-  #restoreOffset(stored: Extract<StoredEntry, { offset: unknown }>): void {
-    const { groupId, topic, partition, offset } = stored;
-    const one = { topic, partition, ...offset, sinceMs: toMonotonic(this.#options.clock, offset.committedAtMs) };
+  #restoreOffset({ topic, partition, offset }: Extract<StoredEntry, { offset: unknown }>): PartitionOffset {
     this.sequence = Math.max(this.sequence, offset.sequence);
-    if (stored.kind === "offset") this.getOrCreate(groupId).offsets.visible.set(one);
-    else this.hold(this.getOrCreate(groupId), stored.producerId, [one]);
+    if (offset.topicId !== undefined) this.loadedTopics.set(offset.topicId, topic);
+    return partitionOffsetOf(offset, topic, partition, toMonotonic(this.#options.clock, offset.committedAtMs));
   }
 
-  #restoreClassic(groupId: string, stored: StoredGroup, nowMs: number): void {
-    const entry = this.getOrCreate(groupId);
+  #restoreClassic(entry: GroupEntry, stored: StoredGroup): void {
+    const nowMs = this.#options.clock.monotonicMs();
     const { group } = entry;
     if (group.type !== "classic") return;
     entry.isSaved = true;
@@ -452,9 +504,11 @@ export class GroupRegistry {
     else group.adopt(stored.protocolName);
   }
 
-  #restoreMembership(stored: StoredMembership, nowMs: number): void {
-    const { type, groupId } = stored;
-    const entry = this.getOrCreate(groupId);
+  #restoreMembership(entry: GroupEntry, type: ManagedType, parts: readonly StoredEntry[]): void {
+    const { groupId } = entry;
+    const nowMs = this.#options.clock.monotonicMs();
+    const stored = new StoredMembership();
+    for (const part of parts) if (part.kind === type) stored.add(part);
     const group = newGroup(type, groupId, this.#options);
     const leftOver = () => this.save(entry, membershipRemovals(group, stored.memberIds()));
     if (entry.isSaved) return leftOver();
@@ -474,7 +528,6 @@ export class GroupRegistry {
     state.restored();
     entry.group = group;
     entry.isSaved = true;
-    this.saveChanges(entry);
   }
 
   #arm(entry: GroupEntry): void {
@@ -495,9 +548,19 @@ export class GroupRegistry {
   }
 }
 
-function listingOf(kept: GroupEntry | IdleGroup): GroupListing {
-  const { groupId } = kept;
-  if (!("group" in kept)) return { groupId, protocolType: kept.protocolType, type: kept.type, state: kept.state };
+function memoryOfWhole({ groupId, group, offsets }: GroupEntry): number {
+  return GROUP_BYTES + 3 * groupId.length + group.bytes + offsets.bytes;
+}
+
+/** Returns the approximate memory of an entry once it has shrunk to an {@link IdleGroup}. */
+function memoryOfIdle({ groupId, group, offsets, departures, isSaved }: GroupEntry): number {
+  const idBytes = Buffer.byteLength(groupId);
+  const savedBytes = isSaved ? GROUP_ENTRY_BYTES + idBytes + group.bytes : 0;
+  return IDLE_GROUP_BYTES + idBytes + savedBytes + offsets.visible.packedBytes + departures.packedBytes(idBytes);
+}
+
+function listingOf(groupId: string, kept: GroupEntry | IdleGroup): GroupListing {
+  if (kept instanceof IdleGroup) return { groupId, protocolType: kept.protocolType, type: kept.type, state: "Empty" };
   const { group } = kept;
   return group.type === "classic"
     ? { groupId, protocolType: group.protocolType ?? "", type: group.type, state: group.state }
@@ -514,6 +577,6 @@ function isBlank({ group, offsets }: GroupEntry): boolean {
 }
 
 /** Returns the tombstones for a group without members. */
-function removalOf({ type, groupId }: AnyGroup | IdleGroup): JournalEntry[] {
+function removalOf({ type, groupId }: Pick<AnyGroup, "type" | "groupId">): JournalEntry[] {
   return type === "classic" ? [groupRemoval(groupId)] : membershipRemovals({ type, groupId }, []);
 }

@@ -2,7 +2,7 @@
 
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import { ZERO_UUID } from "../../protocol/schema.ts";
-import type { JournalEntry } from "../../storage/journal/journal.ts";
+import type { Journal, JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
 import type { MemberMetadata } from "./classic/group_member.ts";
 import { classicGroupType, departuresType, offsetType, pendingOffsetType } from "./entry_types.ts";
@@ -72,6 +72,14 @@ export function offsetRemoval(groupId: string, topic: string, partition: number)
   return offsetType.encode({ groupId, topic, partition }, null);
 }
 
+export function findOffset(
+  journal: Pick<Journal, "get">,
+  key: TopicPartition & { readonly groupId: string },
+): CommittedOffset | undefined {
+  const offset = offsetType.find(journal, key);
+  return offset && withoutZeroId(offset);
+}
+
 export function pendingOffsetEntry(
   groupId: string,
   producerId: number,
@@ -109,6 +117,7 @@ export function readEntry(entry: JournalEntry): StoredEntry | null {
 }
 
 function withoutZeroId(offset: CommittedOffset): CommittedOffset {
-  const { topicId, ...rest } = offset;
-  return topicId === ZERO_UUID ? rest : offset;
+  if (offset.topicId !== ZERO_UUID) return offset;
+  const { topicId: _, ...rest } = offset;
+  return rest;
 }

@@ -151,8 +151,6 @@ export class StoredMembership {
   readonly #targets = new Map<string, TopicPartitions>();
   readonly #currents = new Map<string, CurrentAssignment>();
 
-  constructor(readonly type: ManagedType, readonly groupId: string) {}
-
   add(entry: MembershipEntry): void {
     if (entry.part === "group") this.group = { ...this.group, ...entry.group };
     else if (entry.part === "metadata") this.#metadata.set(entry.memberId, entry.metadata);

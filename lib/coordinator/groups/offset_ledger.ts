@@ -9,7 +9,8 @@
 import { Buffer } from "node:buffer";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
-import { CommittedOffsets, isOlder, memoryOfOffset, type PartitionOffset } from "./offsets.ts";
+import type { CommittedOffsets, DurableOffsets } from "./durable_offsets.ts";
+import { isOlder, memoryOfOffset, OffsetTable, type PartitionOffset } from "./offsets.ts";
 
 /** A change that must be appended to the journal before the next one is made. */
 export interface OffsetChange {
@@ -24,21 +25,21 @@ export type OffsetSelector = (offsets: CommittedOffsets) => PartitionOffset[];
 
 /** The offsets of one group. */
 export class OffsetLedger {
-  readonly #writing = new CommittedOffsets();
+  readonly #writing = new OffsetTable();
   /** The offsets of open transactions, by producer id. */
-  readonly #pending = new Map<number, CommittedOffsets>();
+  readonly #pending = new Map<number, OffsetTable>();
   /** Pending offsets whose tombstones are being written. */
   readonly #closing = new Set<PartitionOffset>();
 
   /**
+   * @param visible the offsets that clients see
    * @param resized called when {@link bytes} may have changed
-   * @param visible the durable offsets that clients see
    */
-  constructor(
-    readonly groupId: string,
-    private readonly resized: () => void = () => {},
-    readonly visible = new CommittedOffsets({ isPacked: true }),
-  ) {}
+  constructor(readonly visible: DurableOffsets, private readonly resized: () => void = () => {}) {}
+
+  get groupId(): string {
+    return this.visible.groupId;
+  }
 
   get isEmpty(): boolean {
     return this.visible.isEmpty && this.isSettled;
@@ -52,12 +53,16 @@ export class OffsetLedger {
   /** The approximate memory of all stages. */
   get bytes(): number {
     const idBytes = Buffer.byteLength(this.groupId);
-    return this.#stages().reduce((sum, { bytes, size }) => sum + bytes + size * idBytes, 0);
+    return [this.#writing, ...this.#pending.values()].reduce(
+      (sum, { bytes, size }) => sum + bytes + size * idBytes,
+      this.visible.bytes,
+    );
   }
 
   /** Returns by how much these offsets would raise {@link bytes} for good, or until their transaction ends. */
   growthBy(offsets: readonly PartitionOffset[], producerId?: number): number {
-    const replaced = producerId === undefined ? this.visible : this.#pending.get(producerId);
+    if (producerId === undefined) return offsets.reduce((sum, one) => sum + Math.max(0, this.visible.growthBy(one)), 0);
+    const replaced = this.#pending.get(producerId);
     return offsets.reduce((sum, one) => {
       const before = replaced?.get(one.topic, one.partition);
       return sum + Math.max(0, memoryOfOffset(one) - memoryOfOffset(before)) + (before ? 0 : 2 * this.groupId.length);
@@ -106,7 +111,7 @@ export class OffsetLedger {
 
   /** Holds offsets until the producer's transaction ends. Any later marker finds them, even before they are durable. */
   hold(producerId: number, offsets: readonly PartitionOffset[]): OffsetChange {
-    const pending = this.#pending.get(producerId) ?? new CommittedOffsets();
+    const pending = this.#pending.get(producerId) ?? new OffsetTable();
     for (const one of offsets) pending.set(one);
     if (!pending.isEmpty) this.#pending.set(producerId, pending);
     this.resized();
@@ -127,15 +132,18 @@ export class OffsetLedger {
   /** Deletes the selected offsets from all stages. */
   delete(select: OffsetSelector): OffsetChange {
     const closed = Array.from(this.#pending, ([producerId, offsets]) => this.#close(producerId, select(offsets)));
-    return combineChanges([...closed, this.remove([...select(this.visible), ...select(this.#writing)])]);
+    // A commit that is being written precedes the tombstones, and so is what a tombstone would remove.
+    const latest = select(this.visible).filter(({ topic, partition }) => !this.#writing.get(topic, partition));
+    return combineChanges([...closed, this.remove([...latest, ...select(this.#writing)])]);
   }
 
-  /** Removes offsets. They must include the latest of each of their partitions. */
+  /** Removes offsets. Each must be the latest of its partition. */
   remove(offsets: readonly PartitionOffset[]): OffsetChange {
     return {
       entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
       apply: () => {
-        for (const one of offsets) this.visible.delete(one);
+        // Removing the last partition first moves no other rows of the index.
+        for (const one of offsets.toReversed()) this.visible.delete(one);
         this.resized();
       },
     };

@@ -23,6 +23,13 @@ export function toMonotonic(clock: Clock, wallMs: number): number {
   return clock.monotonicMs() - Math.max(0, clock.wallMs() - wallMs);
 }
 
+/** {@link Departures} in a form that JSON can hold. */
+export type PackedDepartures = [topic: string, monotonicMs: number][];
+
+/** Approximate memory, excluding strings: of the departures' journal entry, and of a topic there and in packed form. */
+const ENTRY_BYTES = 80;
+const DEPARTURE_BYTES = 24;
+
 /** When a subscriber last left each topic for which one group has offsets. */
 export class Departures {
   /** In monotonic ms. */
@@ -30,7 +37,23 @@ export class Departures {
   /** The topics that were left since the last {@link settle}; null if there is nothing to save. */
   #recent: Set<string> | "all" | null = null;
 
-  constructor(readonly clock: Clock) {}
+  /** @param packed the result of {@link pack} */
+  constructor(readonly clock: Clock, packed: PackedDepartures = []) {
+    if (packed.length > 0) this.#leftAtMs = new Map(packed);
+  }
+
+  pack(): PackedDepartures {
+    return Array.from(this.#leftAtMs ?? [], ([topic, leftAtMs]) => [topic, Math.ceil(leftAtMs)]);
+  }
+
+  /** Returns the approximate memory in packed form, with the journal entry. */
+  packedBytes(idBytes: number): number {
+    if (!this.#leftAtMs?.size) return 0;
+    return this.#leftAtMs.keys().reduce(
+      (sum, topic) => sum + DEPARTURE_BYTES + 2 * topic.length,
+      ENTRY_BYTES + idBytes,
+    );
+  }
 
   /** Whether {@link settle} is due. */
   get hasChanged(): boolean {

@@ -1,6 +1,7 @@
 /** What a restore of the cluster changes in a group journal; see `lib/backup/generation.ts`. Pure. */
 
 import type { JournalEntry } from "../../storage/journal/journal.ts";
+import { DurableOffsets } from "./durable_offsets.ts";
 import { classicGroupType } from "./entry_types.ts";
 import { departuresEntry, offsetEntry, readEntry } from "./group_store.ts";
 import { OffsetLedger } from "./offset_ledger.ts";
@@ -29,7 +30,8 @@ export function changesAfterRestore(
     }
     if (stored.kind !== "offset" && stored.kind !== "pending-offset") continue;
     const { groupId, topic, partition } = stored;
-    const group = groups.get(groupId) ?? { ledger: new OffsetLedger(groupId), producerIds: new Set() };
+    const group = groups.get(groupId) ??
+      { ledger: new OffsetLedger(new DurableOffsets(groupId, null)), producerIds: new Set() };
     groups.set(groupId, group);
     const offset = { ...stored.offset, topic, partition, sinceMs: 0 };
     if (stored.kind === "offset") group.ledger.visible.set(offset);

@@ -30,7 +30,7 @@ export class LogCut implements Disposable {
   /** Equal for two cuts of a partition only if their images are. */
   readonly version: string;
   readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
-  readonly #shares: Promise<StoredShare[] | null>;
+  readonly #shares: Promise<Iterable<StoredShare> | null>;
   readonly #active: Segment;
   readonly #activeBytes: number;
   readonly #pinned = Promise.withResolvers<void>();
@@ -81,7 +81,14 @@ export class LogCut implements Disposable {
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
     const { beyondRepair } = state.damage;
-    return { ...this.#end, logStartOffset, segments, shares, cleaner: cleaner?.value ?? null, beyondRepair };
+    return {
+      ...this.#end,
+      logStartOffset,
+      segments,
+      shares: [...shares],
+      cleaner: cleaner?.value ?? null,
+      beyondRepair,
+    };
   }
 
   async #imageOf(segment: Segment, names: readonly string[], keep: KeepFile): Promise<SegmentImage> {

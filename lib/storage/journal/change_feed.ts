@@ -47,7 +47,7 @@ export class ChangeFeed {
   /** Returns the live record of a key. */
   get(key: Uint8Array): JournalRecord | undefined {
     const index = this.#records.lastIndexOf(key);
-    return index < 0 || this.#records.isTombstone(index) ? undefined : this.#records.at(index);
+    return index < 0 || this.#records.isTombstone(index) ? undefined : this.#records.at(index, key);
   }
 
   /** Returns the live records. */

@@ -190,6 +190,11 @@ export class Journal {
     return this.#live.values();
   }
 
+  /** Returns records that rebuild the durable state of this moment. They are made only when they are iterated. */
+  snapshot(): Iterable<JournalEntry> {
+    return this.#live.snapshot();
+  }
+
   /** Returns the live, durable entry with this key. */
   get(key: Uint8Array): JournalEntry | undefined {
     return this.#live.get(key);

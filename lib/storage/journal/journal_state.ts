@@ -52,11 +52,12 @@ export class JournalState {
   snapshot(): Iterable<JournalRecord> {
     const { endOffset } = this.feed;
     const inFeed = this.feed.snapshot();
-    const others = [...this.#others];
+    const names = [...this.#others.keys()];
+    const others = [...this.#others.values()];
     return {
       *[Symbol.iterator]() {
         yield* inFeed;
-        yield* others.values().map((kept, at) => ({ ...unpack(kept), offset: endOffset + at }));
+        yield* others.values().map((kept, at) => ({ ...unpack([names[at], kept]), offset: endOffset + at }));
       },
     };
   }

@@ -1,18 +1,23 @@
 /**
  * Journal records in their order, with the latest of each key at hand. A coordinator may hold millions. As objects in a
- * `Map`, each would cost 150 bytes beyond its key and value; here it costs about 45.
+ * `Map`, each would cost 150 bytes beyond its key and value; here a record costs about 48 beyond its value.
  *
- *      0 int32  hash of the key
- *      4 int32  key length
- *      8 int32  value length, or −1 for a tombstone
+ * Most keys differ from others only in their *suffix*, the last four bytes, which are a partition. So the rest of a key,
+ * its *prefix*, is stored once.
+ *
+ *     record                                           prefix
+ *      0 int32  row of the prefix                       0 int32  hash
+ *      4 int32  suffix                                  4 int32  length of the whole key
+ *      8 int32  value length, or −1 for a tombstone     8        bytes
  *     12 int64  offset
  *     20 int64  timestamp
  *     28 int8   1 if a later record has the same key
- *     29        key, value
+ *     29        value
  */
 
 import { systemRandom } from "../../base/clock.ts";
-import { readInt32, readInt64, writeInt32, writeInt64 } from "../../protocol/records/batch.ts";
+import { readInt64, writeInt32, writeInt64 } from "../../protocol/records/batch.ts";
+import { NO_ROW, PackedRows } from "./packed_rows.ts";
 
 /** A journal entry as it was written. */
 export interface JournalRecord {
@@ -24,160 +29,177 @@ export interface JournalRecord {
   readonly timestamp: number;
 }
 
-const Field = { HASH: 0, KEY_LENGTH: 4, VALUE_LENGTH: 8, OFFSET: 12, TIMESTAMP: 20, IS_REPLACED: 28, KEY: 29 };
-const CHUNK_BYTES = 32 * 1024;
-/** A larger record gets a chunk of its own. */
-const MAX_SHARED_BYTES = CHUNK_BYTES / 8;
-const EMPTY_SLOT = -1;
+const Field = { PREFIX: 0, SUFFIX: 4, VALUE_LENGTH: 8, OFFSET: 12, TIMESTAMP: 20, IS_REPLACED: 28, VALUE: 29 };
+const PrefixField = { HASH: 0, KEY_LENGTH: 4, BYTES: 8 };
+const SUFFIX_BYTES = 4;
 /** Keeps clients from choosing keys that collide. No order depends on the hashes. */
 const SEED = Math.floor(systemRandom.next() * 2 ** 30);
 
-/** Only grows. The keys and values that it returns are views, which stay valid and must not be modified. */
+/** Only grows. The values that it returns are views, which stay valid and must not be modified. */
 export class PackedRecords {
-  readonly #chunks: Uint8Array[] = [];
-  /** Of each record: its chunk's index × {@link CHUNK_BYTES} + its position in that chunk. */
-  readonly #addresses: number[] = [];
-  #freeAddress = 0;
-  #freeBytes = 0;
-  /** A hash table with linear probing: the index of each key's latest record. */
-  #slots = new Int32Array(4).fill(EMPTY_SLOT);
+  readonly #prefixes: PackedRows = new PackedRows((prefix) => this.#prefixes.int32(prefix, PrefixField.HASH));
+  readonly #records: PackedRows = new PackedRows((index) =>
+    this.isReplaced(index) ? null : hashOfKey(this.#prefixAt(index), this.#suffixAt(index))
+  );
 
   get length(): number {
-    return this.#addresses.length;
+    return this.#records.length;
   }
 
-  at(index: number): JournalRecord {
-    const chunk = this.#chunkOf(index);
-    const keyStart = this.#startOf(index) + Field.KEY;
-    const keyEnd = keyStart + this.#int32(index, Field.KEY_LENGTH);
+  /** @param key the record's key, if the caller has it already */
+  at(index: number, key = this.#keyAt(index)): JournalRecord {
     return {
-      key: chunk.subarray(keyStart, keyEnd),
-      value: this.isTombstone(index) ? null : chunk.subarray(keyEnd, keyStart + this.bytesAt(index)),
+      key,
+      value: this.isTombstone(index) ? null : this.#records.view(index, Field.VALUE, this.#valueLengthAt(index)),
       offset: this.offsetAt(index),
       timestamp: this.timestampAt(index),
     };
   }
 
   offsetAt(index: number): number {
-    return readInt64(this.#chunkOf(index), this.#startOf(index) + Field.OFFSET);
+    return readInt64(this.#records.chunkOf(index), this.#records.startOf(index) + Field.OFFSET);
   }
 
   timestampAt(index: number): number {
-    return readInt64(this.#chunkOf(index), this.#startOf(index) + Field.TIMESTAMP);
+    return readInt64(this.#records.chunkOf(index), this.#records.startOf(index) + Field.TIMESTAMP);
   }
 
   /** Returns the length of key and value. */
   bytesAt(index: number): number {
-    return this.#int32(index, Field.KEY_LENGTH) + Math.max(0, this.#int32(index, Field.VALUE_LENGTH));
+    return this.#keyLengthAt(index) + this.#valueLengthAt(index);
   }
 
   isTombstone(index: number): boolean {
-    return this.#int32(index, Field.VALUE_LENGTH) < 0;
+    return this.#records.int32(index, Field.VALUE_LENGTH) < 0;
   }
 
   isReplaced(index: number): boolean {
-    return this.#chunkOf(index)[this.#startOf(index) + Field.IS_REPLACED] === 1;
+    return this.#records.chunkOf(index)[this.#records.startOf(index) + Field.IS_REPLACED] === 1;
   }
 
   /** Returns the index of a key's latest record; −1 if there is none. */
   lastIndexOf(key: Uint8Array): number {
-    return this.#slots[this.#slotOf(key, hashOf(key))];
+    return this.#findRecord(this.#findPrefix(key, hashOfPrefix(key)), suffixOf(key));
   }
 
   /** Appends a copy. Returns the index of the record that it replaces; −1 if there is none. */
   push({ key, value, offset, timestamp }: JournalRecord): number {
-    const hash = hashOf(key);
-    const index = this.#allocate(Field.KEY + key.length + (value?.length ?? 0));
-    const chunk = this.#chunkOf(index);
-    const start = this.#startOf(index);
-    writeInt32(chunk, start + Field.HASH, hash);
-    writeInt32(chunk, start + Field.KEY_LENGTH, key.length);
+    const records = this.#records;
+    const prefix = this.#internPrefix(key);
+    const suffix = suffixOf(key);
+    const index = records.allocate(Field.VALUE + (value?.length ?? 0));
+    const chunk = records.chunkOf(index);
+    const start = records.startOf(index);
+    writeInt32(chunk, start + Field.PREFIX, prefix);
+    writeInt32(chunk, start + Field.SUFFIX, suffix);
     writeInt32(chunk, start + Field.VALUE_LENGTH, value?.length ?? -1);
     writeInt64(chunk, start + Field.OFFSET, offset);
     writeInt64(chunk, start + Field.TIMESTAMP, timestamp);
-    chunk.set(key, start + Field.KEY);
-    if (value !== null) chunk.set(value, start + Field.KEY + key.length);
+    if (value !== null) chunk.set(value, start + Field.VALUE);
 
-    const slot = this.#slotOf(key, hash);
-    const replaced = this.#slots[slot];
-    if (replaced !== EMPTY_SLOT) this.#chunkOf(replaced)[this.#startOf(replaced) + Field.IS_REPLACED] = 1;
-    this.#slots[slot] = index;
-    if (3 * this.length > 2 * this.#slots.length) this.#rehash();
+    const replaced = this.#findRecord(prefix, suffix);
+    if (replaced !== NO_ROW) records.chunkOf(replaced)[records.startOf(replaced) + Field.IS_REPLACED] = 1;
+    records.index(index, replaced);
     return replaced;
   }
 
   /** Returns a copy of some records. `indexes` ascend. A replaced record must come with the latest of its key. */
   select(indexes: readonly number[]): PackedRecords {
     const copy = new PackedRecords();
+    const copiedPrefixes = new Int32Array(this.#prefixes.length).fill(NO_ROW);
     for (const index of indexes) {
-      const start = this.#startOf(index);
-      const bytes = this.#chunkOf(index).subarray(start, start + Field.KEY + this.bytesAt(index));
-      const copied = copy.#allocate(bytes.length);
-      copy.#chunkOf(copied).set(bytes, copy.#startOf(copied));
+      const prefix = this.#prefixAt(index);
+      if (copiedPrefixes[prefix] === NO_ROW) {
+        const length = PrefixField.BYTES + prefixLengthOf(this.#keyLengthAt(index));
+        copiedPrefixes[prefix] = copy.#prefixes.append(this.#prefixes.view(prefix, 0, length));
+      }
+      const copied = copy.#records.append(this.#records.view(index, 0, Field.VALUE + this.#valueLengthAt(index)));
+      writeInt32(copy.#records.chunkOf(copied), copy.#records.startOf(copied) + Field.PREFIX, copiedPrefixes[prefix]);
     }
-    copy.#rehash();
+    copy.#prefixes.reindex();
+    copy.#records.reindex();
     return copy;
   }
 
-  /** Makes room for the next record, and returns its index. */
-  #allocate(bytes: number): number {
-    const newChunk = (size: number) => (this.#chunks.push(new Uint8Array(size)) - 1) * CHUNK_BYTES;
-    if (bytes > MAX_SHARED_BYTES) return this.#addresses.push(newChunk(bytes)) - 1;
-    if (bytes > this.#freeBytes) {
-      this.#freeAddress = newChunk(CHUNK_BYTES);
-      this.#freeBytes = CHUNK_BYTES;
-    }
-    this.#addresses.push(this.#freeAddress);
-    this.#freeAddress += bytes;
-    this.#freeBytes -= bytes;
-    return this.length - 1;
+  /** Returns the row of a key's prefix, which is added if it is new. */
+  #internPrefix(key: Uint8Array): number {
+    const hash = hashOfPrefix(key);
+    const known = this.#findPrefix(key, hash);
+    if (known !== NO_ROW) return known;
+    const length = prefixLengthOf(key.length);
+    const prefix = this.#prefixes.allocate(PrefixField.BYTES + length);
+    const chunk = this.#prefixes.chunkOf(prefix);
+    const start = this.#prefixes.startOf(prefix);
+    writeInt32(chunk, start + PrefixField.HASH, hash);
+    writeInt32(chunk, start + PrefixField.KEY_LENGTH, key.length);
+    chunk.set(key.subarray(0, length), start + PrefixField.BYTES);
+    this.#prefixes.index(prefix);
+    return prefix;
   }
 
-  /** Returns the slot that has a key, or else the empty slot for that key. */
-  #slotOf(key: Uint8Array, hash: number): number {
-    const mask = this.#slots.length - 1;
-    for (let slot = hash & mask;; slot = (slot + 1) & mask) {
-      const index = this.#slots[slot];
-      if (index === EMPTY_SLOT || (this.#int32(index, Field.HASH) === hash && this.#hasKey(index, key))) return slot;
-    }
+  #findPrefix(key: Uint8Array, hash: number): number {
+    const prefixes = this.#prefixes;
+    return prefixes.find(hash, (prefix) => {
+      if (prefixes.int32(prefix, PrefixField.HASH) !== hash) return false;
+      if (prefixes.int32(prefix, PrefixField.KEY_LENGTH) !== key.length) return false;
+      const chunk = prefixes.chunkOf(prefix);
+      const start = prefixes.startOf(prefix) + PrefixField.BYTES;
+      for (let at = prefixLengthOf(key.length) - 1; at >= 0; at--) if (key[at] !== chunk[start + at]) return false;
+      return true;
+    });
   }
 
-  #hasKey(index: number, key: Uint8Array): boolean {
-    const chunk = this.#chunkOf(index);
-    const start = this.#startOf(index) + Field.KEY;
-    return this.#int32(index, Field.KEY_LENGTH) === key.length && key.every((byte, at) => byte === chunk[start + at]);
+  #findRecord(prefix: number, suffix: number): number {
+    const hasKey = (index: number) => this.#prefixAt(index) === prefix && this.#suffixAt(index) === suffix;
+    return this.#records.find(hashOfKey(prefix, suffix), hasKey);
   }
 
-  #rehash(): void {
-    const slots = new Int32Array(2 ** Math.ceil(Math.log2(2 * this.length + 4))).fill(EMPTY_SLOT);
-    const mask = slots.length - 1;
-    for (let index = 0; index < this.length; index++) {
-      if (this.isReplaced(index)) continue;
-      let slot = this.#int32(index, Field.HASH) & mask;
-      while (slots[slot] !== EMPTY_SLOT) slot = (slot + 1) & mask;
-      slots[slot] = index;
-    }
-    this.#slots = slots;
+  #keyAt(index: number): Uint8Array {
+    const key = new Uint8Array(this.#keyLengthAt(index));
+    const length = prefixLengthOf(key.length);
+    key.set(this.#prefixes.view(this.#prefixAt(index), PrefixField.BYTES, length));
+    for (let at = key.length - 1, suffix = this.#suffixAt(index); at >= length; at--, suffix >>= 8) key[at] = suffix;
+    return key;
   }
 
-  #int32(index: number, field: number): number {
-    return readInt32(this.#chunkOf(index), this.#startOf(index) + field);
+  #prefixAt(index: number): number {
+    return this.#records.int32(index, Field.PREFIX);
   }
 
-  #chunkOf(index: number): Uint8Array {
-    return this.#chunks[Math.floor(this.#addresses[index] / CHUNK_BYTES)];
+  #suffixAt(index: number): number {
+    return this.#records.int32(index, Field.SUFFIX);
   }
 
-  #startOf(index: number): number {
-    return this.#addresses[index] % CHUNK_BYTES;
+  #keyLengthAt(index: number): number {
+    return this.#prefixes.int32(this.#prefixAt(index), PrefixField.KEY_LENGTH);
+  }
+
+  #valueLengthAt(index: number): number {
+    return Math.max(0, this.#records.int32(index, Field.VALUE_LENGTH));
   }
 }
 
-function hashOf(key: Uint8Array): number {
+function prefixLengthOf(keyLength: number): number {
+  return Math.max(0, keyLength - SUFFIX_BYTES);
+}
+
+function suffixOf(key: Uint8Array): number {
+  let suffix = 0;
+  for (let at = prefixLengthOf(key.length); at < key.length; at++) suffix = suffix << 8 | key[at];
+  return suffix;
+}
+
+function hashOfPrefix(key: Uint8Array): number {
   let hash = SEED;
-  for (let at = 0; at < key.length; at++) {
-    hash = Math.imul(hash ^ key[at], 0x9e3779b1) + SEED;
-    hash ^= hash >>> 15;
-  }
+  for (let at = prefixLengthOf(key.length) - 1; at >= 0; at--) hash = mix(hash, key[at]);
   return hash;
+}
+
+function hashOfKey(prefix: number, suffix: number): number {
+  return mix(mix(SEED, suffix), prefix);
+}
+
+function mix(hash: number, input: number): number {
+  const product = Math.imul(hash ^ input, 0x9e3779b1) + SEED;
+  return product ^ product >>> 15;
 }

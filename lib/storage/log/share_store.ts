@@ -12,7 +12,7 @@ import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { array, int16, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { entryType } from "../journal/entry_type.ts";
-import { Journal } from "../journal/journal.ts";
+import { Journal, type JournalEntry } from "../journal/journal.ts";
 import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
 import { LogState, stallKindOf } from "./log_state.ts";
@@ -44,14 +44,20 @@ const shareEntry = entryType(0, "Share", { groupId: string() }, {
 export const SHARE_WITNESS = `${SHARE_PREFIX}begun`;
 /** How long a failure to open the journal is answered from memory. */
 const REOPEN_MS = 2000;
+const NO_ENTRIES = { snapshot: () => [], get: () => undefined };
 
 /** Asynchronous methods throw {@link KafkaError} NOT_LEADER_OR_FOLLOWER or KAFKA_STORAGE_ERROR. */
 export class ShareStore {
   /** Counts the durable changes. */
   version = 0;
   readonly #gate = new Gate();
-  /** By group. Null until an existing journal has been read. */
-  #shares: Map<string, StoredShare> | null;
+  /** What the journal has. Null until an existing journal has been read. */
+  #entries: Pick<Journal, "snapshot" | "get"> | null;
+  /**
+   * By group: the acknowledged state, where the journal may have another. That is during a save, and after the loss of
+   * records.
+   */
+  readonly #overrides = new Map<string, StoredShare | undefined>();
   #journal: Promise<Journal> | null = null;
   #reopenAtMs = Infinity;
   #isClosed = false;
@@ -62,24 +68,45 @@ export class ShareStore {
     private readonly sync: () => Promise<ErrorCode>,
     private readonly mayLead?: () => boolean | Promise<boolean>,
   ) {
-    this.#shares = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : new Map();
+    this.#entries = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : NO_ENTRIES;
   }
 
   /** Whether a share group has ever had state in the partition. */
   get isUsed(): boolean {
-    return this.#shares === null || this.#journal !== null;
+    return this.#entries === null || this.#journal !== null;
   }
 
   /** Returns the durable state of all groups, as it is at the call. */
   async all(): Promise<StoredShare[]> {
-    if (this.#shares === null) await this.#opened();
-    return [...this.#shares!.values()];
+    return [...await this.snapshot()];
   }
 
-  /** Like {@link all}. No further change is acknowledged before `released` resolves. */
-  cut(released: Promise<void>): Promise<StoredShare[]> {
+  /** Like {@link all}, but decodes the states only when they are iterated. */
+  async snapshot(): Promise<Iterable<StoredShare>> {
+    if (this.#entries === null) await this.#opened();
+    const entries = this.#entries!.snapshot();
+    const overrides = [...this.#overrides];
+    return {
+      [Symbol.iterator]() {
+        const shares = new Map<string, StoredShare | undefined>();
+        for (const { key, value } of decodeAll(entries)) shares.set(key.groupId, shareOf(key.groupId, value));
+        for (const [groupId, share] of overrides) shares.set(groupId, share);
+        return shares.values().filter((share) => share !== undefined);
+      },
+    };
+  }
+
+  /** Returns the durable state of one group. Call only after {@link all} has succeeded. */
+  get(groupId: string): StoredShare | undefined {
+    if (this.#overrides.has(groupId)) return this.#overrides.get(groupId);
+    const stored = shareEntry.find(this.#entries!, { groupId });
+    return stored && shareOf(groupId, stored);
+  }
+
+  /** Like {@link snapshot}. No further change is acknowledged before `released` resolves. */
+  cut(released: Promise<void>): Promise<Iterable<StoredShare>> {
     this.#gate.hold(released);
-    return this.all();
+    return this.snapshot();
   }
 
   /**
@@ -93,6 +120,7 @@ export class ShareStore {
         const errorCode = await this.sync();
         if (errorCode !== ErrorCode.NONE) throw new KafkaError(errorCode);
       }
+      this.#overrides.set(groupId, this.get(groupId));
       await journal.append([shareEntry.encode({ groupId }, share && { ...share, leaderEpoch: this.log.leaderEpoch })]);
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
@@ -103,8 +131,7 @@ export class ShareStore {
     }
     const { cutGate, damage } = this.log;
     while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
-    if (share === null) this.#shares!.delete(groupId);
-    else this.#shares!.set(groupId, share);
+    this.#overrides.delete(groupId);
     this.version++;
     damage.backup?.onSharesChanged?.();
   }
@@ -142,14 +169,23 @@ export class ShareStore {
     }, hasExisted);
     // The journal has no handle before its first append, so a failure here leaves none open.
     if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
-    const entries = [...journal.entries()].flatMap((entry) => shareEntry.decode(entry) ?? []);
-    this.#shares = new Map(entries.map(({ key, value }) => {
+    for (const { key, value } of decodeAll(journal.entries())) {
       // If a takeover has found the writer's last records lost, other records have their offsets now.
       const next = this.log.segments.find(({ epoch }) => epoch > value.leaderEpoch);
-      return [key.groupId, below(next?.baseOffset ?? Infinity, { ...key, ...value })];
-    }));
+      if (next === undefined || endOf(value) <= next.baseOffset) continue;
+      this.#overrides.set(key.groupId, below(next.baseOffset, { ...key, ...value }));
+    }
+    this.#entries = journal;
     return journal;
   }
+}
+
+function shareOf(groupId: string, { startOffset, runs }: Omit<StoredShare, "groupId">): StoredShare {
+  return { groupId, startOffset, runs };
+}
+
+function decodeAll(entries: Iterable<JournalEntry>) {
+  return Iterator.from(entries).map(shareEntry.decode).filter((entry) => entry !== null);
 }
 
 function fencedWriter({ fence, resources }: LogState): JournalWriter {
@@ -183,6 +219,6 @@ function below(endOffset: number, { groupId, startOffset, runs }: StoredShare): 
   return { groupId, startOffset: Math.min(startOffset, endOffset), runs: kept };
 }
 
-function endOf({ startOffset, runs }: StoredShare): number {
+function endOf({ startOffset, runs }: Omit<StoredShare, "groupId">): number {
   return runs.at(-1)?.endOffset ?? startOffset;
 }

@@ -332,6 +332,35 @@ shareTest("The window is charged to the client that splits it, until the partiti
   assert.equal(held(), 0);
 });
 
+shareTest("An idle group shrinks to its stored state, and goes on from there", {}, async (world) => {
+  const { coordinators } = world.server.broker.memory;
+  const rest = async () => {
+    for (let step = 0; step < 5; step++) await world.pass(5000);
+  };
+  await world.append(10);
+  const a = world.member();
+  assert.equal(await a.take(), "0-9#1");
+  await rest();
+  assert.equal(await a.acknowledge([0, 1, "accept"], [2, 3, "release"], [4, 9, "accept"]), 0, "the locks have stayed");
+  await rest();
+  assert.deepEqual(await world.queue.position(), [2, 2]);
+  assert.ok(coordinators.usedBytes < 1000, `${coordinators.usedBytes} bytes`);
+  assert.equal(await a.take(), "2-3#2");
+  const waiting = a.take(LONG, [2, 3, "accept"]);
+  await rest();
+  await world.append(1);
+  assert.equal(await waiting, "10-10#1");
+});
+
+shareTest("A group that is being reset does not come back with its former state", {}, async (world) => {
+  const { shares } = world.server.broker;
+  await world.append(10);
+  const resetting = world.queue.reset(7);
+  for (let turn = 0; turn < 200; turn++) await shares.find("q", { topicId: world.server.topicIdOf("t"), partition: 0 });
+  const a = world.member();
+  assert.deepEqual(await Promise.all([resetting, a.take()]), [0, "7-9#1"]);
+});
+
 shareTest("The journal is compacted, and keeps one handle", {}, async (world) => {
   await world.append(20);
   const { shares } = await world.log();

@@ -59,7 +59,7 @@ interface VisibleLog extends LogPosition {
   readonly log: PartitionLog;
   readonly segmentChanges: number;
   /** Resolves to null if the state cannot be read. */
-  readonly shares: Promise<StoredShare[] | null> | null;
+  readonly shares: Promise<Iterable<StoredShare> | null> | null;
 }
 
 interface Cut {
@@ -212,7 +212,7 @@ function visibleLog(partition: Partition, log: PartitionLog): VisibleLog {
     endOffset,
     segmentChanges,
     sharesVersion: shares.isUsed ? `${epoch} ${shares.version}` : "",
-    shares: shares.isUsed ? shares.all().catch(() => null) : null,
+    shares: shares.isUsed ? shares.snapshot().catch(() => null) : null,
   };
 }
 
@@ -253,7 +253,7 @@ async function saveLog(writer: PartWriter, visible: VisibleLog, wanted: WantedLo
   if (!wanted.savesShares) return startOffset;
   const shares = await (visible.shares ?? []);
   if (shares === null) return "unreadable";
-  await writer.add(EntryKind.shares, index, Buffer.from(JSON.stringify(shares)));
+  await writer.add(EntryKind.shares, index, Buffer.from(JSON.stringify([...shares])));
   return startOffset;
 }
 

@@ -34,7 +34,7 @@ export function describeGroupsHandler(
           : undefined;
         if (group === undefined) {
           const isOther = groups.of(groupId).availability === ErrorCode.NONE &&
-            groups.of(groupId).offsetsOf(groupId) !== undefined;
+            groups.of(groupId).offsetCount(groupId) !== undefined;
           const problem = isOther ? `Group ${groupId} is not a classic group.` : `Group ${groupId} not found.`;
           const answer = absent(groupId, groups.of(groupId).availability, problem, apiVersion);
           return {

@@ -8,7 +8,7 @@
 
 import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import type { CommittedOffset } from "../../../coordinator/groups/offsets.ts";
+import { type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -29,6 +29,8 @@ interface Terms {
   readonly apiVersion: number;
   readonly requireStable: boolean;
   readonly answers: RepeatedKeyResponses;
+  /** By group: the named offsets that have metadata. A repeated name finds the same object, and so counts as a repeat. */
+  readonly annotated: Map<string, OffsetTable>;
 }
 
 /** First version that takes several groups. */
@@ -70,7 +72,7 @@ function responseTo(
   access: Access,
 ): Response {
   const { requireStable } = request;
-  const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses() };
+  const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), annotated: new Map() };
   if (apiVersion >= SEVERAL_SINCE) {
     const groups = request.groups.map(({ groupId, memberId, memberEpoch, topics }) => ({
       groupId,
@@ -85,7 +87,7 @@ function responseTo(
 
 function fetchOffsets(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
-  { access, apiVersion, requireStable, answers }: Terms,
+  { access, apiVersion, requireStable, answers, annotated }: Terms,
   groupId: string,
   wanted: Wanted,
   { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
@@ -103,19 +105,22 @@ function fetchOffsets(
     return { topics: refused, errorCode };
   }
   const offsets = groups.of(groupId).offsetsOf(groupId);
-  const committedIn = (topic: string, index: number) => {
-    const stored = offsets?.get(topic, index);
-    // Hide offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
-    const topicId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
-    return topicId === undefined || (stored?.topicId ?? topicId) === topicId ? stored : undefined;
+  // Hides offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
+  const isCurrent = ({ topic, topicId }: PartitionOffset) => {
+    const currentId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
+    return currentId === undefined || (topicId ?? currentId) === currentId;
   };
-  const resultIn = (topic: string, index: number) => {
-    if (requireStable && groups.of(groupId).isUnstable(groupId, topic, index)) {
-      return resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT);
-    }
-    const committed = committedIn(topic, index);
-    const result = () => resultOf(index, committed, ErrorCode.NONE);
-    return committed?.metadata ? answers.of(committed, result) : result();
+  const resultIn = (topic: string, index: number, committed?: CommittedOffset) =>
+    requireStable && groups.of(groupId).isUnstable(groupId, topic, index)
+      ? resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
+      : resultOf(index, committed, ErrorCode.NONE);
+  const namedResultIn = (topic: string, index: number) => {
+    const committed = annotated.get(groupId)?.get(topic, index) ?? offsets?.get(topic, index);
+    if (committed === undefined || !isCurrent(committed)) return resultIn(topic, index);
+    if (committed.metadata === "") return resultIn(topic, index, committed);
+    if (!annotated.has(groupId)) annotated.set(groupId, new OffsetTable());
+    annotated.get(groupId)!.set(committed);
+    return answers.of(committed, () => resultIn(topic, index, committed));
   };
   const hasIds = apiVersion >= TOPIC_IDS_SINCE;
   if (wanted === null) {
@@ -123,9 +128,7 @@ function fetchOffsets(
       const all = (offsets?.topics() ?? []).map((name) => ({
         name,
         topicId: topics.readable.get(name)?.topicId ?? ZERO_UUID,
-        partitions: offsets!.ofTopic(name).flatMap(({ partition }) =>
-          committedIn(name, partition) ? resultIn(name, partition) : []
-        ),
+        partitions: offsets!.ofTopic(name).filter(isCurrent).map((one) => resultIn(name, one.partition, one)),
       })).filter(({ name, partitions }) => partitions.length > 0 && access.sees("topic", name));
       return { topics: hasIds ? all.filter(({ topicId }) => topicId !== ZERO_UUID) : all, errorCode };
     });
@@ -137,7 +140,7 @@ function fetchOffsets(
       name,
       topicId,
       partitions: partitionIndexes.map((index) =>
-        topic === undefined || refusal ? resultOf(index, undefined, refusal) : resultIn(topic, index)
+        topic === undefined || refusal ? resultOf(index, undefined, refusal) : namedResultIn(topic, index)
       ),
     };
   });

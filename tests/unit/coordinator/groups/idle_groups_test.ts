@@ -1,11 +1,19 @@
 /** Groups without members take little memory, and behave like all others. */
 
 import assert from "node:assert/strict";
+import { runAsClient } from "../../../../lib/base/client.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { MemoryPool } from "../../../../lib/base/memory_budget.ts";
+import { memoryBudget, MemoryPool } from "../../../../lib/base/memory_budget.ts";
+import type { OffsetToCommit } from "../../../../lib/coordinator/groups/coordinator.ts";
 import { beat, described, join } from "../../../support/groups/consumer_group_world.ts";
-import { GroupWorld } from "../../../support/groups/group_world.ts";
+import { GroupWorld, offsetOf } from "../../../support/groups/group_world.ts";
 import { ToyThread } from "../../../support/groups/streams_group_world.ts";
+
+const TOPIC = "shop.orders.events.v1";
+
+function commit(world: GroupWorld, groupId: string, offsets: readonly OffsetToCommit[]) {
+  return world.groups.commit({ groupId, memberId: "", instanceId: null, generationId: -1, retentionMs: -1, offsets });
+}
 
 async function useOtherGroups(world: GroupWorld): Promise<void> {
   for (let at = 0; at < 40; at++) await world.commit(`other-${at}`, { 0: 1 });
@@ -52,7 +60,7 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   await world.crash();
   let count = 0;
   do await world.commit(`idle-${++count}`, { 0: 1 }); while (world.committed(`idle-${count}`) !== null);
-  assert.ok(count > 500, `${count} groups`);
+  assert.ok(count > 1500, `${count} groups`);
   for (const groupId of "abc") assert.equal((await join(world, "m", {}, groupId)).errorCode, ErrorCode.NONE);
   await world.commit("idle-1", { 0: 2 });
   assert.equal(world.committed("idle-1"), 2);
@@ -60,13 +68,57 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   assert.equal(world.memory.usedBytes, 0);
 });
 
-Deno.test("A MiB holds the offsets of forty jobs with a hundred partitions each", async () => {
+// A thousandth of what Kafka holds in a heap of 1 GB; see bench/idle_groups.ts.
+for (const [groups, partitions, metadata] of [[836, 1, ""], [56, 100, ""], [45, 100, "x".repeat(20)]] as const) {
+  Deno.test(`A thousandth of the default memory holds ${groups} groups of ${partitions} offsets`, async () => {
+    const world = await GroupWorld.start();
+    world.memory = new MemoryPool(memoryBudget().coordinators.limitBytes / 1000);
+    await world.crash();
+    const groupIds = Array.from({ length: groups }, () => `job-${world.random.uuid()}`);
+    const offsets = Array.from({ length: partitions }, (_, at) => ({ ...offsetOf(at, 7, TOPIC), metadata }));
+    for (const groupId of groupIds) await runAsClient("jobs", () => commit(world, groupId, offsets));
+    await world.crash();
+    for (const groupId of groupIds) {
+      const last = world.groups.offsetsOf(groupId)?.get(TOPIC, partitions - 1);
+      assert.deepEqual([last?.offset, last?.metadata], [7, metadata]);
+    }
+    await world.stop();
+  });
+}
+
+Deno.test("Idle offsets expire by elapsed time, each after its own retention", async () => {
   const world = await GroupWorld.start();
-  world.memory = new MemoryPool(1 << 20);
+  await world.commit("g", { 0: 1 }, { retentionMs: 60_000 });
+  await world.commit("g", { 1: 2 });
+  await useOtherGroups(world);
+  world.clock.jumpWall(2 * world.settings.offsetRetentionMs);
+  await world.pass(60_000);
+  await world.groups.expire();
+  assert.deepEqual([world.committed("g", 0), world.committed("g", 1)], [null, 2]);
+  await world.stop();
+});
+
+Deno.test("While very many groups lose a topic and expire, other groups commit", async () => {
+  const world = await GroupWorld.start();
+  for (let round = 0; round < 35; round++) {
+    await Promise.all(Array.from({ length: 1000 }, (_, at) => world.commit(`idle-${round}-${at}`, { 0: 1 })));
+  }
+  for (const sweep of [() => world.groups.topicDeleted("t"), () => world.groups.expire()]) {
+    const [, outcome] = await Promise.all([sweep(), world.commit("live", { 0: 1 }, { topic: "other" })]);
+    assert.deepEqual(outcome, [ErrorCode.NONE]);
+  }
+  assert.deepEqual(world.groups.list().map(({ groupId }) => groupId), ["live"]);
+  await world.stop();
+});
+
+Deno.test("A topic's deletion spares a commit for its namesake that is being written", async () => {
+  const world = await GroupWorld.start();
+  const topicId = world.random.uuid();
+  await commit(world, "g", [{ ...offsetOf(0, 1, "t"), topicId }]);
+  const committing = commit(world, "g", [{ ...offsetOf(0, 2, "t"), topicId: world.random.uuid() }]);
+  await Promise.all([committing, world.groups.topicDeleted("t", topicId)]);
   await world.crash();
-  for (let job = 1; job <= 40; job++) await world.commit(`job-${job}`, { ...new Array(100).fill(job) });
-  await world.crash();
-  assert.equal(world.committed("job-40", 99), 40);
+  assert.equal(world.committed("g"), 2);
   await world.stop();
 });
 

@@ -99,3 +99,16 @@ Deno.test("The state finds each key through compactions, and a snapshot ignores 
   assert.deepEqual([contentOf(rebuilt), rebuilt.size, rebuilt.bytes], before);
   assert.deepEqual([contentOf(state), state.size], [expected, expected.size]);
 });
+
+Deno.test("Keys that share their beginning or their end stay apart", () => {
+  const random = new SeededRandom(1);
+  const state = new JournalState(() => true);
+  const expected = new Map<string, number>();
+  for (let offset = 0; offset < 20_000; offset++) {
+    const key = Uint8Array.from({ length: random.below(12) }, () => random.pick([0, 255]));
+    assert.equal(state.get(key)?.offset, expected.get(key.join()));
+    state.apply({ key, value: key, offset, timestamp: 0 });
+    expected.set(key.join(), offset);
+  }
+  assert.deepEqual(new Map(Array.from(state.values(), ({ key, offset }) => [key.join(), offset])), expected);
+});
