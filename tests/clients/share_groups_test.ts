@@ -98,3 +98,21 @@ clusterTest("Share consumers accept, release and reject through a kill and a sto
   assert.match(await run("kafka-share-groups", `--delete --group ${group}`), /successful/);
   assert.deepEqual((await run("kafka-share-groups", "--list")).trim().split("\n").sort(), ["confluent", "franz-go"]);
 });
+
+// Apache Kafka 4.4.0 gives the same outcomes. If a newer client does not stall, update docs/queues.md.
+clusterTest("Java's share consumer stalls unless its renewal is answered last, and its successor gets the records", {
+  brokerCount: 2,
+  settings,
+  ignore,
+}, async (cluster) => {
+  await using stack = new AsyncDisposableStack();
+  const [{ bootstrap }] = cluster.brokers;
+  const client = stack.adopt(ClientProcess.start("kafka-clients-4.4", bootstrap)!, (one) => one.close());
+  await cluster.createTopic("jobs", 2);
+  await cluster.spread("jobs", cluster.brokers);
+  const change = "--alter --group workers --add-config share.auto.offset.reset=earliest";
+  await tool("kafka-configs", ["--bootstrap-server", bootstrap, ...change.split(" ")]);
+  assert.deepEqual(await client.start("renewals", { groupId: "workers", topic: "jobs" }).result, {
+    outcomes: ["renewal answered earlier: stalls", "renewal answered last: goes on"],
+  });
+});

@@ -85,6 +85,7 @@ final class Compat {
 
   static Object other(String op, String bootstrap, Request request, long id, Main.Events events) throws Exception {
     if (op.equals("share")) return Share.run(bootstrap, request, id, events);
+    if (op.equals("renewals")) return new Renewals().run(bootstrap, request);
     if (op.equals("write")) {
       Write write = new Write(bootstrap, request, events);
       Main.stops.put(id, write::stop);
