@@ -7,7 +7,9 @@ import { BrokerConfig } from "../../lib/config/broker_config.ts";
 
 Deno.test("Wrong passwords from one address do not keep another from logging in", async () => {
   const verdict = Promise.withResolvers<null>();
-  const broker = { advertised: [], authentication: { httpLogin: () => verdict.promise } };
+  const reports: string[][] = [];
+  const reportLimit = (...report: string[]) => reports.push(report);
+  const broker = { advertised: [], reportLimit, authentication: { httpLogin: () => verdict.promise } };
   const gateway = new Gateway(broker as never, { hosts: [] } as never, [{ mechanisms: ["PLAIN"] }] as never);
   const headers = { "content-type": "application/json", "authorization": "Basic YTpi" };
   const logIn = async (clientHost: string) =>
@@ -15,6 +17,7 @@ Deno.test("Wrong passwords from one address do not keep another from logging in"
   const attempts = [...Array<string>(65).fill("::1"), "::2"].map(logIn);
   verdict.resolve(null);
   assert.deepEqual((await Promise.all(attempts)).slice(-3), [401, 503, 401]);
+  assert.deepEqual(reports, [["the bound on simultaneous console log-ins", "::1"]]);
   assert.equal(await logIn("::1"), 401);
 });
 

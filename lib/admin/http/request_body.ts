@@ -3,7 +3,11 @@ import { Buffer } from "node:buffer";
 const BODY_MS = 30_000;
 
 /** Reads a body. Resolves to null if it is too slow, or `admits` refuses the bytes so far. */
-export async function bodyOf(request: Request, admits: (size: number) => boolean): Promise<string | null> {
+export async function bodyOf(
+  request: Request,
+  admits: (size: number) => boolean,
+  onTooSlow: () => void,
+): Promise<string | null> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   const sink = new WritableStream<Uint8Array>({
@@ -13,10 +17,12 @@ export async function bodyOf(request: Request, admits: (size: number) => boolean
       chunks.push(chunk);
     },
   });
+  const signal = AbortSignal.timeout(BODY_MS);
   try {
-    await request.body?.pipeTo(sink, { signal: AbortSignal.timeout(BODY_MS) });
+    await request.body?.pipeTo(sink, { signal });
     return Buffer.concat(chunks).toString();
   } catch {
+    if (signal.aborted) onTooSlow();
     return null;
   }
 }

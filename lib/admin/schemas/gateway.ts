@@ -86,15 +86,16 @@ export class RegistryGateway {
     const memory = new MemoryReservation(pool);
     let hasRoom = true;
     let isTooLarge = false;
+    const report = () => this.broker.reportLimit("the bound on registry requests", client);
     const body = await bodyOf(request, (size) => {
       hasRoom = pool.admits(client, size - memory.bytes);
       memory.resize(size, client);
       isTooLarge = size > MAX_REQUEST_BYTES;
       return hasRoom && !isTooLarge;
-    });
+    }, report);
     memory.release();
     if (!hasRoom) refuseCall("BUSY", "too many requests are being received");
-    if (isTooLarge) this.broker.reportLimit("the bound on registry requests", client);
+    if (isTooLarge) report();
     return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
   }
 }

@@ -85,23 +85,24 @@ export class Gateway {
     const path = new URL(request.url).pathname;
     if (request.method === "GET") return this.#call({ kind: "file", path });
     const name = path.replace(/^\/api\//, "");
-    if (name === "login") return this.#limited(`logins ${clientHost}`, () => this.#logIn(request, clientHost));
+    if (name === "login") return this.#limited("log-ins", clientHost, () => this.#logIn(request, clientHost));
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
     if (principal === null) return this.#logInFirst();
     const client = clientOf({ principal, clientHost });
-    return this.#limited(`operations ${client}`, async () => {
+    return this.#limited("operations", client, async () => {
       const pool = this.broker.memory.console;
       const memory = new MemoryReservation(pool);
+      const report = () => this.broker.reportLimit("the bound on console requests", client);
       const admits = (size: number) => {
         if (size <= SMALL_BODY_BYTES) return true;
+        if (size > MAX_BODY_BYTES) report();
         const fits = size <= MAX_BODY_BYTES && pool.admits(client, size * BODY_FACTOR - memory.bytes);
         if (fits) memory.resize(size * BODY_FACTOR, client);
         return fits;
       };
-      return await this.#operate(name, await bodyOf(request, admits), token, clientHost).finally(() =>
-        memory.release()
-      );
+      const body = await bodyOf(request, admits, report);
+      return await this.#operate(name, body, token, clientHost).finally(() => memory.release());
     });
   }
 
@@ -113,9 +114,13 @@ export class Gateway {
     return this.broker.authentication.isSecured ? this.#sessions.principalOf(token) : ANONYMOUS_PRINCIPAL;
   }
 
-  async #limited(kind: string, run: () => Promise<Reply>): Promise<Reply> {
+  async #limited(what: string, client: string, run: () => Promise<Reply>): Promise<Reply> {
+    const kind = `${what} ${client}`;
     const count = this.#running.get(kind) ?? 0;
-    if (count >= MAX_AT_ONCE) return jsonReply({ error: "the console is busy; try again" }, 503);
+    if (count >= MAX_AT_ONCE) {
+      this.broker.reportLimit(`the bound on simultaneous console ${what}`, client);
+      return jsonReply({ error: "the console is busy; try again" }, 503);
+    }
     this.#running.set(kind, count + 1);
     return await run().finally(() => {
       const left = this.#running.get(kind)! - 1;
@@ -131,7 +136,8 @@ export class Gateway {
     const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.loginListeners) : null;
     if (proof === null) return jsonReply({ error: "these credentials are not valid" }, 401);
     authorizer.audit.loggedIn({ principal: proof.principal, clientHost }, { mechanism: "console" });
-    return jsonReply(this.#sessions.open(proof));
+    const report = () => this.broker.reportLimit("the bound on console sessions", proof.principal.id);
+    return jsonReply(this.#sessions.open(proof, report));
   }
 
   async #operate(name: string, body: string | null, token: string, clientHost: string): Promise<Reply> {

@@ -11,9 +11,12 @@ export class Sessions {
   readonly #byToken = new Map<string, LoginProof & { readonly expiresMs: number }>();
 
   /** Returns the token of a new session. At the limit, the user's oldest session ends. */
-  open(proof: LoginProof): string {
+  open(proof: LoginProof, onLimit?: () => void): string {
     const own = [...this.#byToken.keys()].filter((token) => this.principalOf(token)?.id === proof.principal.id);
-    if (own.length >= MAX_PER_USER) this.close(own[0]);
+    if (own.length >= MAX_PER_USER) {
+      this.close(own[0]);
+      onLimit?.();
+    }
     const token = randomText();
     this.#byToken.set(token, { ...proof, expiresMs: Math.min(proof.expiresMs ?? Infinity, Date.now() + LIFETIME_MS) });
     return token;
