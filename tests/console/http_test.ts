@@ -131,6 +131,7 @@ Deno.test("The console's server", async (t) => {
       for (let count = 0; count < 190; count++) session.request({ ":path": "/" }).on("error", () => {}).pause();
     }
     await until(() => closed > 0, "a closed connection").finally(() => sessions.forEach((one) => one.destroy()));
+    await until(() => /unfinished responses of the console.*127.0.0.1/.test(broker.logs()), "the report");
     assert.equal((await broker.call("topics")).status, 200);
   });
   await t.step("searches many partitions in steps", async () => {

@@ -1,5 +1,6 @@
 /** Binds the port of the console or the schema registry. All else is loaded with the first request, and nothing here can fail a broker. */
 
+import { systemClock } from "../../base/clock.ts";
 import { formatAddress, isLoopback } from "../../base/ip_address.ts";
 import { type HttpOptions, HttpServer } from "../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
@@ -10,6 +11,8 @@ import type { HttpAddress } from "./address.ts";
 
 /** A browser opens up to six. Beyond the limit, idle connections give way. */
 export const FEW_CONNECTIONS = 256;
+/** Longer than a large registry takes to load, and shorter than clients wait for a response. */
+const PATIENCE_MS = 5000;
 
 interface Answerer extends Pick<HttpOptions, "answer"> {
   close?(): void;
@@ -66,8 +69,9 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   };
   const answer = async (request: Request, clientHost: string) =>
     await (await (answerer ??= options.load(loginListeners))).answer(request, clientHost);
-  const onEviction = (clientHost: string) => broker.reportLimit(`the bound on connections to ${name}`, clientHost);
-  const serve = (port: number) => new HttpServer({ hostname, port, tls, maxConnections, onEviction, answer, onError });
+  const limits = { maxConnections, patienceMs: PATIENCE_MS, reportLimit: broker.reportLimit };
+  const serve = (port: number) =>
+    new HttpServer({ name, clock: systemClock, hostname, port, tls, ...limits, answer, onError });
   let server: HttpServer;
   try {
     server = serve(wantedPort);

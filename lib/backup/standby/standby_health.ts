@@ -1,6 +1,7 @@
 /** The health checks and metrics of a standby. They are open to all, and name no topic. */
 
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
+import { LimitHits } from "../../base/observability/limit_hits.ts";
 import { counter, gauge } from "../../base/observability/metric.ts";
 import { MetricExport } from "../../base/observability/metric_export.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -20,6 +21,8 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   };
   const unready = () => status().pointMs === null && "the first copy is not complete";
   const exported = new MetricExport(clock, logger);
+  const limitHits = new LimitHits(clock, logger);
+  exported.add(() => limitHits.metrics());
   exported.add(function* () {
     const { pointMs, progress } = status();
     yield gauge("kaas_standby_lag_seconds", "Time since the standby last had all that the store had.", lagMs() / 1000);
@@ -40,5 +43,5 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
     healthz: () =>
       verdict(unready(), status().problem, lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
     details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()) }),
-  }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics() });
+  }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics(), reportLimit: limitHits.report });
 }

@@ -3,9 +3,11 @@
  * all; the details of `/healthz`, `/metrics` and further paths are not. All handlers run on the main event loop, so a
  * hung process does not respond.
  */
+import { systemClock } from "../clock.ts";
 import { isForeignHost, isLoopback } from "../ip_address.ts";
 import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
 import { type HttpOptions, HttpServer } from "./http_server.ts";
+import type { ReportLimit } from "./limit_hits.ts";
 import type { MetricSource } from "./metric.ts";
 
 /** The result of a check. `reasons` is empty if `ok`. */
@@ -39,21 +41,34 @@ export type HealthAccess = (
 
 const CLOSE_MS = 2000;
 const MAX_CONNECTIONS = 64;
+/** Well below the timeout of the probes in the chart and the manifests. */
+const PATIENCE_MS = 1000;
 
 /** Serves health checks until the server is closed. @throws {Error} when the address cannot be listened on */
 export function serveHealth(
   { hostname, port, tls }: HealthAddress & Pick<HttpOptions, "tls">,
   source: HealthSource,
-  { access, metrics, workerMetrics }: {
+  { access, metrics, workerMetrics, reportLimit }: {
     readonly access: HealthAccess;
     readonly metrics: MetricSource;
     readonly workerMetrics?: WorkerMetrics;
+    readonly reportLimit: ReportLimit;
   },
 ) {
   let server: HttpServer;
   try {
-    const onError = () => text(500, "failed");
-    server = new HttpServer({ hostname, port, tls, maxConnections: () => MAX_CONNECTIONS, answer, onError });
+    server = new HttpServer({
+      name: "the health port",
+      clock: systemClock,
+      hostname,
+      port,
+      tls,
+      maxConnections: () => MAX_CONNECTIONS,
+      patienceMs: PATIENCE_MS,
+      reportLimit,
+      answer,
+      onError: () => text(500, "failed"),
+    });
   } catch (error) {
     throw new Error(`health checks cannot listen on ${hostname}:${port}`, { cause: error });
   }

@@ -2,6 +2,7 @@
 
 import type { Component } from "../../base/lifecycle.ts";
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
+import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
 import { BROKER_PRINCIPAL, type Principal } from "../../base/principal.ts";
 import { healthAccess, healthNeedsLogin } from "../../cluster/controller/health_access.ts";
@@ -19,6 +20,7 @@ export interface HealthListenerOptions {
   readonly authorizer: Authorizer;
   readonly health: BrokerHealth;
   readonly exported: MetricExport;
+  readonly reportLimit: ReportLimit;
   readonly workers?: OtherWorkers;
   /** The TLS files of the Kafka listeners. */
   readonly tls: readonly ListenerTls[];
@@ -67,11 +69,12 @@ export class HealthListener implements Component {
   }
 
   #serve(address: Parameters<typeof serveHealth>[0]) {
-    const { config, authorizer, health, exported, workers } = this.options;
+    const { config, authorizer, health, exported, workers, reportLimit } = this.options;
     const needsLogin = healthNeedsLogin(config);
     const access = healthAccess({ config, authorizer, needsLogin: () => needsLogin, principalOf: this.#principalOf });
     const server = serveHealth(address, workers ? healthOfAll(health, workers) : health, {
       access,
+      reportLimit,
       metrics: () => exported.metrics(),
       workerMetrics: workers && ((isOpenMetrics) => workers.ask("metrics", isOpenMetrics)),
     });

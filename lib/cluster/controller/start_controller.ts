@@ -6,6 +6,7 @@ import { systemClock, systemRandom } from "../../base/clock.ts";
 import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import { type ControllerHealthState, controllerIsHealthy, controllerIsReady } from "../../base/observability/health.ts";
 import { type HealthAccess, type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
+import { LimitHits } from "../../base/observability/limit_hits.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import { MetricExport } from "../../base/observability/metric_export.ts";
 import type { OtlpSettings } from "../../base/observability/otlp/otlp_settings.ts";
@@ -236,6 +237,8 @@ function controllerHealth(
     sessionMs: active.config.get("broker.session.timeout.ms"),
   });
   const exported = new MetricExport(clock, logger);
+  const limitHits = new LimitHits(clock, logger);
+  exported.add(() => limitHits.metrics());
   exported.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
   const server = listener && serveHealth(listener.address, {
     livez: () => ({ ok: true, reasons: [] }),
@@ -247,7 +250,7 @@ function controllerHealth(
       assignmentVersion: active.assignment()?.assignmentVersion ?? null,
       renewedMsAgo: Math.round(presence.lease.sinceRenewalMs()),
     }),
-  }, { access: listener.access, metrics: () => exported.metrics() });
+  }, { access: listener.access, metrics: () => exported.metrics(), reportLimit: limitHits.report });
   return {
     port: server?.port ?? null,
     stopping: () => isStopping = true,

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { type HealthVerdict, serveHealth } from "../../../../lib/base/observability/health_server.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 
-const open = { access: () => Promise.resolve("allowed" as const), metrics: () => [] };
+const open = { access: () => Promise.resolve("allowed" as const), metrics: () => [], reportLimit() {} };
 
 async function withServer(
   verdicts: { live?: string[]; ready?: string[]; healthy?: string[] },
