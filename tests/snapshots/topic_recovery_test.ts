@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import { SNAPSHOTS_FOLDER } from "../../lib/backup/snapshots/snapshot_store.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
+import { groupShardOf } from "../../lib/cluster/membership/shard_layout.ts";
 import { Compression } from "../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
@@ -13,7 +14,7 @@ import { steadyClock } from "../support/brokers/steady_clock.ts";
 import { admin } from "../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../support/brokers/wire_broker.ts";
 import { committedValues } from "../support/clients/committed_values.ts";
-import { LooseClient, plainUsers } from "../support/clients/loose_client.ts";
+import { type Loose, LooseClient, plainUsers } from "../support/clients/loose_client.ts";
 import { TransactionalClient } from "../support/clients/transactional_client.ts";
 import { until } from "../support/processes/broker_process.ts";
 import { loggedLines } from "../unit/network/server/toy_broker.ts";
@@ -70,6 +71,27 @@ async function moment(): Promise<number> {
 
 const logsIn = (folder: string) =>
   readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) => /^(?!.*__cluster).*\.log$/.test(path));
+
+Deno.test("A deleted topic comes back with more offsets than one file or one turn of OffsetFetch takes", async () => {
+  await using wire = await WireBroker.start();
+  await wire.createTopic("t", {}, 50);
+  const client = new LooseClient(wire.client);
+  const groupIds = Array.from({ length: 1500 }, (_, at) => `g${at}`).filter((groupId) => groupShardOf(groupId) === 0);
+  await commit(wire, groupIds[0], 0);
+  const partitions = Array.from({ length: 50 }, (_, partitionIndex) => ({ partitionIndex }));
+  for (const groupId of groupIds) {
+    await client.call("OffsetCommit", { groupId, topics: [{ name: "t", partitions }] }, 8);
+  }
+  await wire.deleteTopic("t");
+  await ok(wire, "topics undelete t");
+  const { groups } = await client.call("OffsetFetch", {
+    groups: groupIds.map((groupId) => ({ groupId, topics: null })),
+  }, 8);
+  assert.deepEqual(
+    groups.map(({ groupId, topics }: Loose) => [groupId, topics[0]?.partitions.length]),
+    groupIds.map((groupId) => [groupId, 50]),
+  );
+});
 
 Deno.test("A deleted topic comes back with its records, settings and offsets, from all data folders", async () => {
   const root = await Deno.makeTempDir();

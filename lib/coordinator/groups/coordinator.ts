@@ -18,6 +18,7 @@ import { memoryOfClassic } from "./classic/classic_members.ts";
 import type { JoinRequest, LeavingMember, SyncRequest } from "./classic/classic_requests.ts";
 import { type JoinReply, refusedJoin, refusedSync, type SyncReply } from "./classic/replies.ts";
 import { type ConsumerHeartbeat, heartbeatProblem } from "./consumer/consumer_heartbeat.ts";
+import type { CommittedOffsets } from "./durable_offsets.ts";
 import {
   type ConsumerGroupDescription,
   describeClassic,
@@ -46,7 +47,6 @@ import type { TopicView } from "./membership/topic_view.ts";
 import { membershipRemovals } from "./membership_store.ts";
 import { combineChanges } from "./offset_ledger.ts";
 import { hasMembers } from "./offset_retention.ts";
-import type { CommittedOffsets } from "./durable_offsets.ts";
 import { type ShareHeartbeat, shareHeartbeatProblem } from "./share/share_group.ts";
 import { ShareTopics } from "./share_topics.ts";
 import {
@@ -383,7 +383,7 @@ export class GroupCoordinator {
    */
   fetchProblem(groupId: string, memberId: string | null, memberEpoch: number): ErrorCode {
     if (memberId === null && memberEpoch < 0) return ErrorCode.NONE;
-    const group = this.#registry.get(groupId)?.group;
+    const group = this.#registry.peek(groupId);
     const hasEpochs = group?.type === "consumer" || group?.type === "streams";
     if (!hasEpochs) return ErrorCode.NONE;
     return group.offsetsProblem(memberId ?? "", memberEpoch, true);
@@ -430,7 +430,7 @@ export class GroupCoordinator {
 
   /** Describes a classic group; undefined if there is none. Call only while {@link availability} is NONE. */
   describe(groupId: string): GroupDescription | undefined {
-    const group = this.#registry.get(groupId)?.group;
+    const group = this.#registry.peek(groupId);
     return group?.type === "classic" ? describeClassic(group) : undefined;
   }
 
@@ -444,7 +444,7 @@ export class GroupCoordinator {
   find<Type extends ManagedType>(type: Type, groupId: string): GroupOfType<Type> | GroupRefusal {
     const refused = this.#protocolRefusal(type) ?? this.#explainedRefusal(groupId);
     if (refused !== null) return refused;
-    const group = this.#registry.get(groupId)?.group;
+    const group = this.#registry.peek(groupId);
     if (group === undefined) return noSuchGroup(groupId);
     return hasType(group, type) ? group : wrongGroupType(groupId, type);
   }

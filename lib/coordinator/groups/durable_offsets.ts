@@ -9,7 +9,7 @@
 import { Buffer } from "node:buffer";
 import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
-import { findOffset } from "./group_store.ts";
+import { offsetReader } from "./group_store.ts";
 import { OffsetTable, type PartitionOffset, partitionOffsetOf } from "./offsets.ts";
 
 /** What readers need of a group's offsets. Offsets are returned as copies. */
@@ -102,18 +102,23 @@ export class DurableOffsets {
 
   get(topic: string, partition: number): PartitionOffset | undefined {
     const { rows, row, isPresent } = this.#find(topic, partition);
-    return isPresent ? this.#read(topic, rows, row) : undefined;
+    return isPresent ? this.#read(topic, rows.slice(row, row + ROW_LENGTH))[0] : undefined;
   }
 
   /** Returns the offsets of one topic, by partition. */
   ofTopic(topic: string): PartitionOffset[] {
-    const rows = this.#topics.get(topic) ?? [];
-    const offsets: PartitionOffset[] = [];
-    for (let row = 0; row < rows.length; row += ROW_LENGTH) {
-      const offset = this.#read(topic, rows, row);
-      if (offset !== undefined) offsets.push(offset);
+    return this.#read(topic, this.#topics.get(topic) ?? []);
+  }
+
+  /** Returns the partitions that have offsets. Reads only the index. */
+  partitions(): TopicPartition[] {
+    const partitions: TopicPartition[] = [];
+    for (const [topic, rows] of this.#topics) {
+      for (let row = 0; row < rows.length; row += ROW_LENGTH) {
+        partitions.push({ topic, partition: partitionAt(rows, row) });
+      }
     }
-    return offsets;
+    return partitions;
   }
 
   all(): PartitionOffset[] {
@@ -180,11 +185,18 @@ export class DurableOffsets {
     return { rows, row, isPresent: row < rows.length && partitionAt(rows, row) === partition };
   }
 
-  #read(topic: string, rows: Rows, row: number): PartitionOffset | undefined {
-    const partition = partitionAt(rows, row);
-    if (this.#whole !== null) return this.#whole.get(topic, partition);
-    const stored = findOffset(this.journal!, { groupId: this.groupId, topic, partition });
-    return stored && partitionOffsetOf(stored, topic, partition, sinceMsAt(rows, row));
+  #read(topic: string, rows: Rows): PartitionOffset[] {
+    const whole = this.#whole;
+    const read = whole
+      ? (partition: number) => whole.get(topic, partition)
+      : offsetReader(this.journal!, this.groupId, topic);
+    const offsets: PartitionOffset[] = [];
+    for (let row = 0; row < rows.length; row += ROW_LENGTH) {
+      const partition = partitionAt(rows, row);
+      const stored = read(partition);
+      if (stored !== undefined) offsets.push(partitionOffsetOf(stored, topic, partition, sinceMsAt(rows, row)));
+    }
+    return offsets;
   }
 
   #count(step: 1 | -1, topic: string, metadataBytes: number): void {

@@ -23,6 +23,7 @@ import { Journal, type JournalEntry, type JournalOptions } from "../../storage/j
 import { StateMemory } from "../state_memory.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupEffects, GroupState } from "./classic/classic_requests.ts";
+import { DurableOffsets } from "./durable_offsets.ts";
 import {
   departuresEntry,
   departuresRemoval,
@@ -33,14 +34,13 @@ import {
   type StoredGroup,
 } from "./group_store.ts";
 import { type AnyGroup, type ManagedGroup, type ManagedType, newGroup } from "./group_types.ts";
+import { IdleGroup } from "./idle_group.ts";
 import { GroupMembership, type GroupPhase } from "./membership/group_membership.ts";
 import type { TopicView } from "./membership/topic_view.ts";
 import { changeEntries, membershipRemovals, StoredMembership } from "./membership_store.ts";
 import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import { type PartitionOffset, partitionOffsetOf } from "./offsets.ts";
-import { DurableOffsets } from "./durable_offsets.ts";
-import { IdleGroup } from "./idle_group.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
 
@@ -158,6 +158,15 @@ export class GroupRegistry {
     return kept instanceof IdleGroup ? this.#restoreIdle(groupId, kept) : kept;
   }
 
+  /** Returns a group for reading. An idle group stays idle, and its offsets stay packed. */
+  peek(groupId: string): AnyGroup | undefined {
+    const kept = this.#groups.get(groupId);
+    if (!(kept instanceof IdleGroup)) return kept?.group;
+    const copy = this.#newEntry(new DurableOffsets(groupId, this.#journal));
+    this.#restoreGroup(copy, kept.type, []);
+    return copy.group;
+  }
+
   /** Like {@link get}, but restores no idle group. */
   active(groupId: string): GroupEntry | undefined {
     const kept = this.#groups.get(groupId);
@@ -241,7 +250,13 @@ export class GroupRegistry {
     return this.get(groupId) ?? this.#create(new DurableOffsets(groupId, this.#journal));
   }
 
-  #create(visible: DurableOffsets, departures = new Departures(this.#options.clock)): GroupEntry {
+  #create(visible: DurableOffsets, departures?: Departures): GroupEntry {
+    const entry = this.#newEntry(visible, departures);
+    this.#groups.set(entry.groupId, entry);
+    return entry;
+  }
+
+  #newEntry(visible: DurableOffsets, departures = new Departures(this.#options.clock)): GroupEntry {
     const { groupId } = visible;
     const effects: GroupEffects = {
       save: () => {
@@ -272,7 +287,6 @@ export class GroupRegistry {
       timer: null,
       timerDueMs: Infinity,
     };
-    this.#groups.set(groupId, entry);
     return entry;
   }
 
@@ -371,7 +385,7 @@ export class GroupRegistry {
       this.#groups.delete(entry.groupId);
       this.memory.set(entry.groupId, 0);
     };
-    return this.append(combineChanges([entry.offsets.delete((offsets) => offsets.all()), { entries, apply }]));
+    return this.append(combineChanges([entry.offsets.clear(), { entries, apply }]));
   }
 
   /** Saves the changes that the group has accumulated. */

@@ -1,6 +1,7 @@
 /** Converts between groups with their offsets and the journal entries of `entry_types.ts`. */
 
 import type { TopicPartition } from "../../base/topic_partition.ts";
+import { writeInt32 } from "../../protocol/records/batch.ts";
 import { ZERO_UUID } from "../../protocol/schema.ts";
 import type { Journal, JournalEntry } from "../../storage/journal/journal.ts";
 import type { ClassicGroup } from "./classic/classic_group.ts";
@@ -72,12 +73,15 @@ export function offsetRemoval(groupId: string, topic: string, partition: number)
   return offsetType.encode({ groupId, topic, partition }, null);
 }
 
-export function findOffset(
-  journal: Pick<Journal, "get">,
-  key: TopicPartition & { readonly groupId: string },
-): CommittedOffset | undefined {
-  const offset = offsetType.find(journal, key);
-  return offset && withoutZeroId(offset);
+/** Returns a function that looks up a group's offsets in one topic. */
+export function offsetReader(journal: Pick<Journal, "get">, groupId: string, topic: string) {
+  const { key } = offsetRemoval(groupId, topic, 0);
+  return (partition: number): CommittedOffset | undefined => {
+    // The key ends with the partition. Encoding the whole key would take as long as the rest of the lookup.
+    writeInt32(key, key.length - 4, partition);
+    const offset = offsetType.decodeValue(journal.get(key));
+    return offset && withoutZeroId(offset);
+  };
 }
 
 export function pendingOffsetEntry(

@@ -7,9 +7,10 @@
  */
 
 import { Buffer } from "node:buffer";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
-import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
 import type { CommittedOffsets, DurableOffsets } from "./durable_offsets.ts";
+import { offsetEntry, offsetRemoval, pendingOffsetEntry, pendingOffsetRemoval } from "./group_store.ts";
 import { isOlder, memoryOfOffset, OffsetTable, type PartitionOffset } from "./offsets.ts";
 
 /** A change that must be appended to the journal before the next one is made. */
@@ -131,14 +132,23 @@ export class OffsetLedger {
 
   /** Deletes the selected offsets from all stages. */
   delete(select: OffsetSelector): OffsetChange {
+    return this.#delete(select(this.visible), select);
+  }
+
+  /** Deletes all offsets, without reading them. */
+  clear(): OffsetChange {
+    return this.#delete(this.visible.partitions(), (offsets) => offsets.all());
+  }
+
+  #delete(visible: readonly TopicPartition[], select: OffsetSelector): OffsetChange {
     const closed = Array.from(this.#pending, ([producerId, offsets]) => this.#close(producerId, select(offsets)));
     // A commit that is being written precedes the tombstones, and so is what a tombstone would remove.
-    const latest = select(this.visible).filter(({ topic, partition }) => !this.#writing.get(topic, partition));
+    const latest = visible.filter(({ topic, partition }) => !this.#writing.get(topic, partition));
     return combineChanges([...closed, this.remove([...latest, ...select(this.#writing)])]);
   }
 
-  /** Removes offsets. Each must be the latest of its partition. */
-  remove(offsets: readonly PartitionOffset[]): OffsetChange {
+  /** Removes the latest offsets of these partitions, except pending offsets. */
+  remove(offsets: readonly TopicPartition[]): OffsetChange {
     return {
       entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
       apply: () => {

@@ -6,7 +6,7 @@
 
 import { decode, encodePrefixed, prefixOf } from "../../protocol/codec.ts";
 import { message, type Shape, type ShapeInput, type ShapeValue } from "../../protocol/schema.ts";
-import type { Journal, JournalEntry } from "./journal.ts";
+import type { JournalEntry } from "./journal.ts";
 
 const VERSION = 0;
 const PREFIX_BYTES = 2;
@@ -24,9 +24,9 @@ export function entryType<Key extends Shape, Value extends Shape>(id: number, na
         value: value && encodePrefixed(valueSchema, VERSION, value),
       };
     },
-    /** Returns the value that a journal has under a key, unless its version is unknown. @throws {MalformedFrame} */
-    find(journal: Pick<Journal, "get">, key: ShapeInput<Key>): ShapeValue<Value> | undefined {
-      const value = journal.get(encodePrefixed(keySchema, VERSION, key, id))?.value;
+    /** Like `decode`, for an entry that was looked up by its key. */
+    decodeValue(entry: JournalEntry | undefined): ShapeValue<Value> | undefined {
+      const value = entry?.value;
       return value && prefixOf(value) === VERSION ? decode(valueSchema, VERSION, value, PREFIX_BYTES) : undefined;
     },
     /** Returns null for a tombstone, another type or an unknown version. @throws {MalformedFrame} */

@@ -99,7 +99,7 @@ export class ShareStore {
   /** Returns the durable state of one group. Call only after {@link all} has succeeded. */
   get(groupId: string): StoredShare | undefined {
     if (this.#overrides.has(groupId)) return this.#overrides.get(groupId);
-    const stored = shareEntry.find(this.#entries!, { groupId });
+    const stored = shareEntry.decodeValue(this.#entries!.get(shareEntry.encode({ groupId }, null).key));
     return stored && shareOf(groupId, stored);
   }
 

@@ -6,7 +6,9 @@
  * Commits in flight are awaited. A client may send this request right after a commit, and must not get an older offset.
  */
 
-import { finishesWithin } from "../../../base/clock.ts";
+import { FairMutex } from "../../../base/async/mutex.ts";
+import { currentClient } from "../../../base/client.ts";
+import { finishesWithin, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
@@ -40,20 +42,40 @@ const TOPIC_IDS_SINCE = 10;
 /** First version with a group-level error code. */
 const GROUP_ERROR_SINCE = 2;
 
+/** A request for several groups lets the event loop run after so many groups and offsets. */
+const READ_AT_ONCE = 4096;
+
 /** Versions before 9 have no member id or epoch. */
 const NO_MEMBER = { memberId: null, memberEpoch: -1 };
 
 export function offsetFetchHandler(
   broker: Pick<Broker, "clock" | "config" | "groups" | "topics">,
 ): CheckingHandler<Request, Response> {
+  // A response is charged only when it is complete, so long responses are built one at a time.
+  const longRequests = new FairMutex();
   return {
     request: offsetFetchRequest,
     response: offsetFetchResponse,
     largeReplies: true,
     isRepeatable: true,
-    handle(request, { apiVersion }, access) {
+    handle(request, { apiVersion, connectionState }, access) {
       const { clock, config, groups } = broker;
-      const answer = () => responseTo(broker, request, apiVersion, access);
+      const { requireStable } = request;
+      const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), annotated: new Map() };
+      const answer = () => {
+        if (apiVersion < SEVERAL_SINCE) return responseForOne(broker, terms, request);
+        const parts = partsOf(broker, request.groups);
+        if (parts.length === 1) return responseOf(fetchGroups(broker, terms, parts[0]));
+        return longRequests.run(currentClient(), async () => {
+          const fetched: Response["groups"][] = [];
+          for (const part of parts) {
+            await yieldToEventLoop();
+            if (connectionState.waits.isClosed) break;
+            fetched.push(fetchGroups(broker, terms, part));
+          }
+          return responseOf(fetched.flat());
+        });
+      };
       const groupIds = new Set(
         (apiVersion >= SEVERAL_SINCE ? request.groups : [request]).map(({ groupId }) => groupId),
       );
@@ -65,21 +87,37 @@ export function offsetFetchHandler(
   };
 }
 
-function responseTo(
-  broker: Pick<Broker, "groups" | "topics">,
-  request: Request,
-  apiVersion: number,
-  access: Access,
-): Response {
-  const { requireStable } = request;
-  const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), annotated: new Map() };
-  if (apiVersion >= SEVERAL_SINCE) {
-    const groups = request.groups.map(({ groupId, memberId, memberEpoch, topics }) => ({
-      groupId,
-      ...fetchOffsets(broker, terms, groupId, topics, { memberId, memberEpoch }),
-    }));
-    return { throttleTimeMs: 0, topics: [], errorCode: ErrorCode.NONE, groups };
+/** Divides groups into parts of about {@link READ_AT_ONCE}. */
+function partsOf({ groups }: Pick<Broker, "groups">, named: Request["groups"]): Request["groups"][] {
+  const parts: Request["groups"][] = [[]];
+  let count = 0;
+  for (const group of named) {
+    if (count >= READ_AT_ONCE) {
+      parts.push([]);
+      count = 0;
+    }
+    parts.at(-1)!.push(group);
+    count += 1 + (groups.of(group.groupId).offsetCount(group.groupId) ?? 0);
   }
+  return parts;
+}
+
+function fetchGroups(
+  broker: Pick<Broker, "groups" | "topics">,
+  terms: Terms,
+  named: Request["groups"],
+): Response["groups"] {
+  return named.map(({ groupId, memberId, memberEpoch, topics }) => ({
+    groupId,
+    ...fetchOffsets(broker, terms, groupId, topics, { memberId, memberEpoch }),
+  }));
+}
+
+function responseOf(groups: Response["groups"]): Response {
+  return { throttleTimeMs: 0, topics: [], errorCode: ErrorCode.NONE, groups };
+}
+
+function responseForOne(broker: Pick<Broker, "groups" | "topics">, terms: Terms, request: Request): Response {
   const wanted = request.topics?.map((topic) => ({ ...topic, topicId: ZERO_UUID })) ?? null;
   const fetched = fetchOffsets(broker, terms, request.groupId, wanted);
   return { throttleTimeMs: 0, ...fetched, groups: [] };
