@@ -129,7 +129,8 @@ export class Replay {
     const folder = `${this.order.root}/${path}`;
     const isInFeed = path.startsWith(GROUP_SHARDS) ? hasOffsetsTopicRecord : undefined;
     const stored = async () =>
-      (await readState(disk, folder, await findJournalFiles({ disk, folder, epoch: Infinity }, false), isInFeed)).live;
+      (await readState(disk, folder, await findJournalFiles({ disk, folder, epoch: Infinity }, false), { isInFeed }))
+        .live;
     const state = isWhole ? new JournalState(isInFeed) : this.#journals.get(path)?.state ?? await stored();
     this.#journals.set(path, { state, epoch: parseInt(version) });
     return state;

@@ -39,7 +39,7 @@ export interface GroupCoordinatorsOptions {
 }
 
 /** The offsets of a deleted topic are saved in files of about so many, and the event loop runs in between. */
-const OFFSETS_PER_FILE = 10_000;
+const OFFSETS_PER_FILE = 4096;
 
 /** The owned group shards. */
 export class GroupCoordinators extends OwnedShards<GroupCoordinator, GroupListing> {

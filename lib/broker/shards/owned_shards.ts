@@ -60,6 +60,8 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   readonly #ending = new Map<number, Promise<void>>();
   /** Coordinators that hung while they were stopping. Another broker may own their shards. */
   readonly #abandoned = new WeakSet<C>();
+  /** Resolves when the shards with large journals, which load one at a time, have loaded or hang. */
+  #largeLoads: Promise<unknown> = Promise.resolve();
 
   constructor(private readonly options: OwnedShardsOptions, private readonly kind: ShardKind<C>) {}
 
@@ -104,6 +106,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     const session = this.options.session.current?.() ?? this.options.session;
     const folder = this.options.folderOf(shard);
     const ready = this.resign(shard);
+    let turn: Promise<unknown> | undefined;
     const coordinator: C = this.kind.create({
       disk,
       epoch,
@@ -111,6 +114,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       clock: this.options.clock,
       cutGate: this.options.cutGate,
       witness: this.options.witnessOf?.(shard),
+      beforeLargeLoad: () => turn ??= this.#turnToLoad(shard, coordinator),
       onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
       mayAcknowledge: () => !this.#abandoned.has(coordinator) && session.confirm(),
       onRepaired: (file) => this.options.logger.warn("replaced a damaged file", { file }),
@@ -151,6 +155,12 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   /** Resolves when every owned shard has loaded or failed to load. */
   get loaded(): Promise<unknown> {
     return Promise.all(Array.from(this.#shards.values(), ({ loaded }) => loaded));
+  }
+
+  #turnToLoad(shard: number, { loaded }: C): Promise<unknown> {
+    const turn = this.#largeLoads;
+    this.#largeLoads = turn.then(() => unlessHung(this.options.clock, () => this.isHung(shard), loaded));
+    return turn;
   }
 
   #stalled(shard: number, epoch: number): void {

@@ -53,6 +53,8 @@ export interface OffsetToCommit {
 const OFFSET_BYTES = 128;
 /** A sweep pauses after so many groups and offsets. */
 const SWEPT_AT_ONCE = 2048;
+/** A group counts so much more if it changes, because it is whole until the change is durable. */
+const CHANGE_WEIGHT = 32;
 
 /** The offset operations of one group coordinator. */
 export class GroupOffsets {
@@ -274,6 +276,7 @@ export class GroupOffsets {
       if (this.#registry.availability !== ErrorCode.NONE) break;
       count += 1 + (this.#registry.offsetCount(groupId) ?? 0);
       changes.push(change(groupId));
+      if (changes.at(-1) !== null) count += CHANGE_WEIGHT;
       if (count < SWEPT_AT_ONCE) continue;
       await Promise.all([...changes.splice(0), yieldToEventLoop()]);
       count = 0;

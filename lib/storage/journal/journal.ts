@@ -34,13 +34,14 @@ import {
   journalMarkOf,
   type JournalWriter,
   type KeyValue,
+  type ReadOptions,
   readState,
   removeObsoleteFiles,
   snapshotOf,
   syncedPath,
   writeJournal,
 } from "./journal_files.ts";
-import { bytesOf, type FeedFilter, type JournalState } from "./journal_state.ts";
+import { bytesOf, type JournalState } from "./journal_state.ts";
 import type { JournalRecord } from "./packed_records.ts";
 
 /** One change: the value under a key, or null to remove it. */
@@ -53,9 +54,7 @@ export interface JournalOptions extends OwnerOptions {
   readonly witness?: Witness | undefined;
 }
 
-interface OwnerOptions extends JournalLocation {
-  /** Selects the entries of {@link Journal.feed}; none by default. Every owner must select the same. */
-  readonly isInFeed?: FeedFilter;
+interface OwnerOptions extends JournalLocation, ReadOptions {
   /** Returns the timestamp for new entries. */
   wallMs?(): number;
   /** Without a clock, the log's synced size is never recorded. */
@@ -165,7 +164,7 @@ export class Journal {
     const { disk, folder, epoch } = options;
     let found = await findJournalFiles(options, hasExisted);
     for (;;) {
-      const state = await readState(disk, folder, found, options.isInFeed);
+      const state = await readState(disk, folder, found, options);
       const before = found.newest;
       found = await findJournalFiles(options, hasExisted);
       // The previous owner may have switched to a new snapshot meanwhile and removed the files just read.

@@ -98,6 +98,7 @@ export interface JournalLocation {
 const MAX_OFFSET = 2 ** 52;
 /** A batch is closed once it reaches this size. The event loop runs whenever so much has been encoded or replayed. */
 const MAX_BATCH_BYTES = 512 * 1024;
+const LARGE_JOURNAL_BYTES = 2 * 1024 * 1024;
 
 interface FileName {
   readonly name: string;
@@ -221,6 +222,13 @@ export function* batchesOf(
   }
 }
 
+export interface ReadOptions {
+  /** Selects the entries of the change feed; none by default. Every owner must select the same. */
+  readonly isInFeed?: FeedFilter | undefined;
+  /** Resolves when a large journal may be loaded, which briefly takes several times the memory of its entries. */
+  readonly beforeLargeLoad?: () => Promise<unknown>;
+}
+
 /** What a snapshot and its log hold. */
 interface StoredState {
   readonly live: JournalState;
@@ -235,13 +243,16 @@ export async function readState(
   disk: JournalDisk,
   folder: string,
   { newest, syncedBytes }: { readonly newest: string | undefined; readonly syncedBytes: number },
-  isInFeed?: FeedFilter,
+  { isInFeed, beforeLargeLoad }: ReadOptions = {},
 ): Promise<StoredState> {
   if (newest === undefined) return { live: new JournalState(isInFeed), damaged: [], consent: null };
   const path = `${folder}/${newest}`;
   const read = (kind: string) => readIfExists(disk, `${path}.${kind}`);
   const damaged: string[] = [];
-  let snapshot = await decodeSnapshot(await read("snapshot"), isInFeed);
+  let snapshot = await read("snapshot").then(async (bytes) => {
+    if ((bytes?.length ?? 0) + syncedBytes > LARGE_JOURNAL_BYTES) await beforeLargeLoad?.();
+    return decodeSnapshot(bytes, isInFeed);
+  });
   if (!snapshot?.isWhole) {
     const copy = await decodeSnapshot(await read("copy"), isInFeed);
     if (snapshot !== null || copy === null) damaged.push(`${path}.snapshot`);

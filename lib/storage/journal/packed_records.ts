@@ -32,10 +32,11 @@ export interface JournalRecord {
 const Field = { PREFIX: 0, SUFFIX: 4, VALUE_LENGTH: 8, OFFSET: 12, TIMESTAMP: 20, IS_REPLACED: 28, VALUE: 29 };
 const PrefixField = { HASH: 0, KEY_LENGTH: 4, BYTES: 8 };
 const SUFFIX_BYTES = 4;
+const KEY_SLAB_BYTES = 8192;
 /** Keeps clients from choosing keys that collide. No order depends on the hashes. */
 const SEED = Math.floor(systemRandom.next() * 2 ** 30);
 
-/** Only grows. The values that it returns are views, which stay valid and must not be modified. */
+/** Only grows. The keys and values that it returns are views, which stay valid and must not be modified. */
 export class PackedRecords {
   readonly #prefixes: PackedRows = new PackedRows((prefix) => this.#prefixes.int32(prefix, PrefixField.HASH));
   readonly #records: PackedRows = new PackedRows((index) =>
@@ -155,7 +156,7 @@ export class PackedRecords {
   }
 
   #keyAt(index: number): Uint8Array {
-    const key = new Uint8Array(this.#keyLengthAt(index));
+    const key = allocateKey(this.#keyLengthAt(index));
     const length = prefixLengthOf(key.length);
     key.set(this.#prefixes.view(this.#prefixAt(index), PrefixField.BYTES, length));
     for (let at = key.length - 1, suffix = this.#suffixAt(index); at >= length; at--, suffix >>= 8) key[at] = suffix;
@@ -177,6 +178,16 @@ export class PackedRecords {
   #valueLengthAt(index: number): number {
     return Math.max(0, this.#records.int32(index, Field.VALUE_LENGTH));
   }
+}
+
+let keySlab = new Uint8Array(0);
+
+/** A pass over a journal makes millions of keys, and an array with a buffer of its own costs a `malloc`. */
+function allocateKey(length: number): Uint8Array {
+  if (length > keySlab.length) keySlab = new Uint8Array(Math.max(length, KEY_SLAB_BYTES));
+  const key = keySlab.subarray(0, length);
+  keySlab = keySlab.subarray(length);
+  return key;
 }
 
 function prefixLengthOf(keyLength: number): number {

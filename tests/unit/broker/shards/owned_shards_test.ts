@@ -1,6 +1,10 @@
 import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../../lib/protocol/messages/join_group.ts";
+import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { joinOf } from "../../../support/groups/group_requests.ts";
 
@@ -16,4 +20,43 @@ Deno.test("Without a session, a coordinator completes no waiting join, and shows
     assert.equal(groups.availability, ErrorCode.COORDINATOR_NOT_AVAILABLE);
     assert.equal(groups.offsetsPartition(0), undefined);
   }, { "group.initial.rebalance.delay.ms": 500 });
+});
+
+Deno.test("Large journals load one at a time. They hold up no small journal, and nobody waits for a hung shard", async () => {
+  await withSimulatedBroker(async ({ broker: { clock, session } }, { disk, pass }) => {
+    const folderOf = (shard: number) => `data/__cluster/test-${shard}`;
+    for (const [shard, bytes] of [3e6, 3e6, 1].entries()) {
+      const journal = await Journal.open({ disk, clock, folder: folderOf(shard), epoch: 1 });
+      await journal.append([{ key: Uint8Array.of(1), value: new Uint8Array(bytes) }]);
+      await journal.close();
+    }
+    const opened: string[] = [];
+    const hung = new Set<string>();
+    const guardedDisk = { isHung: (folder: string) => hung.has(folder) };
+    const loading = {
+      loaded: new Promise(() => {}),
+      availability: ErrorCode.COORDINATOR_LOAD_IN_PROGRESS,
+      list: () => [],
+      stop: async () => {},
+    };
+    const shards = new OwnedShards({ disk, clock, session, guardedDisk, folderOf, logger: silentLogger }, {
+      absent: loading,
+      shardOf: () => 0,
+      create(options) {
+        void Journal.open(options).then((journal) => journal.close()).then(() => opened.push(options.folder));
+        return loading;
+      },
+    });
+    const passTurns = async () => {
+      for (let turn = 0; turn < 20; turn++) await pass(100).then(yieldToEventLoop);
+    };
+    for (const shard of [0, 1, 2]) {
+      shards.lead(shard, 2);
+      await passTurns();
+    }
+    assert.deepEqual(opened, [0, 2].map(folderOf));
+    hung.add(folderOf(0));
+    await passTurns();
+    assert.deepEqual(opened, [0, 2, 1].map(folderOf));
+  });
 });
