@@ -143,7 +143,7 @@ Deno.test("Limits leave series out and say so, but not out of the totals", async
 Deno.test("Idle groups do not keep a group with members out of the metrics", async () => {
   await using wire = await WireBroker.start({ ...eager, "metrics.max.group.offsets": 1 }, withHealth);
   await wire.createTopic("t");
-  for (const groupId of [..."abcdef", "live"]) await commit([wire], groupId, "t", [0]);
+  for (const groupId of [..."abcdefghijklmnopqrstuvwxyz", "live"]) await commit([wire], groupId, "t", [0]);
   const member = { memberId: "m", rebalanceTimeoutMs: 60_000, subscribedTopicNames: ["t"], topicPartitions: [] };
   await new LooseClient(wire.client).call("ConsumerGroupHeartbeat", { groupId: "live", ...member });
   await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("live")}`]: 0 });

@@ -353,12 +353,17 @@ shareTest("An idle group shrinks to its stored state, and goes on from there", {
 });
 
 shareTest("A group that is being reset does not come back with its former state", {}, async (world) => {
-  const { shares } = world.server.broker;
   await world.append(10);
+  const { shares } = await world.log();
+  const released = Promise.withResolvers<void>();
+  await shares.cut(released.promise);
   const resetting = world.queue.reset(7);
-  for (let turn = 0; turn < 200; turn++) await shares.find("q", { topicId: world.server.topicIdOf("t"), partition: 0 });
-  const a = world.member();
-  assert.deepEqual(await Promise.all([resetting, a.take()]), [0, "7-9#1"]);
+  await world.pass(0);
+  const taking = world.member().take();
+  await world.pass(0);
+  assert.equal((await shares.all())[0].startOffset, 0, "a cut has only acknowledged state");
+  released.resolve();
+  assert.deepEqual(await Promise.all([resetting, taking]), [0, "7-9#1"]);
 });
 
 shareTest("The journal is compacted, and keeps one handle", {}, async (world) => {
