@@ -140,6 +140,11 @@ export class SharePartition {
     return this.#isClosed || this.context.log.refusal !== null;
   }
 
+  /** Whether the window takes far more memory than the instance. */
+  get isFragmented(): boolean {
+    return RUN_BYTES * this.window.runs.length > 8 * SHARE_PARTITION_BYTES;
+  }
+
   /** An estimate of the bytes that could be acquired now; 0 only if there are none. */
   get readyBytes(): number {
     const ready = this.#ready(1);

@@ -70,9 +70,9 @@ export class SharePartitions {
     this.deadLetters = new DeadLetters(context);
   }
 
-  /** Returns a group's state in a partition, if it has any. @throws {KafkaError} */
-  async find(groupId: string, at: TopicIdPartition): Promise<SharePartition | undefined> {
-    return this.#restore(await this.#load(at), groupId)?.use();
+  /** Calls `use` with a group's state in a partition, if it has any. An idle group stays idle. @throws {KafkaError} */
+  async withState<T>(groupId: string, at: TopicIdPartition, use: (share: SharePartition) => T): Promise<T | undefined> {
+    return this.#withState(await this.#load(at), groupId, use);
   }
 
   /**
@@ -82,7 +82,10 @@ export class SharePartitions {
    */
   async open(groupId: string, at: TopicIdPartition): Promise<SharePartition> {
     const home = await this.#load(at);
-    const known = home.groups.get(groupId) ?? home.log.shares.get(groupId);
+    const present = home.groups.get(groupId);
+    // A running queue has its memory already, and must not stop when the pool is full.
+    if (present?.isFragmented === false) return present.use();
+    const known = present ?? home.log.shares.get(groupId);
     if (!home.memory.admits(known, SHARE_PARTITION_BYTES)) throw noMemory();
     return this.#restore(home, groupId)?.use() ?? await home.changes.run(groupId, async () => {
       if (home.log.shares.get(groupId) === undefined) {
@@ -110,10 +113,7 @@ export class SharePartitions {
           });
         });
       }
-      const wasIdle = !home.groups.has(groupId);
-      const share = this.#restore(home, groupId);
-      const status = share?.status();
-      if (wasIdle) share?.closeIfIdle();
+      const status = this.#withState(home, groupId, (share) => share.status());
       return { ...noShareStatus(ErrorCode.NONE), ...status && { ...status, leaderEpoch: home.log.leaderEpoch } };
     };
     return await mapLimited(
@@ -132,6 +132,14 @@ export class SharePartitions {
         ([, count]) => count,
       );
     yield counter("kaas_share_dead_letters_total", "Dead letters written.", this.deadLetters.written);
+  }
+
+  #withState<T>(home: LoadedPartition, groupId: string, use: (share: SharePartition) => T): T | undefined {
+    const wasIdle = !home.groups.has(groupId);
+    const share = this.#restore(home, groupId);
+    const result = share && use(share);
+    if (wasIdle) share?.closeIfIdle();
+    return result;
   }
 
   /** Returns a group's instance, made from the stored state if the group was idle. @throws {KafkaError} */

@@ -383,9 +383,10 @@ export class GroupCoordinator {
    */
   fetchProblem(groupId: string, memberId: string | null, memberEpoch: number): ErrorCode {
     if (memberId === null && memberEpoch < 0) return ErrorCode.NONE;
-    const group = this.#registry.peek(groupId);
-    const hasEpochs = group?.type === "consumer" || group?.type === "streams";
-    if (!hasEpochs) return ErrorCode.NONE;
+    const type = this.#registry.typeOf(groupId);
+    if (type !== "consumer" && type !== "streams") return ErrorCode.NONE;
+    const group = this.#registry.active(groupId)?.group;
+    if (!hasType(group, type)) return ErrorCode.UNKNOWN_MEMBER_ID;
     return group.offsetsProblem(memberId ?? "", memberEpoch, true);
   }
 

@@ -103,6 +103,8 @@ const WHOLE_IDLE_GROUPS = 32;
 /** A larger group, such as one with a large topology, would take long to restore. */
 const MAX_RESTORED_BYTES = 16 * 1024;
 const MAX_RESTORED_OFFSETS = 256;
+/** Departures outlast deleted offsets, and readers judge the cost of an idle group by its offsets. */
+const MAX_SPARE_DEPARTURES = 16;
 /** The event loop runs whenever so many entries or groups have been loaded. */
 const LOADED_AT_ONCE = 4096;
 
@@ -280,7 +282,7 @@ export class GroupRegistry {
       groupId,
       group: new ClassicGroup(groupId, effects, this.#options.clock.wallMs()),
       effects,
-      offsets: new OffsetLedger(visible, () => this.#resized(groupId)),
+      offsets: new OffsetLedger(visible, () => this.resized(groupId)),
       departures,
       saving: null,
       isSaved: false,
@@ -317,7 +319,7 @@ export class GroupRegistry {
       this.#waitingBytes -= bytes;
       if (entry.saving !== saving) return;
       entry.saving = null;
-      this.#resized(entry.groupId);
+      this.resized(entry.groupId);
     };
     saving.then(done, done);
   }
@@ -405,16 +407,19 @@ export class GroupRegistry {
     if (isIdle) this.#shrinkLater(entry);
   }
 
-  #resized(groupId: string): void {
+  /** Charges for a group that has changed outside {@link run}. */
+  resized(groupId: string): void {
     const entry = this.#refusal === ErrorCode.NONE && this.get(groupId);
     if (entry) this.#measure(entry);
   }
 
   /** Whether the journal and an {@link IdleGroup} together have all of the entry. */
-  #canShrink({ group, offsets, saving, isSaved }: GroupEntry): boolean {
-    if (!group.isIdle || !offsets.isSettled || saving !== null || this.#deleting.has(group)) return false;
+  #canShrink({ group, offsets, departures, saving, isSaved }: GroupEntry): boolean {
+    if (!group.isIdle || saving !== null || this.#deleting.has(group)) return false;
+    if (!offsets.isSettled || offsets.isRemoving) return false;
     if (group.type === "share" && group.isResetting) return false;
     if (!offsets.visible.canPack || offsets.visible.size > MAX_RESTORED_OFFSETS) return false;
+    if (departures.size > offsets.visible.size + MAX_SPARE_DEPARTURES) return false;
     return (isSaved || !hadMembers(group)) && group.bytes <= MAX_RESTORED_BYTES;
   }
 

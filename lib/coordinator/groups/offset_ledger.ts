@@ -31,6 +31,7 @@ export class OffsetLedger {
   readonly #pending = new Map<number, OffsetTable>();
   /** Pending offsets whose tombstones are being written. */
   readonly #closing = new Set<PartitionOffset>();
+  #unappliedRemovals = 0;
 
   /**
    * @param visible the offsets that clients see
@@ -49,6 +50,11 @@ export class OffsetLedger {
   /** Whether no commit is being written or waits for its transaction. */
   get isSettled(): boolean {
     return this.#writing.isEmpty && this.#pending.size === 0;
+  }
+
+  /** Whether tombstones for {@link visible} are being written. */
+  get isRemoving(): boolean {
+    return this.#unappliedRemovals > 0;
   }
 
   /** The approximate memory of all stages. */
@@ -149,11 +155,13 @@ export class OffsetLedger {
 
   /** Removes the latest offsets of these partitions, except pending offsets. */
   remove(offsets: readonly TopicPartition[]): OffsetChange {
+    this.#unappliedRemovals++;
     return {
       entries: offsets.values().map(({ topic, partition }) => offsetRemoval(this.groupId, topic, partition)),
       apply: () => {
         // Removing the last partition first moves no other rows of the index.
         for (const one of offsets.toReversed()) this.visible.delete(one);
+        this.#unappliedRemovals--;
         this.resized();
       },
     };

@@ -42,6 +42,10 @@ export class Departures {
     if (packed.length > 0) this.#leftAtMs = new Map(packed);
   }
 
+  get size(): number {
+    return this.#leftAtMs?.size ?? 0;
+  }
+
   pack(): PackedDepartures {
     return Array.from(this.#leftAtMs ?? [], ([topic, leftAtMs]) => [topic, Math.ceil(leftAtMs)]);
   }

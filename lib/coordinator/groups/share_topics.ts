@@ -80,7 +80,10 @@ export class ShareTopics {
       if (outcome) throw new KafkaError(outcome);
     };
     group.isResetting = true;
-    return await change({ topics: new Set(group.usedTopics), setTopics }).finally(() => group.isResetting = false);
+    return await change({ topics: new Set(group.usedTopics), setTopics }).finally(() => {
+      group.isResetting = false;
+      registry.resized(groupId);
+    });
   }
 
   async #save(entry: GroupEntry, change: () => void): Promise<ErrorCode> {

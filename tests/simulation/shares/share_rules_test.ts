@@ -344,12 +344,26 @@ shareTest("An idle group shrinks to its stored state, and goes on from there", {
   assert.equal(await a.acknowledge([0, 1, "accept"], [2, 3, "release"], [4, 9, "accept"]), 0, "the locks have stayed");
   await rest();
   assert.deepEqual(await world.queue.position(), [2, 2]);
+  assert.equal(await a.acknowledge([2, 3, "accept"]), ErrorCode.INVALID_RECORD_STATE);
   assert.ok(coordinators.usedBytes < 1000, `${coordinators.usedBytes} bytes`);
   assert.equal(await a.take(), "2-3#2");
   const waiting = a.take(LONG, [2, 3, "accept"]);
   await rest();
   await world.append(1);
   assert.equal(await waiting, "10-10#1");
+});
+
+shareTest("A full pool stops only a queue that splits its window", {}, async (world) => {
+  const { coordinators } = world.server.broker.memory;
+  await world.append(1, 200, 1);
+  await runAsClient("jobs", async () => {
+    const a = world.member();
+    assert.equal(await a.take({ maxRecords: 1 }), "0-0#1");
+    coordinators.charge("jobs", coordinators.roomFor("jobs"));
+    assert.equal(await a.take({ maxRecords: 1 }), "1-200#1");
+    await a.acknowledge(...Array.from({ length: 100 }, (_, at): Verdict => [2 * at, 2 * at, "accept"]));
+    assert.equal((await a.fetch()).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  });
 });
 
 shareTest("A group that is being reset does not come back with its former state", {}, async (world) => {

@@ -10,6 +10,7 @@ import { FairMutex } from "../../../base/async/mutex.ts";
 import { currentClient } from "../../../base/client.ts";
 import { finishesWithin, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import type { CommittedOffsets } from "../../../coordinator/groups/durable_offsets.ts";
 import { type CommittedOffset, OffsetTable, type PartitionOffset } from "../../../coordinator/groups/offsets.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../protocol/messages/offset_fetch.ts";
 import { type InputOf, type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
@@ -31,8 +32,14 @@ interface Terms {
   readonly apiVersion: number;
   readonly requireStable: boolean;
   readonly answers: RepeatedKeyResponses;
-  /** By group: the named offsets that have metadata. A repeated name finds the same object, and so counts as a repeat. */
-  readonly annotated: Map<string, OffsetTable>;
+  readonly sources: Map<string, Source>;
+}
+
+/** A group's offsets. They are unpacked once, however often a request names the group. */
+interface Source {
+  readonly offsets: CommittedOffsets | undefined;
+  /** The named offsets that have metadata. A repeated name finds the same object, and so counts as a repeat. */
+  annotated?: OffsetTable;
 }
 
 /** First version that takes several groups. */
@@ -61,7 +68,7 @@ export function offsetFetchHandler(
     handle(request, { apiVersion, connectionState }, access) {
       const { clock, config, groups } = broker;
       const { requireStable } = request;
-      const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), annotated: new Map() };
+      const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), sources: new Map() };
       const answer = () => {
         if (apiVersion < SEVERAL_SINCE) return responseForOne(broker, terms, request);
         const parts = partsOf(broker, request.groups);
@@ -125,7 +132,7 @@ function responseForOne(broker: Pick<Broker, "groups" | "topics">, terms: Terms,
 
 function fetchOffsets(
   { groups, topics }: Pick<Broker, "groups" | "topics">,
-  { access, apiVersion, requireStable, answers, annotated }: Terms,
+  { access, apiVersion, requireStable, answers, sources }: Terms,
   groupId: string,
   wanted: Wanted,
   { memberId, memberEpoch }: { readonly memberId: string | null; readonly memberEpoch: number } = NO_MEMBER,
@@ -142,7 +149,9 @@ function fetchOffsets(
       }));
     return { topics: refused, errorCode };
   }
-  const offsets = groups.of(groupId).offsetsOf(groupId);
+  const source = sources.get(groupId) ?? { offsets: groups.of(groupId).offsetsOf(groupId) };
+  sources.set(groupId, source);
+  const { offsets } = source;
   // Hides offsets of a deleted topic with this name, which the coordinator may still hold: they would skip records.
   const isCurrent = ({ topic, topicId }: PartitionOffset) => {
     const currentId = topics.isInDoubt(topic) ? undefined : topics.readable.get(topic)?.topicId;
@@ -153,11 +162,10 @@ function fetchOffsets(
       ? resultOf(index, undefined, ErrorCode.UNSTABLE_OFFSET_COMMIT)
       : resultOf(index, committed, ErrorCode.NONE);
   const namedResultIn = (topic: string, index: number) => {
-    const committed = annotated.get(groupId)?.get(topic, index) ?? offsets?.get(topic, index);
+    const committed = source.annotated?.get(topic, index) ?? offsets?.get(topic, index);
     if (committed === undefined || !isCurrent(committed)) return resultIn(topic, index);
     if (committed.metadata === "") return resultIn(topic, index, committed);
-    if (!annotated.has(groupId)) annotated.set(groupId, new OffsetTable());
-    annotated.get(groupId)!.set(committed);
+    (source.annotated ??= new OffsetTable()).set(committed);
     return answers.of(committed, () => resultIn(topic, index, committed));
   };
   const hasIds = apiVersion >= TOPIC_IDS_SINCE;

@@ -70,9 +70,12 @@ export async function acknowledge(
     const isKnown = broker.topics.readable.getById(one.topicId) !== undefined;
     const refusal = (isKnown && malformed(one.batches, isRenewAck)) || shareReadRefusal(broker, access, one);
     if (refusal !== null || one.batches.length === 0) return refusal;
-    const share = await broker.shares.find(groupId!, one);
-    if (share === undefined) return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has fetched nothing here.");
-    return share.acknowledge(memberId!, acknowledgementsOf(one.batches)) ?? { saving: share.saved };
+    const outcome = await broker.shares.withState(
+      groupId!,
+      one,
+      (share) => share.acknowledge(memberId!, acknowledgementsOf(one.batches)) ?? { saving: share.saved },
+    );
+    return outcome ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has fetched nothing here.");
   };
   const applied = await Promise.all(named.map((one) => apply(one).catch(partitionRefusal)));
   const saved = applied.map(async (outcome) => {

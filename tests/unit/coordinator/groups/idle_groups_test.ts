@@ -111,6 +111,28 @@ Deno.test("While very many groups lose a topic and expire, other groups commit",
   await world.stop();
 });
 
+Deno.test("Groups that once had a member free their memory when their topic is deleted", async () => {
+  const world = await GroupWorld.start();
+  world.topics.set("t", 1);
+  for (let at = 0; at < 100; at++) {
+    await world.commit(`g${at}`, { 0: 1 });
+    await join(world, "a", {}, `g${at}`);
+    await beat(world, `g${at}`, { memberId: "a", memberEpoch: -1 });
+  }
+  assert.equal(world.groups.fetchProblem("g0", "a", 1), ErrorCode.UNKNOWN_MEMBER_ID);
+  await world.groups.topicDeleted("t");
+  await world.groups.expire();
+  assert.deepEqual([world.groups.list(), world.memory.usedBytes], [[], 0]);
+  await world.stop();
+});
+
+Deno.test("A share group is small again after a reset", async () => {
+  const world = await GroupWorld.start();
+  await world.groups.shareTopics.whileEmpty("queue", { creates: true }, ({ setTopics }) => setTopics(new Set(["t"])));
+  assert.ok(world.memory.usedBytes < 1000, `${world.memory.usedBytes} bytes`);
+  await world.stop();
+});
+
 Deno.test("A topic's deletion spares a commit for its namesake that is being written", async () => {
   const world = await GroupWorld.start();
   const topicId = world.random.uuid();
