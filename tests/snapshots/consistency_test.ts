@@ -23,7 +23,7 @@ const clients = [{ id: "old", protocol: 1 }, { id: "new", protocol: 2 }, { id: "
 function check(cluster: TransactionCluster, { id, topics: [topic] }: Snapshot, acknowledged: ReadonlySet<Attempt>) {
   return cluster.onAnyBroker(async ({ disk, clock, snapshots, recovery }) => {
     await recovery.clone({ topic: topic.name, newName: id, snapshot: id, timeMs: -1, groups: [], validateOnly: false });
-    const offsets = (await readCoordinators(disk, snapshots.store.folderOf(id))).offsetsOf(topic);
+    const offsets = (await readCoordinators(disk, snapshots.store.folderOf(id), topic)).offsets;
     await checkTransactions({
       // A clone's own markers raise no epoch, which would fence a producer of the first protocol.
       clients: clients.map(({ id }) => ({ id, protocol: 1 })),

@@ -1,5 +1,6 @@
 /** Reads committed offsets and decided transactions from journals that this process does not own. */
 
+import { yieldToEventLoop } from "../../base/clock.ts";
 import { coordinatorKinds, GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import type { GroupOffset } from "../../cluster/topics/deleted_topics.ts";
 import type { TopicIdentity } from "../../cluster/topics/topic_store.ts";
@@ -14,32 +15,39 @@ import { DamagedFileError } from "../../volume/disk/json_file.ts";
 export interface StoredCoordinators {
   /** The producers whose transactions are committed but may lack markers, and when, in wall-clock ms. */
   readonly committing: ReadonlyMap<number, number>;
-  /** Returns the offsets as they are once those transactions have ended. */
-  offsetsOf(topic: TopicIdentity): GroupOffset[];
+  /** The offsets in the topic, as they are once those transactions have ended. */
+  readonly offsets: GroupOffset[];
 }
 
-/** Reads the journals in `root/__cluster`. @throws {DiskError} @throws {DamagedFileError} */
-export async function readCoordinators(disk: Disk, root: string): Promise<StoredCoordinators> {
+/** The event loop runs whenever so many entries have been read. */
+const READ_AT_ONCE = 4096;
+
+/**
+ * Reads the journals in `root/__cluster`. They may have millions of offsets, so only those of `topic` are kept.
+ * @throws {DiskError} @throws {DamagedFileError}
+ */
+export async function readCoordinators(disk: Disk, root: string, topic?: TopicIdentity): Promise<StoredCoordinators> {
   const committing = new Map<number, number>();
-  const offsets: Extract<StoredEntry, { kind: "offset" | "pending-offset" }>[] = [];
+  const found: Extract<StoredEntry, { kind: "offset" | "pending-offset" }>[] = [];
+  let count = 0;
   for (const { name, partitionCount } of coordinatorKinds) {
     await disk.refresh(`${root}/${name}`).catch(ignoreGone);
     for (let shard = 0; shard < partitionCount; shard++) {
       for (const entry of (await readJournal(disk, `${root}/${name}/${shard}`)).entries()) {
+        if (++count % READ_AT_ONCE === 0) await yieldToEventLoop();
         const [stored, transaction] = name === GROUP_SHARDS ? [readEntry(entry), null] : [null, readTransaction(entry)];
-        if (stored?.kind === "offset" || stored?.kind === "pending-offset") offsets.push(stored);
         if (transaction?.state === "PrepareCommit") committing.set(transaction.producerId, transaction.updatedAtMs);
+        if (stored?.kind !== "offset" && stored?.kind !== "pending-offset") continue;
+        if (stored.topic === topic?.name && (stored.offset.topicId ?? topic.topicId) === topic.topicId) {
+          found.push(stored);
+        }
       }
     }
   }
-  const offsetsOf = ({ name, topicId }: TopicIdentity) =>
-    latestOf(
-      offsets.filter((one) => one.topic === name && (one.offset.topicId ?? topicId) === topicId)
-        .filter((one) => one.kind === "offset" || committing.has(one.producerId))
-        .sort((a, b) => a.offset.sequence - b.offset.sequence)
-        .map(({ groupId, partition, offset: { offset, metadata } }) => ({ groupId, partition, offset, metadata })),
-    );
-  return { committing, offsetsOf };
+  const offsets = found.filter((one) => one.kind === "offset" || committing.has(one.producerId))
+    .sort((a, b) => a.offset.sequence - b.offset.sequence)
+    .map(({ groupId, partition, offset: { offset, metadata } }) => ({ groupId, partition, offset, metadata }));
+  return { committing, offsets: latestOf(offsets) };
 }
 
 /** Returns the last offset of each group and partition. */

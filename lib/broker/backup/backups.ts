@@ -275,8 +275,8 @@ export class Backups {
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
       await using _ = { [Symbol.asyncDispose]: () => store.remove(scratch).catch(ignoreDiskError) };
       await source.writeClusterFiles(store.folderOf(scratch));
-      const { committing, offsetsOf } = await readCoordinators(disk, store.folderOf(scratch));
-      const offsets = offsetsOf(topic).map((one) => {
+      const { committing, offsets: stored } = await readCoordinators(disk, store.folderOf(scratch), topic);
+      const offsets = stored.map((one) => {
         const endOffset = source.endOfOlder(topic.name, one.partition);
         return one.offset > endOffset ? { ...one, offset: endOffset } : one;
       });

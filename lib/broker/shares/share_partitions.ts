@@ -4,7 +4,6 @@
  */
 
 import { Buffer } from "node:buffer";
-import type { StoredShare } from "../../storage/log/share_store.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { NO_CLIENT, runAsClient } from "../../base/client.ts";
@@ -20,6 +19,7 @@ import {
   verifyShareTopicResponse,
 } from "../../protocol/messages/share_offsets.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
+import type { StoredShare } from "../../storage/log/share_store.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { Partition } from "../partitions/partitions.ts";
 import { DeadLetters } from "./dead_letters.ts";

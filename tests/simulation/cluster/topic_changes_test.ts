@@ -160,7 +160,7 @@ Deno.test("The offsets of a topic that was deleted while their group had no coor
   const deleting = others[0].topics.delete(topic);
   await world.pass(5 * SESSION_MS);
   assert.equal(await deleting, null);
-  assert.deepEqual(others.flatMap(({ groups }) => groups.of("g").offsetsOf("g")?.size ?? []), [0]);
+  assert.deepEqual(others.flatMap(({ groups }) => groups.of("g").offsetCount("g") ?? []), [0]);
 });
 
 Deno.test("A group that is deleted together with its topic is gone", async () => {

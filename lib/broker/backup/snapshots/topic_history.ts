@@ -45,7 +45,7 @@ export class TopicHistory {
   async read(snapshot: Snapshot, { topic, timeMs }: Moment, progress?: Progress): Promise<PastTopic> {
     const definition = topicIn(snapshot, topic);
     if (!definition) throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `the snapshot has no topic ${topic}`);
-    const coordinators = await readCoordinators(this.context.disk, this.store.folderOf(snapshot.id));
+    const coordinators = await readCoordinators(this.context.disk, this.store.folderOf(snapshot.id), definition);
     const decidedMs = coordinators.committing;
     const committing = new Set(decidedMs.keys().filter((id) => timeMs < 0 || decidedMs.get(id)! <= timeMs));
     const saved = await this.store.partitionsOf(snapshot, definition.topicId);
@@ -57,7 +57,7 @@ export class TopicHistory {
       const endOffset = Math.max(startOffset, lastBatch ? nextOffset(lastBatch) : image.logEndOffset);
       return { ...partition, ...detached, startOffset, endOffset };
     });
-    return { definition, partitions, offsets: coordinators.offsetsOf(definition) };
+    return { definition, partitions, offsets: coordinators.offsets };
   }
 
   /** Returns the first snapshot of the topic after a moment, which has lost the least to retention and compaction. */

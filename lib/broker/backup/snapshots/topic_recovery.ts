@@ -148,7 +148,7 @@ export class TopicRecovery {
       async (directory) => await folders?.locate(directory, topic.topicId) ?? { folder: null, directory },
     );
     // A coordinator saves offsets before it drops them, and one that was away at the time still has them.
-    const remaining = (await readCoordinators(disk, dataFolder)).offsetsOf(topic);
+    const remaining = (await readCoordinators(disk, dataFolder, topic)).offsets;
     const undeleted = await this.install({
       name,
       topic,
@@ -214,10 +214,12 @@ export class TopicRecovery {
 
     // Groups need not read again what they have read since an earlier snapshot.
     const keepsProgress = isToTime && replaced?.topic.topicId === past.definition.topicId;
-    const coordinators = keepsProgress ? await readCoordinators(disk, store.folderOf(replaced.snapshot.id)) : undefined;
+    const coordinators = keepsProgress
+      ? await readCoordinators(disk, store.folderOf(replaced.snapshot.id), past.definition)
+      : undefined;
     const isCopied = ({ groupId }: { groupId: string }) =>
       params.topic === params.newName || params.groups.includes(groupId);
-    const offsets = offsetsWithin(past, coordinators?.offsetsOf(past.definition) ?? []).filter(isCopied);
+    const offsets = offsetsWithin(past, coordinators?.offsets ?? []).filter(isCopied);
     const shares = (keepsProgress ? present : past.partitions).map(({ image }) => image.shares.filter(isCopied));
 
     const installation: Installation = {
