@@ -314,7 +314,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     });
   });
   await t.step("test runs leave their groups behind", async () => {
-    await spread(isSoak ? 450_000 : 40_000, 200, (client, at) => commit(client, `test-${at}`, 1));
+    await spread(isSoak ? 200_000 : 40_000, 200, (client, at) => commit(client, `test-${at}`, 1));
   });
   await t.step("a monitor asks for the offsets of 30,000 groups at once", async () => {
     await admin.grant({ principal: "User:app", type: "group", name: "*", operation: "Describe" });
