@@ -8,7 +8,7 @@
 
 import { parseArgs } from "node:util";
 import { buildBatch } from "../lib/protocol/records/record.ts";
-import { admin } from "../tests/backup/support.ts";
+import { admin } from "../tests/support/backup/support.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import {

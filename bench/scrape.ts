@@ -8,9 +8,9 @@
 
 import { parseArgs } from "node:util";
 import { apiVersionsRequest, apiVersionsResponse } from "../lib/protocol/messages/api_versions.ts";
-import { commit, scrapeText } from "../tests/metrics/scrape.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { commit, scrapeText } from "../tests/support/metrics/scrape.ts";
 import { Brokers, freePort, kaasCommand } from "./support/brokers.ts";
 
 const PARTITIONS = 100;

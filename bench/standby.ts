@@ -10,7 +10,7 @@ import { createServer, request as forward } from "node:http";
 import { parseArgs } from "node:util";
 import { decodeIncrement } from "../lib/backup/increments/increment.ts";
 import { describeLogDirsRequest, describeLogDirsResponse } from "../lib/protocol/messages/describe_log_dirs.ts";
-import { admin, pathsIn, temporaryFolder } from "../tests/backup/support.ts";
+import { admin, pathsIn, temporaryFolder } from "../tests/support/backup/support.ts";
 import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
 import { type BrokerOptions, kaasCommand, startBroker, until } from "../tests/support/processes/broker_process.ts";

@@ -10,9 +10,9 @@ import { produceRequest, produceResponse } from "../lib/protocol/messages/produc
 import { Compression } from "../lib/protocol/records/batch.ts";
 import { buildBatch } from "../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../lib/protocol/schema.ts";
-import { SeededRandom } from "../tests/simulation/machine/seeded_random.ts";
 import { WireClient } from "../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { SeededRandom } from "../tests/support/simulation/seeded_random.ts";
 import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
 import { createTopic } from "./support/create_topic.ts";
 import { cpuSeconds, findTools, median, pause, touchMemory } from "./support/tools.ts";

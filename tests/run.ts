@@ -2,12 +2,13 @@
  * Runs test files, alone or in batches, in several processes at a time. Prints a line per process, and then a summary
  * that ends with `N passed, N failed[, N skipped]`. Exits with 0 only if none failed and some passed.
  *
- *     tests/run.ts quick | full | soak [PATH…] [FLAG…]
+ *     tests/run.ts quick | full | release | soak [PATH…] [FLAG…]
  *
- *     PATH        only the tests under this path; the output of a single file is shown as it comes
- *     --rest      leave out what `quick` runs
- *     --pauses    pause each test and its processes for two seconds, at random times
- *     --jobs=N    how many processes run at a time
+ *     PATH         only the tests under this path; the output of a single file is shown as it comes
+ *     --rest       leave out what `quick` runs
+ *     --pauses     pause each test and its processes for two seconds, at random times
+ *     --jobs=N     how many processes run at a time
+ *     --minutes=N  `soak` starts another round of fresh seeds until this time is over, or a test fails; 60 by default
  *
  * Other flags, such as `--filter WORD`, go to `deno test`.
  */
@@ -23,20 +24,17 @@ const cores = Math.min(navigator.hardwareConcurrency, 8);
 const [tier, ...args] = Deno.args;
 const paths = args.map((arg) => relative(".", arg)).filter(isTestPath);
 const options = {
-  flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(rest|pauses|jobs=\d+)$/.test(arg)),
+  flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(rest|pauses|(jobs|minutes)=\d+)$/.test(arg)),
   pauses: args.includes("--pauses") || tier === "soak",
 };
-// Tests in real time often wait, so more of them run than there are cores.
-const concurrency = Number(args.find((arg) => arg.startsWith("--jobs="))?.split("=")[1] ?? cores + 2);
-const jobs = planJobs(args.includes("--rest") ? "rest" : tier as Tier, paths);
+// Tests in real time often wait, so more of them run than there are cores. A lab has several machines of its own.
+const concurrency = numberOf("--jobs") ?? (tier === "release" ? cores : cores + 2);
+const repeatsUntilMs = tier === "soak" ? (numberOf("--minutes") ?? 60) * 60_000 : 0;
 const results: Result[] = [];
-let filesDone = 0;
 
-console.log(`Running ${jobs.length} test file${jobs.length === 1 ? "" : "s"}, the longest first`);
-await Promise.all([
-  runQueue(batchesOf(jobs.filter((job) => !job.isBackground)), concurrency),
-  runQueue(batchesOf(jobs.filter((job) => job.isBackground)), Math.min(cores, concurrency)),
-]);
+do await runJobs(planJobs(args.includes("--rest") ? "rest" : tier as Tier, paths)); while (
+  performance.now() < repeatsUntilMs && totalOf(results, "failed") === 0
+);
 console.log(`\n${summaryOf(results, performance.now() / 1000)}`);
 Deno.exit(totalOf(results, "failed") === 0 && totalOf(results, "passed") > 0 ? 0 : 1);
 
@@ -44,9 +42,15 @@ function isTestPath(path: string): boolean {
   return path.split("/")[0] === "tests";
 }
 
-async function runQueue(queue: Job[][], workers: number): Promise<void> {
+function numberOf(flag: string): number | undefined {
+  const arg = args.find((arg) => arg.startsWith(`${flag}=`));
+  return arg === undefined ? undefined : Number(arg.slice(flag.length + 1));
+}
+
+async function runJobs(jobs: readonly Job[]): Promise<void> {
   const showsOutput = jobs.length === 1;
-  await Promise.all(Array.from({ length: workers }, async () => {
+  let filesDone = 0;
+  const work = async (queue: Job[][]) => {
     for (let batch = queue.shift(); batch !== undefined; batch = queue.shift()) {
       const batchResults = await runBatch(batch, { ...options, showsOutput });
       filesDone += batch.length;
@@ -56,5 +60,12 @@ async function runQueue(queue: Job[][], workers: number): Promise<void> {
         console.log(progressLine(result, filesDone, jobs.length));
       }
     }
-  }));
+  };
+  console.log(`Running ${jobs.length} test file${jobs.length === 1 ? "" : "s"}, the longest first`);
+  const inRealTime = batchesOf(jobs.filter((job) => !job.isBackground));
+  const simulated = batchesOf(jobs.filter((job) => job.isBackground));
+  await Promise.all([
+    ...Array.from({ length: concurrency }, () => work(inRealTime)),
+    ...Array.from({ length: Math.min(cores, concurrency) }, () => work(simulated)),
+  ]);
 }

@@ -1,4 +1,4 @@
-# Tests each change. A tag such as v0.1.0 also makes a draft release.
+# Tests each change. The labs run weekly and for a tag. A tag such as v0.1.0 also makes a draft release.
 name: CI
 
 on:
@@ -6,6 +6,9 @@ on:
   push:
     branches: [main]
     tags: ["v*"]
+  schedule:
+    - cron: "17 3 * * 0"
+  workflow_dispatch:
 
 permissions:
   contents: read
@@ -25,25 +28,34 @@ jobs:
       - run: deno task test
 
   full:
+    name: full (${{ matrix.name }})
     needs: quick
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    # The NFS lab and the tests that mount file systems need root on Debian.
-    container:
-      image: node:24-bookworm
-      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
-    steps:
-      - uses: actions/checkout@v4
-      - run: git config --global --add safe.directory "$PWD"
-      - uses: actions/setup-go@v5
-        with: { go-version: stable, cache: false }
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
-      - run: .ci/run
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { name: clients, paths: tests/clients }
+          - { name: Kubernetes, paths: tests/kubernetes }
+          - { name: NFS, paths: tests/labs/nfs/default_mount_test.ts }
+          - { name: the rest, paths: tests/quick tests/slow }
+    uses: ./.github/workflows/task.yaml
+    with: { task: "test:full --rest ${{ matrix.paths }}" }
+
+  labs:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    needs: quick
+    uses: ./.github/workflows/task.yaml
+    with: { task: "test:release" }
+
+  soak:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    needs: quick
+    uses: ./.github/workflows/task.yaml
+    with: { task: soak --minutes=90 }
 
   release:
     if: github.ref_type == 'tag'
-    needs: full
+    needs: [full, labs]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

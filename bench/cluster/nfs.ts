@@ -1,5 +1,5 @@
 /**
- * kaas on real NFS, in the lab of tests/nfs/lab. Guests are slow: trust counts and ratios, not times.
+ * kaas on real NFS, in the lab of tests/labs/nfs/lab. Guests are slow: trust counts and ratios, not times.
  *
  *     deno task bench nfs [--only REGEX] [--mount OPTIONS] [--brokers N] [--partitions N] [--logs]
  *
@@ -7,8 +7,8 @@
  */
 
 import { parseArgs } from "node:util";
-import { type Guest, Lab, MOUNT, outputOf } from "../../tests/nfs/lab/lab.ts";
-import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/nfs/lab/lab_cluster.ts";
+import { type Guest, Lab, MOUNT, outputOf } from "../../tests/labs/nfs/lab/lab.ts";
+import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
 import type { KafkaMode } from "../support/brokers.ts";
 import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";

@@ -4,7 +4,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { onWire, untilEachWritten, writeEach } from "../../tests/cluster/trouble/support.ts";
+import { onWire, untilEachWritten, writeEach } from "../../tests/slow/cluster/trouble/support.ts";
 import { batchOf, type WireClient } from "../../tests/support/brokers/wire_broker.ts";
 import { type BrokerProcess, startBroker } from "../../tests/support/processes/broker_process.ts";
 import { succeeds } from "../../tests/support/processes/programs.ts";

@@ -1,7 +1,7 @@
 /** The sections of `bench/results.md` on keyed load, where each request has a small batch for each of many partitions. */
 
-import { Lab } from "../../tests/nfs/lab/lab.ts";
-import { LabCluster } from "../../tests/nfs/lab/lab_cluster.ts";
+import { Lab } from "../../tests/labs/nfs/lab/lab.ts";
+import { LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { startKafkaBeside } from "../cluster/nfs.ts";
 import { bootstrapOf } from "../support/brokers.ts";
 import { kload, touchMemory } from "../support/tools.ts";

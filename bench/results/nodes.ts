@@ -1,6 +1,6 @@
 /** The section on real nodes: how long clients wait in a rolling restart, and when a node is cut off or dies. */
 
-import { BOOTSTRAP, canRunLab, CLIENT_NODE, KubeLab, output } from "../../tests/nodes/lab/kube_lab.ts";
+import { BOOTSTRAP, canRunLab, CLIENT_NODE, KubeLab, output } from "../../tests/labs/nodes/lab/kube_lab.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
 import { buildProbes, Probe } from "../support/probe.ts";
 import { pause, type Tools } from "../support/tools.ts";
@@ -70,7 +70,7 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
   return {
     title: "Real nodes",
     note:
-      `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/nodes/lab/README.md),
+      `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/labs/nodes/lab/README.md),
 and \`cache 30\` in CoreDNS. Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
 [short timeouts](../docs/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
 group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, and runs as plain processes on

@@ -7,8 +7,8 @@ import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/me
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../lib/protocol/schema.ts";
-import { Lab } from "../../tests/nfs/lab/lab.ts";
-import { LabCluster } from "../../tests/nfs/lab/lab_cluster.ts";
+import { Lab } from "../../tests/labs/nfs/lab/lab.ts";
+import { LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { until } from "../../tests/support/processes/broker_process.ts";
 import { startKafkaBeside } from "../cluster/nfs.ts";
@@ -148,7 +148,7 @@ export const nfs: Measure = async ({ tools, isSmall }) => {
     await figures.measure(tools, column, `${host}:9000`, 3, isSmall);
   }
   const note =
-    "One broker at a time on NFS 4.1 with Linux's default options, in the [lab](../tests/nfs/lab/README.md). " +
+    "One broker at a time on NFS 4.1 with Linux's default options, in the [lab](../tests/labs/nfs/lab/README.md). " +
     "**Only the ratios mean something**, and those roughly: a guest has one core and very slow system calls, and the JVM has little time to warm up.";
   return { title: "NFS", note, figures: figures.all };
 };

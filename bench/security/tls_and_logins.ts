@@ -10,8 +10,8 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { run } from "../../tests/support/processes/command_line.ts";
 import { Pki } from "../../tests/support/security/pki.ts";
-import { run } from "../../tests/unit/cli/support.ts";
 import { Brokers } from "../support/brokers.ts";
 import { Crowd, p99, produceLatencies } from "../support/crowd.ts";
 import { connectAsAlice, type Contestant, startSecured } from "../support/secured_brokers.ts";

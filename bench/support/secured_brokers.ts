@@ -4,10 +4,10 @@ import assert from "node:assert/strict";
 import { scramLogIn } from "../../lib/security/sasl/client.ts";
 import { type SaltedPassword, saltPassword } from "../../lib/security/sasl/scram.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { run } from "../../tests/support/processes/command_line.ts";
 import { Pki } from "../../tests/support/security/pki.ts";
 import { handshake, step } from "../../tests/support/security/sasl_steps.ts";
 import { PASSWORD } from "../../tests/support/security/secured_broker.ts";
-import { run } from "../../tests/unit/cli/support.ts";
 import { Brokers, freePort, kaasCommand, type MeasuredBroker } from "./brokers.ts";
 import { pause } from "./tools.ts";
 

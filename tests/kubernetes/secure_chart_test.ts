@@ -9,8 +9,8 @@ import { deployFolder, parseManifests, renderChart } from "../support/kubernetes
 import { applyResource, conditionOf, objectWhen, says } from "../support/kubernetes/resources.ts";
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerCommand, start } from "../support/processes/broker_task.ts";
+import { run } from "../support/processes/command_line.ts";
 import { freePort } from "../support/processes/ports.ts";
-import { run } from "../unit/cli/support.ts";
 
 const options = { ignore: !hasKubeTools() };
 

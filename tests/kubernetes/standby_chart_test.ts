@@ -8,10 +8,10 @@ import { startKube } from "../support/kubernetes/kube.ts";
 import { deployFolder, type Manifest, parseManifests, renderChart } from "../support/kubernetes/manifests.ts";
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { startBroker, until } from "../support/processes/broker_process.ts";
+import { run } from "../support/processes/command_line.ts";
 import { startController } from "../support/processes/controller_process.ts";
 import { ask, healthPortOf, healthSays } from "../support/processes/health_checks.ts";
 import { spawnStandby } from "../support/processes/standby_process.ts";
-import { run } from "../unit/cli/support.ts";
 
 const options = { ignore: !hasKubeTools() };
 

@@ -1,6 +1,6 @@
 /**
  * The interface between kaas and a file system. `real_disk.ts` implements it for the volume.
- * `tests/simulation/machine/simulated_disk.ts` simulates lost writes, torn writes and I/O errors. Nothing else in
+ * `tests/support/simulation/simulated_disk.ts` simulates lost writes, torn writes and I/O errors. Nothing else in
  * `lib/` touches files.
  *
  * Callers may rely on these guarantees only:

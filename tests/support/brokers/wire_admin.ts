@@ -1,6 +1,6 @@
 /** `kaas admin` against a {@link WireBroker}. */
 
-import { run } from "../../unit/cli/support.ts";
+import { run } from "../processes/command_line.ts";
 import type { WireBroker } from "./wire_broker.ts";
 
 /** Runs a command whose arguments are separated by spaces. */

@@ -11,7 +11,7 @@ import { compress } from "../../../lib/protocol/records/compression.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { writeVarint } from "../../../lib/protocol/records/varint.ts";
-import type { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+import type { SeededRandom } from "../simulation/seeded_random.ts";
 
 /** A record's fields, as written: lengths and counts need not match the content. */
 interface RawRecord {

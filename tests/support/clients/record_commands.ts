@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { processStreams } from "../../../cli/streams.ts";
-import { run } from "../../unit/cli/support.ts";
+import { run } from "../processes/command_line.ts";
 
 type Chunks = Iterable<string | Uint8Array> | AsyncIterable<string | Uint8Array>;
 

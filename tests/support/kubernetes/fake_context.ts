@@ -5,7 +5,7 @@ import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import type { KubeApi } from "../../../lib/kubernetes/api.ts";
 import type { TopicPolicy } from "../../../lib/kubernetes/operator/shared/kinds.ts";
 import type { OperatorContext } from "../../../lib/kubernetes/operator/shared/operator_context.ts";
-import { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+import { SeededRandom } from "../simulation/seeded_random.ts";
 
 /** The policy of a KafkaCluster that sets none. */
 export const defaultTopicPolicy: TopicPolicy = {

@@ -1,6 +1,6 @@
 /** Generates values of the chart from its schema. */
 import schema from "../../../deploy/helm/kaas/values.schema.json" with { type: "json" };
-import type { SeededRandom } from "../../simulation/machine/seeded_random.ts";
+import type { SeededRandom } from "../simulation/seeded_random.ts";
 import type { Manifest } from "./manifests.ts";
 
 /** Includes words that YAML does not read as strings, and names near the length limits. */

@@ -1,7 +1,6 @@
 /** A broker process with secured listeners beside its open one, and the user alice. */
 
 import assert from "node:assert/strict";
-import { run } from "../../unit/cli/support.ts";
 import { RawClient } from "../clients/raw_client.ts";
 import { clientCommand, type Part } from "../clients/toolchain.ts";
 import {
@@ -12,6 +11,7 @@ import {
   startBroker,
   until,
 } from "../processes/broker_process.ts";
+import { run } from "../processes/command_line.ts";
 import { freePort } from "../processes/ports.ts";
 import { hasOpenssl, Pki } from "./pki.ts";
 

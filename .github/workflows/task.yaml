@@ -1,0 +1,25 @@
+# Runs one task of deno.json, with everything that its tests need.
+name: Task
+
+on:
+  workflow_call:
+    inputs:
+      task: { description: The task and its arguments, type: string, required: true }
+
+jobs:
+  run:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    # The labs and the tests that mount file systems need root on Debian.
+    container:
+      image: node:24-bookworm
+      options: --privileged --init --tmpfs /dev/shm:exec,size=8g
+    steps:
+      - uses: actions/checkout@v4
+        with: { fetch-depth: 0 }
+      - run: git config --global --add safe.directory "$PWD"
+      - uses: actions/setup-go@v5
+        with: { go-version: stable, cache: false }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
+      - run: .ci/run ${{ inputs.task }}

@@ -1,0 +1,84 @@
+/** The drill for a lost volume, with the very commands of docs/backup.md, of the Job, and of the restore's output. */
+
+import assert from "node:assert/strict";
+import { shellWord } from "../../../lib/base/advice.ts";
+import { buildBatch } from "../../../lib/protocol/records/record.ts";
+import { parseManifests } from "../../support/kubernetes/manifests.ts";
+import { mayHaveOwnRoot, OwnRoot } from "../../support/processes/own_root.ts";
+import { freePort } from "../../support/processes/ports.ts";
+import { S3Server, s3Tool } from "../../support/processes/s3_server.ts";
+import { readSource } from "../../support/source/source_files.ts";
+
+const ignore = !mayHaveOwnRoot();
+
+function printedCommands(output: string): string[] {
+  return output.match(/(?<=^ {2})\S.*/gm)!;
+}
+
+/** Makes a log folder of Kafka's, whose topic `t` has one record from 1970. */
+function kafkaFolder({ folder }: OwnRoot): string {
+  Deno.mkdirSync(`${folder}/kafka/t-0`, { recursive: true });
+  Deno.writeTextFileSync(`${folder}/kafka/meta.properties`, "broker.id=0\ncluster.id=old");
+  const batch = buildBatch({ leaderEpoch: 0, timestamp: 1000, records: [{ value: "old" }] });
+  Deno.writeFileSync(`${folder}/kafka/t-0/${"0".repeat(20)}.log`, batch);
+  return `${folder}/kafka`;
+}
+
+Deno.test("The documented drill keeps old records, and backups go on", {
+  ignore: ignore || s3Tool("weed") === null,
+}, async () => {
+  await using s3 = await S3Server.start();
+  const address = `127.0.0.1:${freePort()}`;
+  using root = new OwnRoot({ ...s3.environment, KAAS_BOOTSTRAP: address, KAFKA_LOG_RETENTION_MS: "1000" });
+  const drill = /^## Drill.*?^#/ms.exec(readSource("docs/backup.md"))![0].match(/(?<=^ {7})kaas .*/gm)!;
+  await root.run(`kaas admin import-kafka ${kafkaFolder(root)} --unclean --data /data`);
+  const flags = "--set backup.url=s3://backups/kaas --set log.retention.ms=-1 --set log.retention.check.interval.ms=50";
+  await root.serve(`kaas broker --data /data --listen ${address} ${flags}`, () => root.run("kaas admin backup run"));
+  root.loseVolume();
+
+  const output = await root.run(drill.join("\n"));
+  assert.match(output, /AWS_.*users, passwords, tokens and ACLs went back/s);
+  await root.serve(printedCommands(output)[0], async () => {
+    await root.run("kaas admin backup run");
+    assert.equal(await root.run("kaas consume t"), "old\n");
+  });
+});
+
+Deno.test("After the Job, a secured cluster stays closed, and the printed log-in works", { ignore }, async () => {
+  using root = new OwnRoot();
+  const address = `127.0.0.1:${freePort(2)}`;
+  const broker = `kaas broker --data /data --listen ${address} --workers 2`;
+  const asAdmin = "--command-config /data/__cluster/secure/admin.properties";
+  const asAlice = `--command-config ${root.folder}/alice`;
+  await root.serve(`${broker} --secure --console-mode read-only --set backup.url=file:///backup`, () =>
+    root.run(`
+      kaas admin users create alice --produce t --consume t --client-file ${root.folder}/alice ${asAdmin}
+      echo paid | kaas produce t ${asAdmin}
+      kaas admin backup run ${asAdmin}`));
+  root.loseVolume();
+
+  const job = parseManifests(readSource("deploy/restore-job.yaml")).find(({ kind }) => kind === "Job");
+  const output = await root.run(`kaas ${job.spec.template.spec.containers[0].args.join(" ")}`);
+  assert.match(output, /console.mode=read-only/);
+  const [start, setPassword, logIn] = printedCommands(output);
+  const typed = (keys: string, line: string) => root.run(`printf '${keys}' | script -qec ${shellWord(line)} /dev/null`);
+  await typed("edam\\nedam\\n", setPassword);
+  await root.serve(start, async () => assert.match(await typed("edam\\n", logIn), /^t\b/m));
+  // A later start without --secure.
+  await root.serve(broker, async () => {
+    assert.equal(await root.run(`kaas consume t ${asAlice}`), "paid\n");
+    await assert.rejects(root.run(`kaas admin topics delete t --yes ${asAlice}`), /authorization failed/);
+  });
+});
+
+Deno.test("The other commands with --data work on a folder directly below the root", { ignore }, async () => {
+  using root = new OwnRoot();
+  const onVolume = (...commands: string[]) =>
+    root.run(commands.map((command) => `echo edam | kaas admin ${command} --data /data`).join("\n"));
+  await onVolume(`import-kafka ${kafkaFolder(root)} --unclean`, "users create alice --password-file -", "acls list");
+  await root.serve(
+    "kaas broker --data /data --listen 127.0.0.1:0 --node-id 0",
+    () => onVolume("cluster", "brokers", "partitions", "rebalance", "drain 0 --cancel"),
+  );
+  await onVolume("inspect-partition t/0", "repair --yes", "free-space");
+});

@@ -1,0 +1,4 @@
+/** sarama against the broker. */
+import { clientSuite } from "../../support/clients/client_suite.ts";
+
+clientSuite({ part: "sarama", describesTopicId: false, readsTopics: true });

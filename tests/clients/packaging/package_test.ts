@@ -1,0 +1,166 @@
+/** The npm package as its users get it, and the shells and scripts that call its command. */
+
+import assert from "node:assert/strict";
+import { installedFolder } from "../../support/clients/toolchain.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { checkConsole } from "../../support/processes/console_check.ts";
+import { NpmProject } from "../../support/processes/npm_package.ts";
+import { freePort } from "../../support/processes/ports.ts";
+import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { checkRegistry } from "../../support/schemas/rest.ts";
+import { readSource, repositoryFolder } from "../../support/source/source_files.ts";
+
+const runners = installedFolder("test-runners");
+
+/** The command for each example. Their timeouts are raised for a busy machine. */
+const examples: Record<string, string> = {
+  "bun.test.ts": `${runners}/node_modules/@oven/bun-*/bin/bun test --timeout 60000`,
+  "deno.test.ts": `cp -r ${runners}/node_modules/{@types,undici-types} node_modules; deno test -A`,
+  "jest.test.cjs": `${runners}/node_modules/.bin/jest --testTimeout 60000 --no-cache`,
+  "node.test.mjs": "node --test",
+  "vitest.test.ts":
+    `ln -s ${runners}/node_modules/vitest node_modules; node_modules/vitest/vitest.mjs run --testTimeout 60000`,
+};
+
+Deno.test("The npm package", { ignore: runners === null }, async (t) => {
+  using project = new NpmProject();
+  await t.step("the README's quick start works as written, in a fresh clone with only Node", () => quickStart(project));
+  await project.add("./kaas-*.tgz kafkajs@2.2.4");
+
+  for (const { name } of Deno.readDirSync(`${repositoryFolder}deploy/npm/examples`)) {
+    await t.step(`example ${name}`, async () => {
+      await project.says(`mkdir "for ${name}"; cp -al package.json node_modules "for ${name}"; cd "for ${name}"
+        cp node_modules/kaas/examples/${name} .; ${examples[name]} ./${name}`);
+    });
+  }
+
+  await t.step("kaas/testing", async () => {
+    await project.says(`cp "${import.meta.dirname}/testing_cases.cjs" .; KAAS_UNKNOWN=1 node --test testing_cases.cjs`);
+  });
+
+  await t.step("only the test cluster has code for faults", async () => {
+    assert.equal(await project.says("cd node_modules/kaas/dist; grep -rl refuseWrites ."), "./testing/serve.js\n");
+  });
+
+  await t.step("npx kaas", (t) => commandLine(t, project));
+  await t.step("the scripts for Testcontainers", () => testcontainers(project));
+});
+
+/** Runs a script until it is disposed. Resolves when its output matches. */
+async function serving(project: NpmProject, script: string, ready: RegExp) {
+  const child = project.spawn(`exec 2>&1; ${script}`);
+  let log = "";
+  let hasEnded = false;
+  const ended = child.stdout.pipeThrough(new TextDecoderStream())
+    .pipeTo(new WritableStream({ write: (text) => void (log += text) })).then(() => hasEnded = true);
+  await child.stderr.cancel();
+  await until(() => hasEnded || ready.test(log), `${ready}`, 90_000);
+  assert.match(log, ready);
+  return {
+    log: () => log,
+    async [Symbol.asyncDispose]() {
+      child.kill();
+      await Promise.all([ended, child.status]);
+    },
+  };
+}
+
+/** Leaves the package's file in the project. Only the port differs from a user's, and that through the environment. */
+async function quickStart(project: NpmProject): Promise<void> {
+  const section = /^## Quick start$(.*?)^## /ms.exec(readSource("README.md"))![1];
+  const [install, start, talk] = section.match(/(^ {4}.*\n)+/gm)!;
+  await project.says(
+    `mkdir -p user/clone user/bin
+    (cd "${repositoryFolder}"; ls | grep -vxE 'data|dist|kaas.*|node_modules|release|.*tmp' | tar -c -T -) | tar -x -C user/clone
+    ln -s $(type -P node npm npx sh env) user/bin`,
+    {},
+  );
+  const address = `localhost:${freePort()}`;
+  const asUser =
+    `cd user; export PATH="$PWD/bin" DENO_DIR="$PWD/cache" npm_config_prefix="$PWD" npm_config_prefer_offline=true \\
+    npm_config_globalconfig="$(npm config get globalconfig)" npm_config_audit=false KAAS_LISTEN=${address} KAAS_BOOTSTRAP=${address}; cd clone\n`;
+  await project.says(asUser + install);
+  {
+    await using _ = await serving(project, `${asUser}exec ${start}`, /kaas broker started/);
+    assert.equal(await project.says(asUser + talk), "hello\n");
+  }
+  await project.says("mv user/clone/kaas-*.tgz .; rm -r user");
+}
+
+async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<void> {
+  const bootstrap = `localhost:${freePort()}`;
+  const onTerminal = `exec script -qec 'exec npx --offline kaas --listen ${bootstrap}' /dev/null`;
+  await using broker = await serving(project, onTerminal, /Try: .*\r\n/);
+  const says = (script: string) => project.says(`export KAAS_BOOTSTRAP=${bootstrap}; ${script}`);
+
+  await t.step("greets with a line that works", async () => {
+    assert.ok(broker.log().includes(`new cluster, with 0 topics in ${project.folder}/data`), broker.log());
+    assert.match(await says(`kaas --listen ${bootstrap} 2>&1 || true`), /choose another with --listen/);
+    assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
+  });
+
+  await t.step("serves the console that it names", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
+
+  await t.step("serves the schema registry that it names, which the commands use", async () => {
+    await checkRegistry(/Schemas: +(\S+)/.exec(broker.log())![1]);
+    assert.equal(await says("echo 7 | kaas produce numbers --schema AVRO; kaas consume numbers"), "7\n");
+  });
+
+  await t.step("pipes, helper threads and exit codes", async () => {
+    await says("head -c 5000000 /dev/zero >zeros; kaas produce large --whole -z zstd zeros");
+    await says("kaas consume large -f %v | cmp - zeros");
+    assert.equal(await says("kaas consume large --follow | head -c 1"), "\0");
+    assert.match(await says("kaas consume demo 2>&1 >/dev/full || echo $?"), /cannot write the output.*\n1\n$/);
+    assert.equal(await says("kaas admin nonsense || echo $?"), "2\n");
+  });
+
+  await t.step("a broker ends with its killed launcher", async () => {
+    const log = await says(`(echo $BASHPID; exec kaas --data orphan --listen localhost:0) |
+      { read pid; grep -q 'broker started'; kill -9 $pid; cat; } || true`);
+    assert.match(log, /"stopped"/);
+  });
+
+  const shells = {
+    bash: `eval "$(kaas completion bash)"; COMP_LINE="kaas admin configs alter --topic=de"; COMP_POINT=99
+      _kaas kaas de; echo "\${COMPREPLY[@]}"`,
+    zsh: `compdef() {}; compadd() { print -n -- \${@:#-*} }; eval "$(kaas completion zsh)"
+      words=(kaas consume de); CURRENT=3; PREFIX=de; _kaas; echo`,
+    fish: `kaas completion fish | source; complete -C "kaas consume de"`,
+  };
+  for (const [shell, script] of Object.entries(shells)) {
+    await t.step({
+      name: `completion in ${shell}`,
+      ignore: !isAvailable(shell, succeeds(shell, "--version")),
+      fn: async () => assert.equal(await says(`${shell} -c '${script}'`), "demo\n"),
+    });
+  }
+}
+
+/** No Docker engine is needed: the image's scripts are installed under a folder, and get the modules' variables. */
+async function testcontainers(project: NpmProject): Promise<void> {
+  await project.says(`"${repositoryFolder}deploy/testcontainers/install" image`);
+  const outer = freePort();
+  const inner = freePort();
+  const common = `export PATH="$PWD/image/usr/local/bin:$PATH" KAFKA_LOG_DIRS=$(mktemp -d -p .) KAFKA_BROKER_ID=1 \
+    KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:${outer},BROKER://0.0.0.0:${inner} KAFKA_INTER_BROKER_LISTENER_NAME=BROKER \
+    KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:${outer},BROKER://container:${inner} \
+    KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=BROKER:PLAINTEXT,PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT \
+    KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_OFFSETS_TOPIC_NUM_PARTITIONS=1 KAFKA_TRANSACTION_STATE_LOG_MIN_ISR=1 \
+    KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR=1 KAFKA_LOG_FLUSH_INTERVAL_MESSAGES=9223372036854775807 \
+    KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0 KAFKA_CONFLUENT_SUPPORT_METRICS_ENABLE=false; scripts=image/etc/confluent/docker`;
+  const kraft = `export CLUSTER_ID=4L6g3nShT-eMCtK--X86sw KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller \
+    KAFKA_LISTENERS=$KAFKA_LISTENERS,CONTROLLER://0.0.0.0:${freePort()} KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER \
+    KAFKA_CONTROLLER_QUORUM_VOTERS=1@localhost:9094`;
+  const starts: [string, RegExp][] = [
+    [`${kraft}; image/etc/kafka/docker/run`, /Transitioning from RECOVERY to RUNNING/],
+    [
+      `${kraft}; . $scripts/bash-config; echo kafka-storage format >>$scripts/configure; $scripts/configure; $scripts/launch`,
+      /Kafka Server started/,
+    ],
+    ["zookeeper-server-start; KAFKA_ZOOKEEPER_CONNECT=localhost:2181 $scripts/run", /\[KafkaServer id=1\] started/],
+  ];
+  for (const [start, ready] of starts) {
+    await using _ = await serving(project, `${common}; ${start}`, ready);
+    await project.says(`echo a | kaas produce t --bootstrap localhost:${outer}`);
+  }
+}

@@ -1,0 +1,34 @@
+/** Replays the recorded scripts against kaas, and compares further scripts with a running Kafka. See tests/oracle/README.md. */
+import assert from "node:assert/strict";
+import { recordingsOf, runOracle, setupNames } from "../../oracle/setups.ts";
+import { clientCommand } from "../../support/clients/toolchain.ts";
+import { brokersAreOwned, lacksKafka } from "../../support/processes/broker_process.ts";
+import { seeds } from "../../support/seeds.ts";
+
+const ignore = !brokersAreOwned || clientCommand("oracle") === null;
+
+Deno.test("The oracle passes its own tests", { ignore }, async () => {
+  const go = new Deno.Command("go", { args: ["test", "-vet=off", "."], cwd: "tests/oracle", stdin: "null" });
+  assert.equal((await go.spawn().status).code, 0);
+});
+
+for (const setup of setupNames) {
+  Deno.test(`kaas gives Kafka's recorded answers: ${setup}`, { ignore }, async () => {
+    assert.equal(await runOracle(setup, ["-replay", recordingsOf(setup)]), 0);
+  });
+}
+
+Deno.test("A replay reports an answer that differs", { ignore }, async () => {
+  const folder = await Deno.makeTempDir({ prefix: "kaas-test-" });
+  try {
+    await Deno.writeTextFile(`${folder}/wrong.txt`, '# that is wrong on purpose\n> Heartbeat v0 {Group: "$g"}\n< {}\n');
+    assert.equal(await runOracle("single", ["-replay", folder]), 1);
+  } finally {
+    await Deno.remove(folder, { recursive: true });
+  }
+});
+
+Deno.test("kaas answers as a running Kafka does", { ignore: ignore || lacksKafka("the live oracle") }, async () => {
+  const scripts = seeds(48).map((seed) => 1000 + seed); // lower seeds are recorded
+  assert.equal(await runOracle("single", ["-seed", `${scripts[0]}`, "-runs", `${scripts.length}`]), 0);
+});

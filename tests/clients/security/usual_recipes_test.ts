@@ -1,0 +1,224 @@
+/** Certificates and TLS settings that have served Kafka for years. */
+
+import assert from "node:assert/strict";
+import { connectToBroker } from "../../../lib/network/client/broker_tls.ts";
+import { kcat } from "../../support/clients/kcat.ts";
+import { kaasCommand, until } from "../../support/processes/broker_process.ts";
+import { ClientProcess } from "../../support/processes/client_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+import { freePort } from "../../support/processes/ports.ts";
+import { succeeds } from "../../support/processes/programs.ts";
+import { Pki } from "../../support/security/pki.ts";
+import { SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
+
+async function healthOverTls(pki: Pki, port: number): Promise<string> {
+  using client = Deno.createHttpClient({ caCerts: [pki.read("ca.crt")] });
+  return await (await fetch(`https://localhost:${port}/metrics`, { client })).text();
+}
+
+securityTest(
+  "Certificates of X.509 version 1",
+  async (pki, t) => {
+    pki.issueVersion1("old", { subject: "/CN=localhost", key: "rsa:2048" });
+    pki.issueVersion1("curve");
+    pki.issue("thief", { key: "rsa:2048" });
+    await using broker = await SecuredBroker.start(pki, ["OLD:SSL", "NEW:SSL"], {
+      "ssl.client.auth": "required",
+      "inter.broker.listener.name": "OLD",
+      "listener.name.old.ssl.keystore.location": pki.path("old.pem"),
+    });
+    await using stack = new AsyncDisposableStack();
+    const go = stack.adopt(ClientProcess.start("franz-go", "")!, (client) => client.close());
+    const visit = (route: string[], name: string, key = name, tls12 = false) => {
+      const login = {
+        bootstrap: route.map((one) => broker.address(one)).join(),
+        cert: pki.path(`${name}.crt`),
+        key: pki.path(`${key}.key`),
+        tls12,
+      };
+      return go.start<{ served: boolean; resumed: boolean }>("visit", { login }).result;
+    };
+
+    await t.step("serve a broker and its clients", async () => {
+      const settings = [
+        "security.protocol=ssl",
+        "ssl.endpoint.identification.algorithm=none",
+        `ssl.ca.location=${pki.path("ca.crt")}`,
+        `ssl.certificate.location=${pki.path("old.crt")}`,
+        `ssl.key.location=${pki.path("old.key")}`,
+      ];
+      const { success, stderr } = await kcat(broker.address("OLD"), [
+        "-L",
+        "-m",
+        "60",
+        ...settings.flatMap((one) => ["-X", one]),
+      ]);
+      assert.ok(success, stderr);
+      for (const name of ["old", "curve"]) {
+        assert.deepEqual(await visit(["OLD", "OLD"], name), { served: true, resumed: true });
+      }
+      for (const listener of ["OLD", "NEW"]) {
+        const line = `admin topics list -b localhost:${broker.ports[listener]} --tls-ca ${
+          pki.path("ca.crt")
+        } --tls-cert ${pki.path("old.pem")}`;
+        assert.equal((await run(line.split(" "))).err, "");
+      }
+    });
+    await t.step("no session is resumed by its ID, which a client learns before its key is proved", () => {
+      const output = pki.openssl(
+        `s_client -tls1_2 -no_ticket -reconnect -cert old.pem -connect ${broker.address("OLD")}`,
+      );
+      assert.deepEqual(new Set(output.match(/^(New|Reused)/gm)), new Set(["New"]));
+    });
+    await t.step("a client of TLS 1.3 gets in at its second attempt", async () => {
+      assert.deepEqual([(await visit(["NEW"], "old")).served, (await visit(["NEW"], "old")).served], [false, true]);
+      await broker.logged(/version 1 and needs TLS 1.2/);
+    });
+    await t.step("without its key, a client gets neither in nor a ticket", async () => {
+      for (const [name, key] of [["old", "thief"], ["curve", "alice"]]) {
+        for (const listener of ["OLD", "NEW"]) {
+          assert.deepEqual(await visit([listener, listener], name, key, true), { served: false, resumed: false });
+        }
+      }
+      await broker.logged(/does not have the key of certificate CN=curve/);
+    });
+    await t.step(
+      "a client without TLS 1.2 gets in at its second attempt, but not with such a certificate",
+      async () => {
+        const connects = (name: string) =>
+          succeeds(
+            "openssl",
+            "s_client",
+            "-tls1_3",
+            "-cert",
+            pki.path(`${name}.pem`),
+            "-connect",
+            broker.address("OLD"),
+          );
+        assert.deepEqual([connects("alice"), connects("alice")], [false, true]);
+        assert.ok(!(await visit(["OLD", "OLD"], "old", "thief")).served);
+      },
+    );
+    await t.step("without its key, nobody passes as a broker", async () => {
+      pki.openssl("ec -in curve.key -outform DER -out real");
+      // The private number is changed. openssl compares only the public one with the certificate.
+      Deno.writeFileSync(
+        pki.path("forged"),
+        Deno.readFileSync(pki.path("real")).map((byte, at) => at === 20 ? ~byte : byte),
+      );
+      for (const key of ["real", "forged", "forged -tls1_3"]) {
+        const port = freePort();
+        const args = `s_server -www -accept 127.0.0.1:${port} -cert curve.crt -keyform DER -key ${key}`.split(" ");
+        await using _server = new Deno.Command("openssl", { args, cwd: pki.folder, stdout: "null", stderr: "null" })
+          .spawn();
+        await until(() => Deno.connect({ port }).then((one) => (one.close(), true), () => false), "openssl to listen");
+        const connecting = connectToBroker("127.0.0.1", port, [], new AbortController().signal);
+        if (key === "real") (await connecting).socket.close();
+        else await assert.rejects(connecting, /its key was not proved/);
+      }
+    });
+  },
+  "franz-go",
+  "kcat",
+);
+
+securityTest("Old and hardened settings, and the usual certificates", async (pki, t) => {
+  pki.issue("rsa", { key: "rsa:2048" });
+  pki.issue("named", { subject: "/CN=localhost", extensions: ["basicConstraints=CA:FALSE"] });
+  pki.issue("client", { subject: "/CN=localhost", extensions: ["extendedKeyUsage=clientAuth"] });
+  for (const name of ["own", "twin"]) {
+    pki.openssl(
+      `req -x509 -newkey rsa:2048 -nodes -subj /CN=own -addext subjectAltName=DNS:localhost -keyout ${name}.key -out ${name}.crt`,
+    );
+  }
+  pki.write("own.pem", pki.read("own.crt") + pki.read("own.key"));
+  const names = ["rsa", "own", "named", "client"];
+  const https = freePort();
+  const web = freePort();
+  await using broker = await SecuredBroker.start(pki, names.map((name) => `${name.toUpperCase()}:SSL`), {
+    ...Object.fromEntries(
+      names.map((name) => [`listener.name.${name}.ssl.keystore.location`, pki.path(`${name}.pem`)]),
+    ),
+    "listener.name.rsa.ssl.cipher.suites":
+      "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384",
+    "listener.name.named.ssl.enabled.protocols": "TLSv1.2,TLSv1.1,TLSv1",
+    "health.listen": "127.0.0.1:0",
+    "health.ssl.port": `${https}`,
+    "console.listen": `0.0.0.0:${web}`,
+  });
+  const errorOf = async (listener: string, trusted: string, host = "localhost", ...more: string[]) =>
+    (await run([
+      "admin",
+      "topics",
+      "list",
+      "-b",
+      `${host}:${broker.ports[listener]}`,
+      "--tls-ca",
+      pki.path(trusted),
+      ...more,
+    ])).err;
+
+  await t.step("a list of suites selects the version, and the start says what the list cannot steer", async () => {
+    const trust = ["-X", "security.protocol=ssl", "-X", `ssl.ca.location=${pki.path("ca.crt")}`];
+    assert.ok((await kcat(`localhost:${broker.ports.RSA}`, ["-L", "-m", "60", ...trust])).success);
+    await broker.logged(/cannot steer.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
+  });
+  await t.step("the console and the health port follow the settings", async () => {
+    await broker.logged(/broker started/);
+    assert.match(await healthOverTls(pki, https), /kaas_session_valid 1/);
+    for (const port of [https, web]) {
+      const answers = (flags: string) =>
+        succeeds(
+          "sh",
+          "-c",
+          `printf 'PUT / HTTP/1.1\\r\\nHost: localhost\\r\\nConnection: close\\r\\n\\r\\n' | openssl s_client -quiet ${flags} -connect 127.0.0.1:${port} | grep HTTP`,
+        );
+      assert.deepEqual(["-tls1_2", "-tls1_3", "-cipher ECDHE-RSA-CHACHA20-POLY1305"].map(answers), [
+        true,
+        false,
+        false,
+      ]);
+    }
+  });
+  await t.step("commands accept what Java accepts", async () => {
+    assert.deepEqual([
+      await errorOf("OWN", "own.crt"),
+      await errorOf("NAMED", "ca.crt"),
+      await errorOf("RSA", "rsa.crt"),
+    ], ["", "", ""]);
+  });
+  await t.step("without a check of the host, commands trust no public authority", () => {
+    const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");
+    // The runtime adds DENO_CERT to the public authorities.
+    const connects = (trusted: string) =>
+      succeeds(
+        "env",
+        `DENO_CERT=${pki.path("ca.crt")}`,
+        ...kaasCommand().slice(0, -1),
+        ...`admin topics list -b ${broker.address("RSA")} --command-config ${file} --tls-ca ${pki.path(trusted)}`.split(
+          " ",
+        ),
+      );
+    assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
+  });
+  await t.step("--tls without --tls-ca trusts the public authorities, with the shipped permissions", async () => {
+    const [program, ...flags] = kaasCommand().slice(0, -1);
+    const args = [...flags, "topics", "list", "-b", broker.address("RSA"), "--tls"];
+    const asPublic = await new Deno.Command(program, { args, env: { DENO_CERT: pki.path("ca.crt") } }).output();
+    assert.equal(asPublic.code, 0, new TextDecoder().decode(asPublic.stderr));
+    const asPrivate = await new Deno.Command(program, { args }).output();
+    assert.match(new TextDecoder().decode(asPrivate.stderr), /give the certificate of CN=ca with --tls-ca/);
+  });
+  await t.step("commands refuse the rest, and say what to change", async () => {
+    const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");
+    const refusals = [
+      [await errorOf("OWN", "twin.crt"), /not from a trusted authority.*--tls-ca/],
+      [await errorOf("NAMED", "own.crt"), /give the certificate of CN=ca with --tls-ca/],
+      [await errorOf("NAMED", "ca.crt", "127.0.0.1"), /is for localhost; use .*subjectAltName=IP:127.0.0.1/],
+      [await errorOf("CLIENT", "ca.crt"), /is not for servers/],
+      [await errorOf("NAMED", "ca.crt", "localhost", "--command-config", only13), /check .*ssl.enabled.protocols/],
+    ] as const;
+    for (const [error, advice] of refusals) assert.ok(advice.test(error) && !/running/.test(error), error);
+    assert.match(await errorOf("PLAINTEXT", "ca.crt"), /does it use TLS/);
+  });
+}, "kcat");

@@ -1,0 +1,158 @@
+/** Imports a folder that Apache Kafka has written, and compares what a client reads from the two brokers. */
+
+import assert from "node:assert/strict";
+import { readdirSync } from "node:fs";
+import { systemClock } from "../../../lib/base/clock.ts";
+import { findCoordinatorRequest, findCoordinatorResponse } from "../../../lib/protocol/messages/find_coordinator.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
+import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/messages/offset_fetch.ts";
+import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
+import { WireClient } from "../../support/brokers/wire_broker.ts";
+import { kcat } from "../../support/clients/kcat.ts";
+import { RawClient } from "../../support/clients/raw_client.ts";
+import { clientCommand } from "../../support/clients/toolchain.ts";
+import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+
+const settings = {
+  "offsets.topic.num.partitions": "2",
+  "transaction.state.log.num.partitions": "1",
+  "log.cleaner.backoff.ms": "100",
+  "log.cleaner.dedupe.buffer.size": "2000000",
+  "metadata.log.max.record.bytes.between.snapshots": "2000",
+};
+const topics = ["plain", "compacted", "paid", "again", "empty"];
+
+/** Repeats a request while Kafka is still loading a coordinator or ending a transaction. */
+const succeeds = (request: () => Promise<number>) => until(async () => await request() === 0, `${request}`, 60_000);
+
+async function admin({ bootstrap }: BrokerProcess, ...args: string[]) {
+  const { code, out, err } = await run(["admin", ...args, "--bootstrap", bootstrap, "--json"]);
+  assert.equal(code, 0, err);
+  return JSON.parse(out);
+}
+
+async function fill(kafka: BrokerProcess): Promise<void> {
+  using client = await RawClient.connect(kafka.port);
+  const wire = new WireClient(client);
+  const create = async (name: string, configs = {}, partitions = 1) => {
+    await wire.createTopic(name, configs, partitions);
+    for (let partition = 0; partition < partitions; partition++) {
+      await succeeds(async () => (await wire.fetch(name, 0, { partition, version: 13 })).errorCode);
+    }
+  };
+  await create("plain", { "retention.ms": "-1", "message.timestamp.type": "LogAppendTime" }, 2);
+  for (const compression of [0, 1, 2, 3, 4] as const) {
+    const records = [{ value: `a${compression}`, headers: [{ key: "h", value: "v" }] }, { key: "k", value: "b" }];
+    await wire.append("plain", { compression, records }, { partition: compression % 2 });
+  }
+  await wire.deleteRecords("plain", 3);
+  await create("again", { "retention.bytes": "12345" });
+  await wire.append("again", { records: [{ value: "deleted" }] });
+  await wire.deleteTopic("again");
+  for (const name of ["again", "empty", "paid"]) await create(name);
+  await wire.append("again", { records: [{ value: "new" }] });
+
+  await create("compacted", { "cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0" });
+  const startMs = Date.now() - 600_000;
+  for (const [at, key] of [..."abbcbbdbbz"].entries()) {
+    await wire.append("compacted", { timestamp: startMs + at * 2000, records: [{ key, value: String(at) }] });
+  }
+  await until(async () => (await read(kafka, "compacted")).length === 5, "compaction", 90_000);
+
+  for (const keyType of [0, 1]) {
+    const request = { key: "x", keyType, coordinatorKeys: [] };
+    await succeeds(async () =>
+      (await client.call(findCoordinatorRequest, findCoordinatorResponse, 3, request)).errorCode
+    );
+  }
+  const producer = new TransactionalClient(
+    { clock: systemClock, at: () => client, topicIdOf: () => ZERO_UUID },
+    "x",
+    2,
+  );
+  await succeeds(() => producer.init({ timeoutMs: 600_000 }));
+  for (const [at, outcome] of ["committed", "aborted", "open"].entries()) {
+    await succeeds(() => producer.produce("paid", 0, [outcome]));
+    await succeeds(() => producer.commitOffset("payer", "plain", 0, 4 + at));
+    if (outcome !== "open") await succeeds(() => producer.end(outcome === "committed"));
+  }
+  await succeeds(async () => {
+    const { topics } = await client.call(offsetCommitRequest, offsetCommitResponse, 8, {
+      groupId: "reader",
+      memberId: "",
+      topics: [{
+        name: "plain",
+        topicId: ZERO_UUID,
+        partitions: [{ partitionIndex: 0, committedOffset: 5, committedMetadata: "m" }],
+      }],
+    });
+    return topics[0].partitions[0].errorCode;
+  });
+}
+
+/** Returns the committed records of a topic. */
+async function read({ bootstrap }: BrokerProcess, topic: string): Promise<string[]> {
+  const flags = ["-C", "-e", "-q", "-X", "fetch.wait.max.ms=10", "-X", "check.crcs=true", "-f", "%p %o %T %k %h %s\\n"];
+  const { success, stdout, stderr } = await kcat(bootstrap, [...flags, "-t", topic]);
+  assert.ok(success, stderr);
+  return new TextDecoder().decode(stdout).split("\n").filter(Boolean).sort();
+}
+
+async function contentOf(broker: BrokerProcess) {
+  using client = await RawClient.connect(broker.port);
+  const offsets = [];
+  for (const groupId of ["payer", "reader"]) {
+    const fetch = () => client.call(offsetFetchRequest, offsetFetchResponse, 7, { groupId, topics: null, groups: [] });
+    await succeeds(async () => (await fetch()).errorCode);
+    offsets.push((await fetch()).topics);
+  }
+  const described: Record<string, unknown>[] = await admin(broker, "topics", "describe", ...topics);
+  return {
+    offsets,
+    topics: Object.fromEntries(described.map(({ topic, topicId, configs }) => [topic, { topicId, configs }])),
+    records: await Promise.all(topics.map((topic) => read(broker, topic))),
+  };
+}
+
+function listing(folder: string): string[] {
+  return ["", ...readdirSync(folder, { recursive: true })].map((name) => {
+    const { size, mtime } = Deno.statSync(`${folder}/${name}`);
+    return `${name} ${size} ${mtime?.getTime()}`;
+  }).sort();
+}
+
+Deno.test("Kafka's folder is refused as a data folder, and its import reads the same", {
+  ignore: lacksKafka("the import") || clientCommand("kcat") === null,
+}, async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const environment = { JAVA_TOOL_OPTIONS: "-XX:TieredStopAtLevel=1" };
+  const kafka = cleanup.adopt(await startBroker({ apacheKafka: true, settings, environment }), (one) => one.stop());
+  const source = `${kafka.dataFolder}/data`;
+  const dataFolder = `${kafka.dataFolder}/imported`;
+  const importIt = () => run(["admin", "import-kafka", source, "--data", dataFolder]);
+  await fill(kafka);
+  const expected = await contentOf(kafka);
+  assert.deepEqual(expected.records.map(({ length }) => length), [7, 5, 1, 1, 0]);
+  assert.deepEqual(expected.offsets.map(([{ partitions }]) => partitions[0].committedOffset), [4, 5]);
+  assert.match((await importIt()).err, /is running/);
+  await admin(kafka, "configs", "alter", "--all-brokers", "--set", "log.retention.ms=9999999999");
+  for (const { configs } of Object.values<{ configs: Record<string, string> }>(expected.topics)) {
+    configs["retention.ms"] ??= "9999999999";
+  }
+  await kafka.terminate();
+
+  const before = listing(source);
+  assert.ok(before.some((line) => /\d\.checkpoint /.test(line)), "Kafka has written a metadata snapshot");
+  await assert.rejects(startBroker({ dataFolder: source }), /kaas admin import-kafka/);
+  const { code, out, err } = await importIt();
+  assert.equal(code, 0, out + err);
+  assert.match(out, /5 topics and the offsets of 2 groups[^]*paid-0 was aborted/);
+  assert.deepEqual(listing(source), before);
+
+  const kaas = cleanup.adopt(await startBroker({ dataFolder }), (one) => one.stop());
+  assert.deepEqual(await contentOf(kaas), expected);
+  await kcat(kaas.bootstrap, ["-P", "-t", "paid"], new TextEncoder().encode("later\n"));
+  assert.match((await read(kaas, "paid")).join(), /^0 0 .* committed,0 6 [^,]* later$/);
+});

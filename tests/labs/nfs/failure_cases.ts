@@ -1,0 +1,190 @@
+/** What must hold on NFS when a machine, a link or the server fails. */
+
+import assert from "node:assert/strict";
+import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
+import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
+import { askAny, Load } from "../../support/brokers/cluster_load.ts";
+import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
+import { RawClient } from "../../support/clients/raw_client.ts";
+import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { ClientProcess } from "../../support/processes/client_process.ts";
+import { Registrations, registryOwnerIn } from "../../support/schemas/registrations.ts";
+import { Rest } from "../../support/schemas/rest.ts";
+import { deleteTopic } from "./healthy_cases.ts";
+import { MOUNT } from "./lab/lab.ts";
+import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+
+const REPLAY_ATTEMPTS = 3;
+
+/** Resolves when both producers have had further records acknowledged in every partition. */
+type Progress = () => Promise<void>;
+
+/** Runs `fault` beside an idempotent and a transactional Java producer, and then checks every acknowledgement. */
+async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Promise<void>): Promise<void> {
+  const partitions = cluster.brokers.length;
+  const topics = [crypto.randomUUID(), crypto.randomUUID()];
+  for (const topic of topics) {
+    await cluster.createTopic(topic, partitions);
+    await Promise.all(cluster.brokers.map((broker, partition) => cluster.move(topic, partition, broker)));
+  }
+  const client = ClientProcess.start("kafka-clients-4.4", cluster.bootstrap)!;
+  try {
+    const config = {
+      // Only a timeout tells a client that a machine has lost power.
+      "request.timeout.ms": "5000",
+      "socket.connection.setup.timeout.ms": "2000",
+      "socket.connection.setup.timeout.max.ms": "2000",
+      "delivery.timeout.ms": String(PATIENCE_MS),
+      "max.block.ms": String(PATIENCE_MS),
+      "transaction.timeout.ms": String(PATIENCE_MS),
+    };
+    const writers = topics.map((topic, i) =>
+      client.write({ topic, partitions, config, everyMs: 50, idempotent: true, ...i > 0 && { transactionalId: topic } })
+    );
+    const progress = () => goesOn(writers, "progress");
+    await progress();
+    await fault(progress);
+    await progress();
+    const written = await Promise.all(writers.map((writer) => client.stop(writer)));
+    await Promise.all(topics.map((topic, i) => verifyLog(client, topic, written[i].offsets)));
+    for (const topic of topics) await deleteTopic(cluster.brokers[0], topic);
+  } finally {
+    await client.close();
+  }
+}
+
+/** The producers go on while `victim` is away, and the other brokers keep their sessions. */
+export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "cut"): Promise<void> {
+  const others = cluster.brokers.filter((broker) => broker !== victim);
+  const expiries = () => others.map(({ logs }) => logs.split("session expired").length);
+  return underLoad(cluster, async (progress) => {
+    const before = expiries();
+    await victim.guest.turn(fault);
+    await until(async () => (await cluster.metadata()).brokers.length === others.length, "a failover", PATIENCE_MS);
+    await progress();
+    if (fault === "cut") await assertAnswers(victim);
+    await victim.guest.turn(fault === "off" ? "on" : "heal");
+    await cluster.start();
+    assert.deepEqual(expiries(), before);
+  });
+}
+
+/**
+ * The leader of 200 busy partitions loses power, and then a successor that has replayed only some of them. A busy host
+ * can let the replay end first, or make the controller pass over that successor. The case then begins again.
+ */
+export async function survivesLossDuringReplay(cluster: LabCluster): Promise<void> {
+  for (let attempt = 1; !await interruptReplay(cluster, `keyed${attempt}`); attempt++) {
+    assert.ok(attempt < REPLAY_ATTEMPTS, "the successor never lost power during its replay");
+    await cluster.start();
+  }
+}
+
+/** Checks every acknowledgement. Resolves to whether the successor lost power before the replay had ended. */
+async function interruptReplay(cluster: LabCluster, topic: string): Promise<boolean> {
+  const { lab: { server }, brokers } = cluster;
+  const survivor = await cluster.controller();
+  const [leader, successor] = brokers.filter((broker) => broker !== survivor);
+  const count = async (pattern: string) => Number(await server.sh(`ls -d ${DATA}/${pattern} 2>/dev/null | wc -l`));
+  const pointerCount = () => count(`${topic}/*/*-${leader.nodeId}-*.wal`);
+  await cluster.createTopic(topic, 200, {}, leader.nodeId);
+  const load = new KeyedLoad(cluster, topic, 200, 200);
+  await load.progress(5, PATIENCE_MS);
+  await until(async () => await load.send().then(pointerCount) >= 200, "all partitions to use the WAL", PATIENCE_MS);
+
+  // The successor is frozen from within its machine, as soon as it has a segment of the topic open.
+  const freezing = successor.guest.sh(
+    `pid=$(cat /run/kaas.pid); until ls -l /proc/$pid/fd 2>/dev/null | grep -q '/${topic}/.*log$'; do sleep 0.05; done; kill -STOP $pid`,
+  ).then(() => true, () => false);
+  const busy = load.progress(10, 2 * PATIENCE_MS);
+  await load.progress(2, PATIENCE_MS);
+  await leader.guest.turn("off");
+  const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
+  await successor.guest.turn("off");
+  const isInterrupted = isFrozen && await pointerCount() > 0;
+
+  await busy;
+  await load.progress(1, PATIENCE_MS);
+  await load.verify();
+  const isSwept = async () => await count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
+  await until(isSwept, "the dead machine's WAL to be removed", PATIENCE_MS);
+  assert.equal(await count(".wal@kaas/*/.nfs*"), 0);
+  await deleteTopic(survivor, topic);
+  for (const { guest } of [leader, successor]) await guest.turn("on");
+  return isInterrupted;
+}
+
+/** A broker whose link is cut in the middle of its writes. */
+export async function exitsWithoutVolume(cluster: LabCluster): Promise<void> {
+  const victim = await cluster.plainBroker();
+  await cluster.createTopic("last", 1, {}, victim.nodeId);
+  const load = new Load(cluster, "last", 0);
+  await load.progress(20);
+  await victim.guest.turn("cut");
+  const stopping = victim.stop("TERM");
+  // Linux keeps the remains of any process with open NFS files until the server answers, even after SIGKILL.
+  const hasExited = async () => await victim.guest.sh("ls /proc/$(cat /run/kaas.pid)/fd || true") === "";
+  await until(hasExited, "the broker's exit", PATIENCE_MS);
+  await assert.rejects(Deno.connect({ hostname: victim.host, port: victim.port }), Deno.errors.ConnectionRefused);
+  await load.progress(5, PATIENCE_MS);
+  await victim.guest.turn("heal");
+  assert.equal(await stopping, 1);
+  await load.verify();
+}
+
+export function survivesServerReboots(cluster: LabCluster): Promise<void> {
+  return underLoad(cluster, async (progress) => {
+    for (let round = 0; round < 2; round++) {
+      await cluster.lab.server.turn("off");
+      await cluster.lab.server.turn("on");
+      await progress();
+    }
+  });
+}
+
+/** Another program fills the export. Reads and deletions go on, and writing resumes when there is room. */
+export async function survivesFullExport(cluster: LabCluster): Promise<void> {
+  const { lab: { server }, brokers } = cluster;
+  for (const topic of ["kept", "dropped"]) await cluster.createTopic(topic, 1);
+  await cluster.produce("kept", 0);
+  await underLoad(cluster, async () => {
+    await server.sh(`cat /dev/zero >${MOUNT}/filler || sync`);
+    await until(() => brokers.every(({ logs }) => logs.includes("data folder is full")), "a full folder", PATIENCE_MS);
+    assert.deepEqual((await cluster.readAll("kept", 0))[0], [0, "x"]);
+    await deleteTopic(brokers[0], "dropped");
+    await server.sh(`rm ${MOUNT}/filler`);
+  });
+}
+
+/** Asserts that a broker without its volume answers what needs no volume. */
+async function assertAnswers(broker: LabBroker): Promise<void> {
+  const software = { clientSoftwareName: "test", clientSoftwareVersion: "1" };
+  assert.equal((await askAny([broker], apiVersionsRequest, apiVersionsResponse, 3, software)).errorCode, 0);
+  const ask = (path: string) =>
+    fetch(`http://${broker.host}:${HEALTH_PORT}${path}`, { signal: AbortSignal.timeout(PATIENCE_MS) });
+  assert.equal((await ask("/livez")).status, 200);
+  await until(async () => /volume does not respond/.test(await (await ask("/healthz")).text()), "a reason");
+  // Some clients give up if their first request is not answered. A client that asks again is sent away.
+  const request = { topics: [], allowAutoTopicCreation: false, includeTopicAuthorizedOperations: false };
+  await askAny([broker], metadataRequest, metadataResponse, 12, request);
+  using client = await RawClient.connect(broker.port, { hostname: broker.host });
+  const askMetadata = () => client.call(metadataRequest, metadataResponse, 12, request);
+  await assert.rejects(askMetadata().then(askMetadata));
+}
+
+/** All machines register schemas at once, while the registry's owner loses power. */
+export async function keepsSchemaIds(cluster: LabCluster): Promise<void> {
+  const registryOf = ({ host }: LabBroker) => Rest.at(`http://${host}:8081`);
+  const all = cluster.brokers.map(registryOf);
+  const registrations = new Registrations();
+  await registrations.add(all, 3);
+  const owner =
+    cluster.brokers[registryOwnerIn(await cluster.lab.server.sh(`cat ${DATA}/__cluster/assignment.json`)) - 1];
+  const survivors = cluster.brokers.filter((broker) => broker !== owner).map(registryOf);
+  await Promise.all([registrations.add(survivors, 10), owner.guest.turn("off")]);
+  await registrations.add(survivors, 1);
+  await owner.guest.turn("on");
+  await cluster.start();
+  await registrations.verify(all);
+}

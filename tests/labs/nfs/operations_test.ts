@@ -1,0 +1,23 @@
+/** Backups, memory limits and failures of the NFS server. Each needs a lab with settings of its own. */
+
+import { survivesFullExport, survivesServerReboots } from "./failure_cases.ts";
+import { backupsRestore, fitsCgroup } from "./healthy_cases.ts";
+import { STORE, switchesSitesAndBack } from "./standby_case.ts";
+import { labTest } from "./suite.ts";
+
+labTest("Backups on NFS", {}, {
+  "a standby follows a load, and a planned switch there and back loses nothing": switchesSitesAndBack,
+  "a backup reads what others lead, damage is healed, and a lost folder is restored": backupsRestore,
+}, {
+  "backup.url": STORE,
+  "backup.interval.ms": "1000",
+  "backup.base.interval.ms": "10000",
+  "remote.log.manager.task.interval.ms": "2000",
+});
+labTest("cgroup v2", { clients: 1 }, { "a broker fits its memory limit, or refuses it": fitsCgroup }, {
+  "broker.session.timeout.ms": "60000",
+});
+labTest("An NFS server in trouble", { disk: "256M", leaseSeconds: 20 }, {
+  "the server loses power twice": survivesServerReboots,
+  "the export fills up": survivesFullExport,
+});

@@ -1,0 +1,161 @@
+/** Kubernetes with real nodes, and kaas on it; see README.md. */
+
+import { runtimeFlags } from "../../../../deploy/build/bundle.ts";
+import { until } from "../../../support/processes/broker_process.ts";
+import { succeeds } from "../../../support/processes/programs.ts";
+import { outputOf } from "../../nfs/lab/lab.ts";
+
+const script = new URL("kube-lab", import.meta.url).pathname;
+
+/** How long to wait for what must happen. The lab shares the cores with other tests. */
+export const PATIENCE_MS = 600_000;
+export const BOOTSTRAP = "kaas-bootstrap.kaas.svc:9092";
+/** Cordoned and never made to fail, so that clients outlive all faults. */
+export const CLIENT_NODE = "n4";
+
+export function canRunLab(): boolean {
+  const hasTools = succeeds(
+    "sh",
+    "-c",
+    "command -v apt-get && command -v micromamba && grep :memory: /proc/self/cgroup",
+  );
+  const canRun = Deno.uid() === 0 && hasTools;
+  if (!canRun) console.error("tests: IGNORED: Kubernetes nodes need root on Debian, cgroup v1 and micromamba");
+  return canRun;
+}
+
+/** Three nodes for pods, and CoreDNS with a cache of 30 s. Taken down on disposal, or when this process dies. */
+export class KubeLab implements AsyncDisposable {
+  readonly #name = crypto.randomUUID().slice(0, 6);
+  /** The test runner's signals must not reach the lab's processes. */
+  readonly #command = ["env", `KUBE_LAB=${this.#name}`, "KAAS_TEST_JOB=", script];
+  readonly #reaper = new Deno.Command("setsid", {
+    args: ["sh", "-c", 'cat; "$@" down', "-", ...this.#command],
+    env: { KAAS_TEST_JOB: "" },
+    stdin: "piped",
+  }).spawn();
+  readonly folder = `/var/tmp/kube-${this.#name}`;
+  /** Prefixes of commands: for clients inside the Kubernetes network, and for those that reach only the nodes. */
+  readonly inside = this.on(CLIENT_NODE);
+  readonly outside = [...this.#command, "exec"];
+
+  async up(): Promise<void> {
+    await this.run("up", "4");
+    await this.kubectl("cordon", CLIENT_NODE);
+    const corefile = `${this.folder}/Corefile`;
+    Deno.writeTextFileSync(corefile, Deno.readTextFileSync(corefile).replace("reload", "cache 30\nreload"));
+  }
+
+  /** Returns the prefix of a command that runs on a node. */
+  on(node: string): string[] {
+    return [...this.#command, "run", node];
+  }
+
+  /** Runs a command of `kube-lab`, and returns its output. @throws if it fails */
+  run(...args: string[]): Promise<string> {
+    return output(...this.#command, ...args);
+  }
+
+  kubectl(...args: string[]): Promise<string> {
+    return this.run("exec", "kubectl", "--namespace=kaas", ...args);
+  }
+
+  /** Runs `kaas` in the container of a broker. */
+  kaas(command: string, broker = 0): Promise<string> {
+    return this.kubectl("exec", `kaas-broker-${broker}`, "--container=broker", "--", "kaas", ...command.split(" "));
+  }
+
+  /** Loads an image without a shell, with this Deno and the bundle of a checkout. `deno compile` would need a download. */
+  async loadImage(tag: string, checkout = "."): Promise<void> {
+    const work = await Deno.makeTempDir({ dir: this.folder });
+    const bundling = `import { bundle } from "./deploy/build/bundle.ts"; await bundle("${work}/dist")`;
+    await output("env", "-C", checkout, Deno.execPath(), "eval", bundling);
+    const words = ["deno", "run", ...runtimeFlags, "/usr/local/bin/dist/main.js"].map((word) => `"${word}"`);
+    const launcher = new URL("launcher.c", import.meta.url).pathname;
+    await output("cc", `-DCOMMAND=${words}`, "-o", `${work}/kaas`, launcher);
+    await this.run("image", `kaas:${tag}`, `${work}/kaas`, Deno.execPath(), `${work}/dist`);
+  }
+
+  /** Installs or upgrades the chart, and waits for three brokers. */
+  async install(values: { broker?: object; [name: string]: unknown }, checkout = "."): Promise<void> {
+    const path = `${this.folder}/values.json`;
+    const resources = { requests: { cpu: "100m" } };
+    Deno.writeTextFileSync(
+      path,
+      JSON.stringify({ image: { tag: "new" }, ...values, broker: { checkVolume: false, resources, ...values.broker } }),
+    );
+    const chart = `${checkout}/deploy/helm/kaas`;
+    await this.run(
+      "exec",
+      "helm",
+      "upgrade",
+      "--install",
+      "kaas",
+      chart,
+      "--namespace=kaas",
+      "--create-namespace",
+      "--force-conflicts",
+      "-f",
+      path,
+    );
+    await this.kubectl("wait", "--for=create", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
+    await this.#rolledOut();
+  }
+
+  /** Deletes the namespace, and empties the volume of the brokers. */
+  async uninstall(): Promise<void> {
+    const volume = await this.kubectl("get", "pvc/kaas-data", "--output=jsonpath={.spec.volumeName}");
+    await this.kubectl("delete", "namespace/kaas", `persistentvolume/${volume}`);
+    await Deno.remove(`${this.folder}/volumes/${volume}`, { recursive: true });
+  }
+
+  async restartBrokers(): Promise<void> {
+    await this.kubectl("rollout", "restart", "statefulset/kaas-broker");
+    await this.#rolledOut();
+  }
+
+  nodeOf(broker: number): Promise<string> {
+    return this.kubectl("get", `pod/kaas-broker-${broker}`, "--output=jsonpath={.spec.nodeName}");
+  }
+
+  /** Waits until brokers 0, 1 and 2 lead so many partitions of a topic, by the assignment on the volume. */
+  async untilLed(topic: string, counts: readonly number[]): Promise<void> {
+    const volume = await this.kubectl("get", "pvc/kaas-data", "--output=jsonpath={.spec.volumeName}");
+    const isSo = () => {
+      const text = Deno.readTextFileSync(`${this.folder}/volumes/${volume}/__cluster/assignment.json`);
+      const entries: { topic: string; broker: string }[] = JSON.parse(text).partitions;
+      return counts.every((count, id) =>
+        entries.filter((one) => one.topic === topic && one.broker === `kaas-${id}`).length === count
+      );
+    };
+    await until(isSo, `${topic} to be led ${counts.join("/")}`, PATIENCE_MS);
+  }
+
+  /** Returns what tells why a test has failed. */
+  async describe(): Promise<string> {
+    const logs = [
+      "logs",
+      "--selector=kaas.dev/cluster",
+      "--all-containers",
+      "--prefix",
+      "--tail=40",
+      "--ignore-errors",
+    ];
+    const commands = [["get", "pods", "--output=wide"], ["events", "--types=Warning"], logs];
+    return (await Array.fromAsync(commands, (args) => this.kubectl(...args).catch(String))).join("\n");
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#reaper.stdin.close();
+    await this.#reaper.status;
+  }
+
+  async #rolledOut(): Promise<void> {
+    await this.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
+  }
+}
+
+/** Runs a program, and returns its output. @throws if it fails */
+export function output(...[program, ...args]: string[]): Promise<string> {
+  return outputOf(new Deno.Command(program, { args, stdin: "null", stdout: "piped", stderr: "piped" }).spawn());
+}

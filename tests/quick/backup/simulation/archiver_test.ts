@@ -1,0 +1,155 @@
+/** Increments where stores, brokers and partitions are in trouble. */
+
+import assert from "node:assert/strict";
+import { OBJECT_BYTES } from "../../../../lib/backup/repository/object_writer.ts";
+import { backupKey } from "../../../../lib/backup/repository/repository.ts";
+import { finishesWithin } from "../../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { Backups } from "../../../../lib/broker/backup/backups.ts";
+import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
+import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { ownedJournals } from "../../../../lib/broker/backup/snapshots/members.ts";
+import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { EMPTY_INCREMENT_REPLY } from "../../../../lib/protocol/messages/snapshots.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { Journal } from "../../../../lib/storage/journal/journal.ts";
+import { StoreError } from "../../../../lib/storage/remote/object_store.ts";
+import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { BackupWorld } from "./backup_world.ts";
+
+/** Returns a world with a backup of two records, and an increment. */
+async function archivedWorld() {
+  const clock = new SimulatedClock();
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), clock });
+  const world = await BackupWorld.open(disk, clock, 1);
+  await world.append();
+  const { id } = await world.backUp();
+  await world.archive();
+  return { world, clock, disk, backup: await world.stores.backup(world.keeper.state!.url!, backupKey(id)) };
+}
+
+Deno.test("An increment keeps journal entries that fill several batches", async () => {
+  const { world, disk, backup } = await archivedWorld();
+  const path = "__cluster/transactions/0";
+  const journal = new Map(ownedJournals(world.context)).get(path)!;
+  const entry = (key: number) => ({ key: Uint8Array.of(key), value: new Uint8Array(200_000) });
+  await journal.append([1, 2, 3, 4].map(entry));
+  await journal.append([entry(5)]);
+  const { number: last } = await world.archiver.archive();
+  await disk.makeFolder("copy/__cluster/transactions");
+  await world.stores.replay(backup, { last, topics: [], root: "copy", tailsFolder: "copy" });
+  const copy = await Journal.open({ disk, folder: `copy/${path}`, epoch: 2 });
+  assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
+});
+
+Deno.test("A backup brings a partition back into the chain, also while increments go on", async () => {
+  const { world } = await archivedWorld();
+  const log = await world.log();
+  await world.append();
+  log.read = () => ({ kind: "refused", errorCode: ErrorCode.KAFKA_STORAGE_ERROR });
+  await world.archive();
+  assert.deepEqual(Object.values(world.archiver.gaps), ["unreadable"]);
+  Reflect.deleteProperty(log, "read");
+  await getOrCreateTopic(world.broker, "other");
+  await world.backUp();
+  const end = await world.append();
+  await world.archive();
+  assert.deepEqual(world.archiver.gaps, {});
+  await world.assertRestores(0, end);
+});
+
+Deno.test("A cluster keeps its repository if a long outage of the store begins with a lost answer", async () => {
+  const { world, world: { stores, archiver, keeper }, backup: { url } } = await archivedWorld();
+  const append = stores.append.bind(stores);
+  const fail = () => Promise.reject(new StoreError("unavailable", url));
+  await world.append();
+  stores.append = (...args) => append(...args).then(stores.append = fail);
+  for (let attempts = 0; attempts < 100; attempts++) await assert.rejects(archiver.archive(), StoreError);
+  stores.append = append;
+  await keeper.checkOwnership();
+  assert.equal(keeper.state!.url, url);
+  const end = await world.append();
+  await world.archive();
+  await world.assertRestores(0, end);
+});
+
+Deno.test("A partition that is hung only at the moment of the cut keeps its records", async () => {
+  const { world } = await archivedWorld();
+  const end = await world.append();
+  let looks = 0;
+  Object.defineProperty(world.broker.partitions.get("t", 0), "isHung", { get: () => looks++ === 0 });
+  await world.archive();
+  await world.assertRestores(0, end);
+});
+
+Deno.test("Increments go on at once after a change of controller that has failed the first load", async () => {
+  const { world, world: { context, broker: { clusterId, snapshots, recovery, links } }, disk } = await archivedWorld();
+  const cluster = Object.defineProperty(context.cluster, "controllerId", { value: 0, writable: true });
+  const backups = new Backups({ ...context, clusterId, snapshots, recovery, incrementLinks: links });
+  for (const controllerId of [1, 0]) {
+    Object.assign(cluster, { controllerId: 0 });
+    backups.tick();
+    Object.assign(cluster, { controllerId });
+    await disk.settle();
+  }
+  const end = await world.append();
+  await backups.drain().catch(() => backups.drain());
+  await world.assertRestores(0, end);
+});
+
+Deno.test("An increment has the time at which the other brokers have cut, also if the controller is paused", async () => {
+  const { world, clock, disk, backup } = await archivedWorld();
+  Object.assign(world.context.cluster, { nodeIds: () => [0, 1], isListed: () => true });
+  const call = () => Promise.resolve({ ...EMPTY_INCREMENT_REPLY, monotonicMs: clock.monotonicMs() });
+  Object.assign(world.broker.links, { call });
+  await world.append();
+  const startMs = clock.wallMs();
+  const archiving = world.archiver.archive();
+  await disk.settle();
+  clock.advance(3000);
+  await archiving;
+  assert.equal((await world.stores.point(backup, {})).takenMs - startMs, 50);
+});
+
+Deno.test("While backup.url is being changed, no increment names a part in another store", async () => {
+  const { world, world: { context, keeper }, disk } = await archivedWorld();
+  await disk.makeFolder(`other/${keeper.state!.name}`);
+  const member = new IncrementMember({ ...context, config: BrokerConfig.of({ "backup.url": "file:///other" }) });
+  const archiver = new Archiver(context, {
+    member,
+    links: context.links,
+    isKeeper: () => true,
+    state: () => keeper.state!,
+  });
+  const end = await world.append();
+  await archiver.archive().catch(() => archiver.archive());
+  const log = await world.log();
+  log.append(buildBatch({ records: [{ value: new Uint8Array(OBJECT_BYTES) }] }), 0);
+  await log.sync();
+  await assert.rejects(archiver.archive(), /backup.url differs/);
+  await world.assertRestores(0, end);
+});
+
+Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
+  const { world: { context, context: { changes: { cutGate } } }, clock, disk } = await archivedWorld();
+  const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
+  let opening!: Promise<Journal>;
+  const shards = new OwnedShards({ ...context, cutGate, folderOf: () => "shard" }, {
+    absent,
+    shardOf: () => 0,
+    create(options) {
+      opening = Journal.open(options);
+      return { ...absent, stop: async () => await (await opening).close() };
+    },
+  });
+  shards.lead(0, 1);
+  cutGate.close();
+  const appending = (await opening).append([{ key: Uint8Array.of(1), value: null }]);
+  const outcomes = [appending, shards.resign(0)].map((work) => finishesWithin(clock, 5000, work));
+  for (let seconds = 0; seconds < 5; seconds++) await disk.settle().then(() => clock.advance(1000));
+  assert.deepEqual(await Promise.all(outcomes), [false, true]);
+});

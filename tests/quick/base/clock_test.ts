@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { atNextTick, nextTurn, onTicks, until } from "../../../lib/base/clock.ts";
+import { Unhandled } from "../../support/processes/unhandled.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
+
+Deno.test("Polls that were started at different times run at the same moments", () => {
+  const clock = new SimulatedClock();
+  const fast: number[] = [];
+  const slow: number[] = [];
+  clock.advance(30);
+  onTicks(clock, 250, () => fast.push(clock.monotonicMs()));
+  clock.advance(111);
+  onTicks(clock, 500, () => slow.push(clock.monotonicMs()));
+  clock.advance(900);
+  assert.deepEqual([fast, slow], [[250, 500, 750, 1000], [500, 1000]]);
+});
+
+Deno.test("A timer that fires just before its beat does not run again for that beat", () => {
+  const clock = new SimulatedClock();
+  clock.advance(249.5);
+  const fired: number[] = [];
+  atNextTick(clock, 250, () => fired.push(clock.monotonicMs()));
+  clock.advance(1000);
+  assert.deepEqual(fired, [500.5]);
+});
+
+Deno.test("Waits for the same beat share a timer, which ends with the last of them", () => {
+  const clock = new SimulatedClock();
+  const schedule = clock.schedule.bind(clock);
+  let timers = 0;
+  clock.schedule = (ms, fire) => {
+    const timer = schedule(ms, fire);
+    timers++;
+    return { cancel: () => (timers--, timer.cancel()) };
+  };
+  const fired: string[] = [];
+  const cancelled = atNextTick(clock, 500, () => fired.push("cancelled"));
+  clock.advance(300);
+  atNextTick(clock, 250, () => fired.push("kept"));
+  cancelled.cancel();
+  atNextTick(clock, 1000, () => fired.push("alone")).cancel();
+  assert.equal(timers, 1);
+  clock.advance(1000);
+  assert.deepEqual(fired, ["kept"]);
+});
+
+Deno.test("A poll that throws is reported, and ends neither itself nor the others of its beat", () => {
+  using unhandled = new Unhandled();
+  const clock = new SimulatedClock();
+  let runs = 0;
+  onTicks(clock, 250, () => assert.fail());
+  onTicks(clock, 250, () => runs++);
+  clock.advance(1000);
+  assert.deepEqual([unhandled.errors.length, runs], [4, 4]);
+});
+
+Deno.test("A poll that began before the deadline is not the last, however long the process pauses", async () => {
+  const clock = new SimulatedClock();
+  let polls = 0;
+  const pausing = () => {
+    clock.advance(2000);
+    polls++;
+    return false;
+  };
+  const waiting = until(clock, pausing, { intervalMs: 10, timeoutMs: 100 });
+  await nextTurn();
+  clock.advance(0);
+  assert.deepEqual([await waiting, polls], [false, 2]);
+});

@@ -1,0 +1,54 @@
+import assert from "node:assert/strict";
+import { AwaitedRetries, originOf } from "../../../../lib/broker/partitions/awaited_retries.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import type { ProducerEntry } from "../../../../lib/storage/side_files/producer_state.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+
+const destination = { topic: "t", index: 0 };
+const strange = { producer: () => undefined };
+
+function batch(baseSequence: number, { producerId = 7, producerEpoch = 0 } = {}): Uint8Array {
+  return buildBatch({ producerId, producerEpoch, baseSequence, records: [{ value: "v" }] });
+}
+
+Deno.test("What follows a refused batch waits until that one has come back", () => {
+  const awaitedRetries = new AwaitedRetries(new SimulatedClock());
+  for (const sequence of [3, 4]) awaitedRetries.record(destination, originOf(batch(sequence)));
+  assert.ok(awaitedRetries.mustWait(destination, batch(4), strange));
+  assert.ok(awaitedRetries.mustWait(destination, batch(5), strange));
+  assert.ok(!awaitedRetries.mustWait(destination, batch(5, { producerId: 8 }), strange), "another producer");
+  assert.ok(!awaitedRetries.mustWait({ ...destination, index: 1 }, batch(5), strange), "another partition");
+  assert.ok(!awaitedRetries.mustWait(destination, batch(3), strange));
+  assert.ok(!awaitedRetries.mustWait(destination, batch(4), strange));
+});
+
+Deno.test("Nobody waits for what will not come: from an older epoch, given up, or known to the log", () => {
+  const clock = new SimulatedClock();
+  const awaitedRetries = new AwaitedRetries(clock);
+  awaitedRetries.record(destination, originOf(batch(0)));
+  assert.ok(!awaitedRetries.mustWait(destination, batch(1, { producerEpoch: 1 }), strange));
+  awaitedRetries.record(destination, originOf(batch(0)));
+  clock.advance(120_000);
+  assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
+  awaitedRetries.record(destination, originOf(batch(0)));
+  assert.ok(!awaitedRetries.mustWait(destination, batch(1), { producer: () => ({}) as ProducerEntry }));
+});
+
+Deno.test("Batches without a producer, and what is no batch, are not remembered", () => {
+  const awaitedRetries = new AwaitedRetries(new SimulatedClock());
+  for (const bytes of [null, new Uint8Array(3), new Uint8Array(200), buildBatch({ records: [{ value: "v" }] })]) {
+    awaitedRetries.record(destination, originOf(bytes));
+  }
+  assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
+});
+
+Deno.test("A batch never waits for a later one, in whatever order they were refused", () => {
+  for (const [earlier, later] of [[3, 4], [2 ** 31 - 1, 0]]) {
+    const awaitedRetries = new AwaitedRetries(new SimulatedClock());
+    awaitedRetries.record(destination, originOf(batch(later)));
+    assert.ok(!awaitedRetries.mustWait(destination, batch(earlier), strange));
+    for (const sequence of [later, earlier]) awaitedRetries.record(destination, originOf(batch(sequence)));
+    assert.ok(awaitedRetries.mustWait(destination, batch(later), strange));
+    assert.ok(!awaitedRetries.mustWait(destination, batch(earlier), strange));
+  }
+});

@@ -1,0 +1,510 @@
+import assert from "node:assert/strict";
+import { findDamage } from "../../../../lib/admin/repair.ts";
+import { systemRandom } from "../../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
+import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
+import { DataFolders, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { closedSize } from "../../../../lib/storage/unopened_log.ts";
+import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
+import { exists } from "../../../../lib/volume/disk/exists.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { steadyClock } from "../../../support/brokers/steady_clock.ts";
+import { until } from "../../../support/processes/broker_process.ts";
+import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
+import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
+
+const ID = "00000000-0000-4000-8000-000000000001";
+
+/** One broker's partitions and moves, on the named data folders. */
+async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
+  const disk = new HookedDisk(volume);
+  const base = { disk, clock: steadyClock, logger: silentLogger };
+  const paths = names.map((name) => `${root}/${name}`);
+  const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
+  const config = BrokerConfig.of({ "log.dirs": paths });
+  const resumed: string[] = [];
+  const doubt = { isPending: false };
+  const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
+  const space = {
+    roomBytes: Infinity,
+    admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
+  };
+  const hung = new Set<string>();
+  const guardedDisk = { spaceAt: () => space, isHung: (directory: string) => hung.has(directory) };
+  const partitions = new Partitions({
+    ...base,
+    folders,
+    guardedDisk: { ...guardedDisk, spaceAt: () => undefined as never },
+    logConfigOf: () => defaultLogConfig,
+  });
+  const moves = new FolderMoves({
+    ...base,
+    guardedDisk,
+    config,
+    folders,
+    partitions,
+    session,
+    isPresent: () => Promise.resolve(true),
+    onResumed: (topic, index) => void resumed.push(`${topic}/${index}`),
+  });
+  return {
+    root,
+    disk,
+    partitions,
+    moves,
+    resumed,
+    folders,
+    config,
+    doubt,
+    space,
+    hung,
+    leadershipOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).directory,
+    /** Leads partition 0. */
+    lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
+    /** Moves partition 0, and returns it as it is led afterwards. */
+    async moveTo(folder: string): Promise<Partition> {
+      const before = resumed.length;
+      assert.equal(await moves.request("t", 0, `${root}/${folder}`), ErrorCode.NONE);
+      await until(() => resumed.length > before, "the move");
+      return partitions.get("t", 0)!;
+    },
+    /** Asks for a move of partition 0, and waits until it has ended in any way. */
+    async tryMove(folder: string): Promise<void> {
+      await moves.request("t", 0, `${root}/${folder}`);
+      await until(() => [...moves.to(`${root}/${folder}`)].length === 0, "the end of the move");
+    },
+    async [Symbol.asyncDispose]() {
+      await moves.stop();
+      await partitions.relinquishAll();
+    },
+  };
+}
+
+type Broker = Awaited<ReturnType<typeof brokerOn>>;
+
+/**
+ * Runs a test with three brokers. `remote` is on another machine, which caches whatever a network volume may. `early`
+ * has started before the second data folder was added.
+ */
+async function world(test: (broker: Broker, remote: Broker, early: Broker) => Promise<void>): Promise<void> {
+  const root = await Deno.makeTempDir();
+  await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
+  await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
+  try {
+    await using early = await brokerOn(root, realDisk, ["base"]);
+    await using broker = await brokerOn(root, realDisk);
+    await using remote = await brokerOn(root, new CachingDisk(realDisk, steadyClock, Infinity, "all"));
+    await test(broker, remote, early);
+  } finally {
+    await Deno.remove(root, { recursive: true });
+  }
+}
+
+async function logOf(partition: Partition): Promise<PartitionLog> {
+  await partition.opened();
+  return partition.openLog!;
+}
+
+async function appendTo(partition: Partition, value: string | Uint8Array = "x"): Promise<void> {
+  const log = await logOf(partition);
+  const outcome = log.append(buildBatch({ timestamp: 1, records: [{ value }] }), 1);
+  assert.ok(outcome.kind === "appended");
+  await log.durable(outcome.ticket);
+}
+
+Deno.test("A partition that is led moves, is led on under its epoch at its new place, and says so", async () => {
+  await world(async ({ root, moves, leadershipOf, lead, moveTo }) => {
+    const before = lead(4);
+    await appendTo(before);
+    const after = await moveTo("other/");
+    assert.equal(await leadershipOf(0), `${root}/other/${ID}/0`, "with or without a slash at the end");
+    assert.deepEqual([after === before, after.leaderEpoch], [false, 4]);
+    assert.equal((await logOf(after)).logEndOffset, 1);
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE, "it is there already");
+    assert.deepEqual([...moves.to(`${root}/other`)], []);
+  });
+});
+
+for (const [late, epoch] of [["bytes", 1], ["segments", 2]] as const) {
+  Deno.test(`A new leader moves the ${late} that its machine's cache does not show yet`, async () => {
+    await world(async ({ root, partitions, lead }, remote) => {
+      let partition = lead(1);
+      await appendTo(partition);
+      await closedSize(remote.disk, `${root}/base/t/0`);
+      if (epoch > 1) {
+        await partitions.relinquishAll();
+        partition = lead(epoch);
+      }
+      await appendTo(partition);
+      await partitions.relinquishAll();
+      remote.lead(3);
+      assert.equal((await logOf(await remote.moveTo("other"))).logEndOffset, 2);
+    });
+  });
+}
+
+for (const use of ["opens", "moves"]) {
+  Deno.test(`A new leader that ${use} a partition finds it, though its machine remembers no location record`, async () => {
+    await world(async ({ partitions, lead, moveTo }, remote) => {
+      await appendTo(lead(1));
+      await remote.leadershipOf(0);
+      await moveTo("other");
+      await partitions.relinquishAll();
+      const partition = remote.lead(2);
+      await partition.located();
+      if (use === "moves") await remote.tryMove("other");
+      assert.equal((await logOf(remote.partitions.get("t", 0)!)).logEndOffset, 1);
+    });
+  });
+}
+
+Deno.test("A broker that lacks a data folder starts no second log for a partition in it", async () => {
+  await world(async ({ root, partitions, lead, moveTo }, _, early) => {
+    await appendTo(lead(1));
+    await moveTo("other");
+    await partitions.relinquishAll();
+    const partition = early.lead(2);
+    await partition.opened();
+    assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
+    assert.deepEqual(
+      (await realDisk.list(`${root}/base/t/0`)).map(({ name }) => name).filter((name) => name[0] !== "."),
+      [],
+    );
+
+    lead(3);
+    await moveTo("base");
+    await partitions.relinquishAll();
+    assert.equal((await logOf(early.lead(4))).logEndOffset, 1, "it serves one that has come back");
+  });
+});
+
+Deno.test("A broker that lacks a data folder does not take a leftover for a partition with a damaged record", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
+    await appendTo(lead(1));
+    disk.hook = failing("remove", /base.*\.log$/);
+    await appendTo(await moveTo("other"));
+    await partitions.relinquishAll();
+    await Deno.writeTextFile(`${root}/base/t/0/${LOCATION}`, "");
+    assert.equal(await logOf(early.lead(2)), null);
+  });
+});
+
+Deno.test("An old copy that cannot be fenced stays until the next move", async () => {
+  await world(async ({ root, disk, lead, moveTo }) => {
+    await appendTo(lead(1));
+    await moveTo("other");
+    disk.hook = failing("makeFolder", /other/, "no-space");
+    await appendTo(await moveTo("base"));
+    assert.ok(await exists(disk, `${root}/other/${ID}/0/${segmentStem(1, 0)}.log`));
+    disk.hook = () => {};
+    assert.equal((await logOf(await moveTo("other"))).logEndOffset, 2);
+  });
+});
+
+Deno.test("The copy that a failed move leaves is removed with its topic", async () => {
+  await world(async ({ root, disk, folders, lead, moveTo }) => {
+    await appendTo(lead(1));
+    disk.hook = failing("rename", /location/);
+    await moveTo("other");
+    await folders.removeTopic([`${root}/base/t/0`], ID);
+    assert.equal(await exists(disk, `${root}/other/${ID}`), false);
+  });
+});
+
+Deno.test("A broker that lacks a data folder does not forget a deleted topic's files in it", async () => {
+  await world(async ({ root, lead, moveTo }, _, early) => {
+    lead(1);
+    await moveTo("other");
+    await assert.rejects(early.folders.removeTopic([`${root}/base/t/0`], ID), { kind: "not-found" });
+  });
+});
+
+/** Returns a hook that runs `meanwhile` before the first matching operation. */
+function once(operation: string, match: RegExp, meanwhile: () => Promise<unknown>): HookedDisk["hook"] {
+  let isDone = false;
+  return async (found, path) => {
+    if (isDone || found !== operation || !match.test(path)) return;
+    isDone = true;
+    await meanwhile();
+  };
+}
+
+Deno.test("A move ends when its partition's epoch is released, and leaves the next leader's records alone", async () => {
+  await world(async ({ root, disk, lead, tryMove, resumed, leadershipOf }, remote) => {
+    const partition = lead(1);
+    await appendTo(partition);
+    disk.hook = once("syncFolder", /other\/.*\/0$/, () => {
+      partition.isReleased = true;
+      return appendTo(remote.lead(2));
+    });
+    await tryMove("other");
+    assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
+    assert.equal((await logOf(remote.lead(3))).logEndOffset, 2);
+  });
+});
+
+Deno.test("A move goes on if the session is in doubt for a moment", async () => {
+  await world(async ({ root, disk, doubt, lead, moveTo, leadershipOf }) => {
+    await appendTo(lead(1));
+    disk.hook = once("syncFolder", /other\/.*\/0$/, () => Promise.resolve(doubt.isPending = true));
+    assert.equal((await logOf(await moveTo("other"))).logEndOffset, 1);
+    assert.equal(await leadershipOf(0), `${root}/other/${ID}/0`);
+  });
+});
+
+Deno.test("A slow move to the home folder does not write into the next topic of that name", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
+    const home = `${root}/base/t/0`;
+    await appendTo(lead(0));
+    await logOf(await moveTo("other"));
+    const segment = `${home}/${segmentStem(0, 0)}.log`;
+    disk.hook = once("stat", /0{20}\.log$/, async () => {
+      await partitions.abandonTopic("t");
+      await Deno.remove(home, { recursive: true });
+      await Deno.mkdir(home);
+      await Deno.writeTextFile(segment, "new");
+    });
+    await tryMove("base");
+    assert.equal(await Deno.readTextFile(segment), "new");
+  });
+});
+
+Deno.test("A move copies a file that changes while the partition is closed", async () => {
+  await world(async ({ root, disk, lead, moveTo }) => {
+    const partition = lead(1);
+    const [first, second] = ["a", "b"].map((name) => `${root}/base/t/0/${name}`);
+    for (const path of [first, second]) await Deno.writeTextFile(path, "one");
+    const merge = once("stat", /\/b$/, async () => {
+      await Deno.writeTextFile(first, "both");
+      await Deno.remove(second);
+    });
+    disk.hook = (...call) => partition.state === "closed" ? merge(...call) : undefined;
+    await moveTo("other");
+    assert.equal(await Deno.readTextFile(`${root}/other/${ID}/0/a`), "both");
+  });
+});
+
+Deno.test("A partition that is being written to is closed only for the copy of its last records", async () => {
+  await world(async ({ disk, lead, moveTo }) => {
+    const partition = lead(1);
+    for (let count = 0; count < 10; count++) await appendTo(partition, new Uint8Array(500_000));
+    const copiedBytes = () =>
+      [...disk.bytesWritten].reduce((sum, [path, bytes]) => path.includes("/other/") ? sum + bytes : sum, 0);
+    disk.hook = async (operation, path) => {
+      if (operation === "sync" && path.includes("/other/") && partition.state === "leading") await appendTo(partition);
+    };
+    await moveTo("other");
+    assert.ok(copiedBytes() < 6_000_000, `${copiedBytes()} bytes were copied`);
+  });
+});
+
+for (const operation of ["remove", "syncFolder"]) {
+  Deno.test(`After a move whose ${operation} failed, a partition is served without its former folder`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
+      await appendTo(lead(1));
+      await moveTo("other");
+      disk.hook = operation === "remove"
+        ? failing(operation, /other.*\.log$/)
+        : once("rename", /location/, () => Promise.resolve(disk.hook = failing(operation, /t\/0$/)));
+      await moveTo("base");
+      await partitions.relinquishAll();
+      assert.ok(await exists(disk, `${root}/other/${ID}/0`));
+      assert.equal((await logOf(early.lead(2)))?.logEndOffset, 1);
+    });
+  });
+}
+
+Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
+  await world(async ({ root, partitions, moves, resumed, leadershipOf }) => {
+    assert.equal(await moves.request("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
+    assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.NONE);
+    assert.deepEqual([...moves.to(`${root}/other`)], [], "it is nobody's yet");
+    await Deno.mkdir(`${root}/base/t/1`, { recursive: true });
+    partitions.lead("t", 1, `${root}/base/t/1`, 0, ID);
+    await until(() => resumed.includes("t/1"), "the move");
+    assert.equal(await leadershipOf(1), `${root}/other/${ID}/1`);
+    await Deno.remove(`${root}/other/.kaas-folder.json`);
+    assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.KAFKA_STORAGE_ERROR);
+  });
+});
+
+Deno.test("Nothing is moved to a cordoned folder", async () => {
+  await world(async ({ root, moves, config, lead, leadershipOf }) => {
+    const cordon = () => config.replaceAltered("dynamic-default", new Map([["cordoned.log.dirs", [`${root}/other`]]]));
+    cordon();
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
+    config.replaceAltered("dynamic-default", new Map());
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
+    cordon();
+    lead(1);
+    await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the queued move");
+    assert.equal(await leadershipOf(0), `${root}/base/t/0`);
+  });
+});
+
+Deno.test("A move stops at the reserve or the quota of its target, and takes its copy back", async () => {
+  await world(async ({ root, disk, lead, leadershipOf, space, tryMove }) => {
+    const log = await logOf(lead(4));
+    for (let segment = 0; segment < 3; segment++) {
+      await produce(log, batchOfBytes(10_000));
+      await log.roll();
+    }
+    for (const isQuota of [false, true]) {
+      space.roomBytes = isQuota ? Infinity : 25_000;
+      if (isQuota) disk.hook = failing("write", /other\/.*2\.log\./, "no-space");
+      await tryMove("other");
+      assert.equal(await leadershipOf(0), `${root}/base/t/0`);
+      assert.deepEqual([...Deno.readDirSync(`${root}/other/${ID}/0`)], []);
+    }
+  });
+});
+
+Deno.test("A partition that is being handed over to another broker stays in its folder", async () => {
+  await world(async ({ root, moves, resumed, leadershipOf, lead }) => {
+    const partition = lead(4);
+    await partition.opened();
+    assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
+    await partition.relinquish({ hasSuccessor: true });
+    await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the move");
+    assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
+  });
+});
+
+for (
+  const [step, operation, target] of [["its last copy", "syncFolder", "other"], [
+    "the removal of the old copy",
+    "makeFolder",
+    "base",
+  ]]
+) {
+  Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
+    await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {
+      await appendTo(lead(1));
+      if (target === "base") await logOf(await moveTo("other"));
+      const sick = `${root}/other/${ID}/0`;
+      const wakes = Promise.withResolvers<void>();
+      disk.hook = (name, path) =>
+        name === operation && path.startsWith(sick) && partitions.get("t", 0)?.state === "closed"
+          ? (hung.add(sick), wakes.promise)
+          : undefined;
+      try {
+        await appendTo(await moveTo(target));
+      } finally {
+        wakes.resolve();
+      }
+      await disk.settled();
+      await partitions.relinquishAll();
+      assert.deepEqual([await leadershipOf(0), (await logOf(lead(2))).logEndOffset], [`${root}/base/t/0`, 2]);
+    });
+  });
+}
+
+for (const flaw of ["an empty listing", "coarse times"]) {
+  Deno.test(`The last copy of a move is complete in spite of ${flaw}`, async () => {
+    await world(async ({ root, disk, lead, moveTo, partitions }) => {
+      const before = lead(1);
+      for (let count = 0; count < 3; count++) await appendTo(before);
+      await (await logOf(before)).deleteRecords(1);
+      if (flaw === "an empty listing") await partitions.relinquishAll().then(() => lead(2));
+      const list = disk.list.bind(disk);
+      const stat = disk.stat.bind(disk);
+      let isCopied = false;
+      let wasEmpty = flaw === "coarse times";
+      disk.stat = async (path) => ({ ...await stat(path), modifiedMs: 0 });
+      disk.list = (path) =>
+        partitions.get("t", 0)?.state === "closed" && !wasEmpty && path === `${root}/base/t/0`
+          ? (wasEmpty = true, Promise.resolve([]))
+          : list(path);
+      disk.hook = async (operation, path) => {
+        if (operation !== "rename" || path !== `${root}/other/${ID}/0/manifest.json` || isCopied) return;
+        isCopied = true;
+        if (flaw === "coarse times") await before.openLog!.deleteRecords(2);
+      };
+      const log = await logOf(await moveTo("other"));
+      assert.deepEqual([log.logStartOffset, log.logEndOffset], [flaw === "coarse times" ? 2 : 1, 3]);
+    });
+  });
+}
+
+for (const direction of ["out of", "into"]) {
+  Deno.test(`What a move ${direction} the first folder leaves there is not served when the record is removed`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
+      await appendTo(lead(1));
+      if (direction === "out of") disk.hook = failing("remove", /base.*\.log$/);
+      await appendTo(await moveTo("other"));
+      if (direction === "into") {
+        disk.hook = failing("rename", /base.*manifest/);
+        await tryMove("base");
+      }
+      disk.hook = () => {};
+      await partitions.relinquishAll();
+      await Deno.remove(`${root}/base/t/0/${LOCATION}`);
+      assert.ok(await logOf(lead(2)) === null);
+    });
+  });
+}
+
+Deno.test("The old copy in a full first folder is not served when the record is removed", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }) => {
+    await appendTo(lead(1));
+    const record = `${root}/base/t/0/${LOCATION}`;
+    disk.hook = async (operation, path) => {
+      const hasMoved = (await Deno.readTextFile(record).catch(() => "")).includes('"from"');
+      if (hasMoved && operation !== "rename" && /base.*\.(log|tmp)$/.test(path) && !path.includes("index")) {
+        throw new DiskError("no-space", operation, path);
+      }
+    };
+    await appendTo(await moveTo("other"));
+    disk.hook = () => {};
+    await partitions.relinquishAll();
+    await Deno.remove(record);
+    assert.ok(await logOf(lead(2)) === null);
+  });
+});
+
+for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["base/t/0"]]) {
+  Deno.test(`Without ${lost.join(" and ")}, a partition is offline until it is repaired`, async () => {
+    await world(async ({ root, disk, partitions, lead, moveTo }) => {
+      const write = (path: string, json: object) => Deno.writeTextFile(`${root}/base/${path}`, JSON.stringify(json));
+      await write("t/.topic-id.json", { topicId: ID });
+      await write("__cluster/cluster.json", { clusterId: "c", formatVersion: 1 });
+      await write("__cluster/assignment.json", { topics: [{ name: "t", topicId: ID }], partitions: [{ topic: "t" }] });
+      await appendTo(lead(1));
+      await moveTo("other");
+      await partitions.relinquishAll();
+      for (const path of lost) await Deno.remove(`${root}/${path}`, { recursive: true });
+      assert.ok(await logOf(lead(2)) === null);
+      for (const { repair } of await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` })) {
+        await repair();
+      }
+      const log = await logOf(lead(3));
+      assert.equal(log.logEndOffset - log.logStartOffset, lost[0] === "base/t/0" ? 1 : 0);
+    });
+  });
+}
+
+Deno.test("Of two copies without a record, neither is served until a repair chooses the later one", async () => {
+  await world(async ({ root, disk, partitions, lead, moveTo }) => {
+    await Deno.writeTextFile(`${root}/base/t/.topic-id.json`, JSON.stringify({ topicId: ID }));
+    await Deno.writeTextFile(
+      `${root}/base/__cluster/cluster.json`,
+      JSON.stringify({ clusterId: "c", formatVersion: 1 }),
+    );
+    await appendTo(lead(1));
+    disk.hook = failing("remove", /base.*\.log$/);
+    await appendTo(await moveTo("other"));
+    await partitions.relinquishAll();
+    await Deno.truncate(`${root}/base/t/0/${LOCATION}`);
+    assert.equal(await logOf(lead(2)), null);
+    const damages = await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` });
+    await damages.find(({ files }) => files[0].endsWith(LOCATION))!.repair();
+    assert.equal((await logOf(lead(3))).logEndOffset, 2);
+  });
+});

@@ -1,0 +1,68 @@
+import assert from "node:assert/strict";
+import type { PartitionLeadership } from "../../../../lib/broker/partitions/assignment_view.ts";
+import { HandoverWaits } from "../../../../lib/broker/partitions/handover_waits.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+
+const place = (nodeId: number, leaderEpoch: number, movesTo: number | null = null): PartitionLeadership => ({
+  nodeId,
+  leaderEpoch,
+  movesTo,
+  chosen: null,
+});
+
+/** Broker 1 of a cluster that shows `state.place` for every partition. */
+function broker(first: PartitionLeadership | null) {
+  const clock = new SimulatedClock();
+  const state = { place: first, isValid: true, led: {}, moved: (_: boolean) => {} };
+  const handovers = new HandoverWaits({
+    nodeId: 1,
+    clock,
+    session: { isValid: () => state.isValid, confirm: () => state.isValid },
+    partitions: { get: () => state.led } as never,
+    cluster: {
+      leadershipOf: () => state.place,
+      eventually: (condition: () => boolean) =>
+        new Promise<boolean>((resolve) => state.moved = (inTime) => resolve(inTime && condition())),
+    } as never,
+  });
+  return { handovers, state, clock };
+}
+
+Deno.test("A partition is waited for by the broker that has closed it, and by the one that gets it next", async () => {
+  for (const between of [place(1, 4, 2), place(1, 4), place(2, 4, 1)]) {
+    const { handovers, state } = broker(between);
+    const settled = handovers.settled("t", 0);
+    assert.ok(settled !== null);
+    state.place = place(2, 5);
+    state.moved(true);
+    await settled;
+  }
+});
+
+Deno.test("Nobody waits for a partition that is led elsewhere, or not known, nor without a session", () => {
+  assert.equal(broker(place(2, 4)).handovers.settled("t", 0), null);
+  assert.equal(broker(place(2, 4, 3)).handovers.settled("t", 0), null);
+  assert.equal(broker(null).handovers.settled("t", 0), null);
+  const { handovers, state } = broker(place(1, 4, 2));
+  state.isValid = false;
+  assert.equal(handovers.settled("t", 0), null);
+});
+
+Deno.test("A wait is not in vain if the partition is led again here under its epoch", async () => {
+  const { handovers, state } = broker(place(1, 4));
+  const settled = handovers.settled("t", 0);
+  state.led = {};
+  state.moved(true);
+  await settled;
+  assert.ok(handovers.settled("t", 1) !== null);
+});
+
+Deno.test("After a wait in vain nobody waits for some seconds", async () => {
+  const { handovers, state, clock } = broker(place(1, 4, 2));
+  const settled = handovers.settled("t", 0);
+  state.moved(false);
+  await settled;
+  assert.equal(handovers.settled("t", 1), null);
+  clock.advance(5000);
+  assert.ok(handovers.settled("t", 1) !== null);
+});

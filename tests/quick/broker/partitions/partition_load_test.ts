@@ -1,0 +1,80 @@
+import assert from "node:assert/strict";
+import { PartitionLoad } from "../../../../lib/broker/partitions/partition_load.ts";
+import { Partitions } from "../../../../lib/broker/partitions/partitions.ts";
+import { readLoads, writeLoads } from "../../../../lib/cluster/membership/broker_load.ts";
+import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { loggedLines } from "../../network/server/toy_broker.ts";
+
+async function world() {
+  const clock = new SimulatedClock();
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
+  await disk.makeFolder("/data/__cluster");
+  const { logger } = loggedLines();
+  const partitions = new Partitions({ disk, clock, logger, logConfigOf: () => defaultLogConfig });
+  const load = new PartitionLoad({ disk, clock, dataFolder: "/data", nodeId: 4, partitions });
+  const told = async () => Object.fromEntries(await readLoads(disk, "/data", [4]));
+  return { clock, disk, partitions, load, told };
+}
+
+Deno.test("What goes in and out of partitions is told as bytes a second, the latest counting most", async () => {
+  const { clock, partitions, load, told } = await world();
+  const [busy, idle] = [0, 1].map((index) => partitions.lead("a", index, `/data/a/${index}`, 0));
+  busy.appendedBytes = 30_000;
+  busy.fetchedBytes = 10_000;
+  idle.appendedBytes = 100;
+  await clock.advance(10_000);
+  await load.publish();
+  assert.deepEqual(await told(), { "a/0": 4_000 });
+  busy.appendedBytes += 20_000;
+  await clock.advance(10_000);
+  await load.publish();
+  assert.deepEqual(await told(), { "a/0": 3_000 });
+  for (let quiet = 0; quiet < 8; quiet++) {
+    await clock.advance(10_000);
+    await load.publish();
+  }
+  assert.deepEqual(await told(), {}, "what has become idle is not told any more");
+  idle.appendedBytes += 100_000;
+  await clock.advance(10_000);
+  await load.publish();
+  assert.deepEqual(await told(), { "a/1": 5_000 }, "a burst is averaged with the idle time before it");
+});
+
+Deno.test("A partition that is led again resumes from its former load; one that is gone is forgotten", async () => {
+  const { clock, partitions, load, told } = await world();
+  partitions.lead("a", 0, "/data/a/0", 0).appendedBytes = 40_000;
+  await clock.advance(10_000);
+  await load.publish();
+  partitions.lead("a", 0, "/data/a/0", 1).appendedBytes = 20_000;
+  await clock.advance(10_000);
+  await load.publish();
+  assert.deepEqual(await told(), { "a/0": 3_000 });
+  await partitions.drop("a", 0);
+  await clock.advance(10_000);
+  await load.publish();
+  assert.deepEqual(await told(), {});
+});
+
+Deno.test("A broker with nothing to tell writes nothing, and measures by itself once it is started", async () => {
+  const { clock, disk, partitions, load, told } = await world();
+  await load.publish();
+  await assert.rejects(disk.list("/data/__cluster/loads"));
+  load.start();
+  partitions.lead("a", 0, "/data/a/0", 0).fetchedBytes = 20_000;
+  await clock.advance(10_000);
+  for (let looks = 0; looks < 100 && Object.keys(await told()).length === 0; looks++);
+  assert.deepEqual(await told(), { "a/0": 2_000 });
+  load.stop();
+  await clock.advance(60_000);
+  assert.deepEqual(await told(), { "a/0": 2_000 }, "after its end it tells nothing");
+});
+
+Deno.test("The loads of a dead broker, and of this one's former process, do not count", async () => {
+  const { disk, load, told } = await world();
+  for (const nodeId of [4, 5]) await writeLoads(disk, "/data", nodeId, new Map([[`a/${nodeId}`, 5000]]));
+  await load.publish();
+  assert.deepEqual(await told(), {});
+});

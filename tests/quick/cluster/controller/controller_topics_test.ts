@@ -1,0 +1,30 @@
+import assert from "node:assert/strict";
+import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
+import type { Controller } from "../../../../lib/cluster/controller/controller.ts";
+import {
+  ControllerTopics,
+  type ControllerTopicsOptions,
+} from "../../../../lib/cluster/controller/controller_topics.ts";
+import type { Topic, Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+
+Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
+  const clock = new SimulatedClock();
+  const observation = { alive: true };
+  const changes = new ControllerTopics({
+    clock,
+    brokers: { observations: () => [observation] },
+  } as unknown as ControllerTopicsOptions);
+  changes.connect(
+    { subscribe() {}, getById: () => ({}) } as unknown as Topics,
+    { isActive: true, topicChanged() {} } as unknown as Controller,
+  );
+  let isDone = false;
+  changes.partitionsAdded({ name: "orders", topicId: "id", partitionCount: 1 } as Topic).then(() => isDone = true);
+  for (const alive of [true, false]) {
+    observation.alive = alive;
+    clock.advance(1000);
+    await yieldToEventLoop();
+    assert.equal(isDone, !alive);
+  }
+});

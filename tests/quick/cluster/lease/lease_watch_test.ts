@@ -1,0 +1,165 @@
+import assert from "node:assert/strict";
+import { type LeaseRecord, parseLease } from "../../../../lib/cluster/lease/lease.ts";
+import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
+import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { createMarker } from "../../../../lib/volume/disk/marker_file.ts";
+import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { replaceJson } from "../../../support/volumes/json_files.ts";
+
+const DURATION_MS = 8000;
+const POLL_MS = 250;
+
+/** An observer of leases that the test renews. */
+class World {
+  readonly clock = new SimulatedClock();
+  readonly disk = new SimulatedDisk({ random: new SeededRandom(1), clock: this.clock, syncTurns: 1 });
+  readonly dead = new Set<string>();
+  readonly watch = new LeaseWatch<LeaseRecord>({
+    durationMs: DURATION_MS,
+    disk: this.disk,
+    clock: this.clock,
+    folder: "/data/brokers",
+    parse: parseLease,
+    isGone: ({ holder }) => Promise.resolve(this.dead.has(holder)),
+  });
+
+  static async make(): Promise<World> {
+    const world = new World();
+    await world.disk.makeFolder("/data/brokers");
+    return world;
+  }
+
+  async renew(holder: string, renewals: number, more: Partial<LeaseRecord> = {}): Promise<void> {
+    await replaceJson(this.disk, `/data/brokers/${holder}.json`, {
+      holder,
+      incarnation: holder,
+      epoch: 1,
+      durationMs: DURATION_MS,
+      renewals,
+      released: false,
+      process: { host: holder, bootMs: 0, address: "" },
+      ...more,
+    });
+  }
+
+  /** Looks again and again for so long. */
+  async look(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed += POLL_MS) {
+      this.clock.advance(POLL_MS);
+      await this.watch.observe();
+    }
+  }
+
+  alive(): string[] {
+    return this.watch.observations().filter(({ alive }) => alive).map(({ record }) => record.holder).sort();
+  }
+}
+
+Deno.test("A holder is alive until its lease stood still for its own duration, counted from when that was seen", async () => {
+  const world = await World.make();
+  await world.renew("a", 1);
+  await world.renew("b", 1, { durationMs: 2 * DURATION_MS });
+  await world.watch.observe();
+  await world.look(DURATION_MS - POLL_MS);
+  assert.deepEqual(world.alive(), ["a", "b"]);
+  await world.renew("a", 2);
+  await world.look(DURATION_MS - POLL_MS);
+  assert.deepEqual(world.alive(), ["a", "b"]);
+  await world.look(POLL_MS * 2);
+  assert.deepEqual(world.alive(), []);
+  await world.renew("b", 2);
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), ["b"]);
+});
+
+Deno.test("Nobody is given up for what an observer did not see: after a time without a look each has its duration again", async () => {
+  const world = await World.make();
+  await world.renew("a", 1);
+  await world.look(POLL_MS);
+  world.clock.advance(10 * DURATION_MS);
+  await world.watch.observe();
+  assert.deepEqual(world.alive(), ["a"]);
+  await world.look(DURATION_MS - POLL_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), []);
+});
+
+Deno.test("Who has left, or is known to have died, is not waited for", async () => {
+  const world = await World.make();
+  for (const holder of ["a", "b", "c"]) await world.renew(holder, 1);
+  await world.watch.observe();
+  await world.renew("a", 1, { released: true });
+  world.dead.add("b");
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), ["b", "c"], "whether one has died is looked at when it is overdue");
+  await world.look(DURATION_MS / 2);
+  assert.deepEqual(world.alive(), ["c"]);
+});
+
+Deno.test("A wall clock that jumps, and a lease that cannot be read, change nothing", async () => {
+  const world = await World.make();
+  await world.renew("a", 1);
+  await world.look(POLL_MS);
+  world.clock.jumpWall(600_000);
+  await world.look(POLL_MS);
+  world.clock.jumpWall(-1_200_000);
+  await replaceFile(world.disk, "/data/brokers/a.json", new TextEncoder().encode("{"));
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  world.disk.faults = { ...world.disk.faults, names: 1 };
+  await assert.rejects(world.watch.observe(), { name: "DiskError" });
+  assert.deepEqual(world.alive(), ["a"]);
+});
+
+Deno.test("A holder counts as dead only after its expiry is marked on the volume", async () => {
+  const world = await World.make();
+  await world.renew("a", 1);
+  world.disk.faults = { ...world.disk.faults, noSpace: 1 };
+  await world.look(2 * DURATION_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  world.disk.calm();
+  await world.look(POLL_MS);
+  assert.deepEqual(world.alive(), []);
+  await world.disk.stat("/data/brokers/a.json.1.expired");
+});
+
+Deno.test("The view is incomplete until a lease that was never readable has expired", async () => {
+  const world = await World.make();
+  await createMarker(world.disk, "/data/brokers/a.json");
+  await world.look(DURATION_MS);
+  assert.equal(world.watch.isComplete, false);
+  await world.look(POLL_MS);
+  assert.equal(world.watch.isComplete, true);
+});
+
+Deno.test("A slow poll does not bring back the end of a session that has a successor", async () => {
+  const world = await World.make();
+  await world.renew("a", 9, { released: true });
+  await world.renew("b", 1);
+  const readFile = world.disk.readFile.bind(world.disk);
+  const slowRead = Promise.withResolvers<void>();
+  world.disk.readFile = (path) =>
+    path.endsWith("b.json") ? slowRead.promise.then(() => readFile(path)) : readFile(path);
+  const slow = world.watch.observe();
+  await world.disk.settle();
+  world.disk.readFile = readFile;
+  await world.renew("a", 0, { epoch: 2 });
+  await world.watch.observe();
+  slowRead.resolve();
+  await slow;
+  assert.deepEqual(world.alive(), ["a", "b"]);
+});
+
+Deno.test("The late release of a predecessor does not end a session, which then expires as usual", async () => {
+  const world = await World.make();
+  await world.renew("a", 1, { epoch: 2 });
+  await world.look(POLL_MS);
+  await world.renew("a", 9, { released: true });
+  await world.look(DURATION_MS - POLL_MS);
+  assert.deepEqual(world.alive(), ["a"]);
+  await world.look(3 * POLL_MS);
+  assert.deepEqual(world.alive(), []);
+});

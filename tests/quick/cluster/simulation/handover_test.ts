@@ -1,0 +1,124 @@
+/** What a new leader learns of a log while it moves: through the controller, and from the old leader's checkpoint. */
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { requestDrain } from "../../../../lib/cluster/controller/drain_requests.ts";
+import { ClusterWorld } from "./cluster_world.ts";
+
+const MOVES = 4;
+
+Deno.test("A successor neither syncs the old leader's records again nor opens its sealed segments", async () => {
+  const world = await worldOf([0, 1]);
+  const opened: string[] = [];
+  const open = world.disk.open.bind(world.disk);
+  world.disk.open = (path, mode) => {
+    if (path.startsWith("/data/orders/0/") && path.endsWith(".log")) {
+      opened.push(`${mode} ${parseInt(path.slice(15), 16)}`);
+    }
+    return open(path, mode);
+  };
+  for (let epoch = 0; epoch < MOVES; epoch++) {
+    const [leader] = world.leaders("orders", 0);
+    const log = await leader.node!.partitions.get("orders", 0)!.log();
+    assert.ok(typeof log === "object" && log.leaderEpoch === epoch);
+    // A record arrives after the last checkpoint.
+    const prepare = log.prepareHandover.bind(log);
+    log.prepareHandover = async () => {
+      await prepare();
+      world.produce(leader, "orders", 0);
+      await sleep(world.clock, 100);
+      opened.length = 0;
+    };
+    world.produce(leader, "orders", 0);
+    void leader.node!.cluster.chooseLeaders([{ topic: "orders", partition: 0, replicas: [1 - leader.nodeId] }]);
+    await world.pass(2000);
+    assert.equal(world.acknowledgedIn("orders", 0), 2 * (epoch + 1));
+    assert.deepEqual(opened, [`write ${epoch}`, `write ${epoch + 1}`]);
+  }
+  for (const process of world.processes.values()) world.kill(process);
+  assert.equal(world.failure, null);
+});
+
+Deno.test("A released epoch is not led again after a failed deletion of its topic", async () => {
+  const world = await worldOf([0]);
+  const process = world.processes.get(0)!;
+  const { leadership, membership, partitions, topics, assignment } = process.node!;
+  const outdated = assignment.latest!;
+  // No later assignment reaches this broker.
+  const apply = leadership.apply.bind(leadership);
+  leadership.apply = () => {};
+  void membership.release([{ topic: "orders", partition: 0, epoch: 0 }], "stalled");
+  void leadership.topicClosing(topics.get("orders")!);
+  apply(outdated);
+  await world.pass(500);
+  assert.equal(partitions.get("orders", 0)!.log(), ErrorCode.KAFKA_STORAGE_ERROR);
+  world.kill(process);
+});
+
+Deno.test("No choice of a leader is lost among more than ten thousand", async () => {
+  const world = await worldOf([0]);
+  const process = world.processes.get(0)!;
+  const { cluster, membership } = process.node!;
+  const names = Array.from({ length: 101 }, (_, index) => `t${index}`);
+  for (const name of names) world.createTopic(process, name, 100);
+  while (names.some((name) => cluster.leadershipOf(name, 99) === null)) await world.pass(500);
+  const chosen = names.flatMap((topic) =>
+    [...Array(100).keys()].map((partition) => ({ topic, partition, replicas: [0] }))
+  );
+  let mostPending = 0;
+  const wish = membership.chooseLeaders.bind(membership);
+  membership.chooseLeaders = (leaderChoices) => {
+    mostPending = Math.max(mostPending, membership.pendingChoices + leaderChoices.length);
+    return wish(leaderChoices);
+  };
+  void cluster.chooseLeaders(chosen);
+  await world.pass(2000);
+  assert.equal(mostPending, 5000);
+  assert.equal(chosen.filter(({ topic, partition }) => cluster.leadershipOf(topic, partition)?.chosen !== 0).length, 0);
+  world.kill(process);
+});
+
+async function worldOf(nodeIds: readonly number[]): Promise<ClusterWorld> {
+  const world = new ClusterWorld(1, 3000, {}, { isOneMachine: true });
+  await world.prepare();
+  for (const nodeId of nodeIds) {
+    world.start(nodeId);
+    await world.pass(1000);
+  }
+  world.createTopic(world.processes.get(0)!, "orders", 1);
+  await world.pass(1000);
+  return world;
+}
+
+for (const fate of ["dead", "paused"]) {
+  Deno.test(`The choice of a leader that a ${fate} broker could not withdraw does not overrule later ones`, async () => {
+    const world = await worldOf([0, 1, 2]);
+    const asked = world.processes.get(2)!;
+    const choose = (through: number, leader: number) => {
+      const chosen = [{ topic: "orders", partition: 0, replicas: [leader] }];
+      void world.processes.get(through)!.node!.cluster.chooseLeaders(chosen);
+      return world.pass(2000);
+    };
+    asked.node!.leadership.apply = () => {};
+    await choose(2, 1);
+    if (fate === "dead") world.kill(asked);
+    else asked.gate.pause();
+    await world.pass(5000);
+    await choose(0, 0);
+    if (fate === "paused") asked.gate.resume();
+    await world.pass(5000);
+    assert.deepEqual(world.leaders("orders", 0).map(({ nodeId }) => nodeId), [0]);
+    for (const process of world.processes.values()) world.kill(process);
+  });
+}
+
+Deno.test("A broker stops at once if an operator has drained all the others", async () => {
+  const world = await worldOf([0, 1]);
+  void requestDrain(world.disk, "/data", 1);
+  await world.pass(5000);
+  world.terminate(world.processes.get(0)!);
+  await world.pass(1000);
+  assert.deepEqual([...world.processes.keys()], [1]);
+  world.kill(world.processes.get(1)!);
+});

@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { KubeError, type KubeObject, type ResourceKind } from "../../../lib/kubernetes/api.ts";
+import { ResourceWatch } from "../../../lib/kubernetes/watch.ts";
+import { FakeKube, settled } from "../../support/kubernetes/fake_kube.ts";
+import { SeededRandom } from "../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
+
+const kind: ResourceKind = { group: "", version: "v1", plural: "configmaps", kind: "ConfigMap", namespaced: true };
+
+function configMap(name: string, spec: unknown = {}, labels: Record<string, string> = {}): KubeObject {
+  return { apiVersion: "v1", kind: "ConfigMap", metadata: { name, labels }, spec };
+}
+
+async function world(labelSelector?: string) {
+  const kube = new FakeKube();
+  const clock = new SimulatedClock();
+  const api = kube.api();
+  await api.create(kind, configMap("old", {}, { mine: "yes" }));
+  const changes: string[] = [];
+  const problems: string[] = [];
+  const watch = new ResourceWatch({
+    api,
+    kind,
+    clock,
+    random: new SeededRandom(1),
+    labelSelector,
+    onChange: (name) => void changes.push(name),
+    onProblem: (problem) => void problems.push(problem),
+  });
+  const pass = async (ms: number) => {
+    clock.advance(ms);
+    await settled();
+  };
+  watch.start();
+  await watch.synced;
+  await settled();
+  const names = () => watch.items().map(({ metadata }) => metadata.name).sort();
+  const lists = () => kube.requests.filter((request) => request === "list configmaps").length;
+  return { kube, pass, api, watch, changes, problems, names, lists };
+}
+
+Deno.test("What is there is listed, and what changes is told by name", async () => {
+  const { api, pass, watch, changes, names } = await world();
+  assert.deepEqual([names(), changes], [["old"], ["old"]]);
+  const made = await api.create(kind, configMap("new"));
+  await api.replace(kind, { ...made, spec: { a: 1 } });
+  await pass(10);
+  assert.deepEqual(watch.get("new")?.spec, { a: 1 });
+  await api.delete(kind, "old");
+  await pass(10);
+  assert.deepEqual([names(), changes], [["new"], ["old", "new", "new", "old"]]);
+  await watch.stop();
+});
+
+Deno.test("A watch that ends goes on where it was: nothing is listed again, nothing is missed", async () => {
+  const { api, kube, pass, watch, names, lists } = await world();
+  for (let round = 0; round < 5; round++) {
+    kube.endWatches(round % 2 === 0 ? null : new KubeError(0, "Broken", "broken off"));
+    await api.create(kind, configMap(`while-away-${round}`));
+    await pass(2_000);
+  }
+  assert.equal(names().length, 6);
+  assert.equal(lists(), 1);
+  await watch.stop();
+});
+
+Deno.test("What is too old is listed again, and what went meanwhile is told", async () => {
+  const { api, kube, pass, watch, changes, names, lists } = await world();
+  kube.endWatches(new KubeError(0, "Broken", "broken off"));
+  await api.delete(kind, "old");
+  await api.create(kind, configMap("new"));
+  kube.compact();
+  for (let step = 0; step < 4; step++) await pass(500);
+  assert.deepEqual([names(), lists(), changes.slice(1).sort()], [["new"], 2, ["new", "old"]]);
+  assert.equal(kube.watchCount, 1);
+  await watch.stop();
+});
+
+Deno.test("An API server that is away is asked ever more rarely, and what was known stays known", async () => {
+  const { kube, pass, watch, names, problems } = await world();
+  kube.failure = new KubeError(0, "NoAnswer", "away");
+  kube.endWatches(kube.failure);
+  const before = kube.requests.length;
+  for (let second = 0; second < 600; second++) await pass(1_000);
+  const asked = kube.requests.length - before;
+  assert.ok(asked > 20 && asked < 60, `${asked} requests in ten minutes`);
+  assert.deepEqual(names(), ["old"]);
+  assert.deepEqual(problems, ["cannot watch configmaps"], "it is told once");
+  kube.failure = null;
+  for (let second = 0; second < 31; second++) await pass(1_000);
+  assert.equal(kube.watchCount, 1);
+  await watch.stop();
+});
+
+Deno.test("Watches that end as soon as they begin do not become a busy loop", async () => {
+  const { kube, pass, watch } = await world();
+  const before = kube.requests.length;
+  for (let step = 0; step < 1000; step++) {
+    kube.endWatches();
+    await pass(10);
+  }
+  assert.ok(kube.requests.length - before < 30, `${kube.requests.length - before} requests in ten seconds`);
+  await watch.stop();
+});
+
+Deno.test("Only what has the label is seen, and nothing is asked after the end", async () => {
+  const { api, kube, pass, watch, names } = await world("mine=yes");
+  await api.create(kind, configMap("other"));
+  await api.create(kind, configMap("own", {}, { mine: "yes" }));
+  await pass(10);
+  assert.deepEqual(names(), ["old", "own"]);
+  await watch.stop();
+  const before = kube.requests.length;
+  await pass(60_000);
+  assert.equal(kube.requests.length, before);
+});

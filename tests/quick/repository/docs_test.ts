@@ -1,0 +1,128 @@
+/** Checks the documentation against the code. */
+
+import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { resultFiles } from "../../../bench/results/page.ts";
+import { run } from "../../support/processes/command_line.ts";
+import { generatedDocs, withCurrentTables } from "../../support/source/doc_tables.ts";
+import { readSource, repositoryFolder, sourceFiles } from "../../support/source/source_files.ts";
+
+const MAX_README_BYTES = 8000;
+
+const docs = [".", "docs", "bench", "deploy"].flatMap((folder) =>
+  Array.from(Deno.readDirSync(`${repositoryFolder}${folder}`), ({ name }) => join(folder, name))
+).filter((path) => path.endsWith(".md"));
+const allText = docs.map(readSource).join("\n");
+
+function exists(path: string): boolean {
+  return existsSync(`${repositoryFolder}${path}`);
+}
+
+/** The first group of each match. */
+function captures(text: string, pattern: RegExp): string[] {
+  return Array.from(text.matchAll(pattern), ([, capture]) => capture);
+}
+
+/** The text of a document without its fenced code blocks. */
+function proseOf(path: string): string {
+  return readSource(path).replace(/^```.*?^```/gms, "");
+}
+
+function anchorsOf(path: string): string[] {
+  return captures(proseOf(path), /^#+ (.+)$/gm).map((heading) =>
+    heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-")
+  );
+}
+
+Deno.test("The generated tables are current", () => {
+  for (const path of generatedDocs) {
+    assert.ok(withCurrentTables(path) === readSource(path), `${path} is out of date; run: deno task docs`);
+  }
+});
+
+Deno.test("The benchmark results and their charts are those of the measured figures", () => {
+  for (const [path, text] of resultFiles(JSON.parse(readSource("bench/results/figures.json")))) {
+    assert.ok(text === readSource(path), `${path} is out of date; run: deno task bench results --render`);
+  }
+});
+
+Deno.test("README.md is at most 8 KB", () => {
+  const { size } = Deno.statSync(`${repositoryFolder}README.md`);
+  assert.ok(size <= MAX_README_BYTES, `README.md has ${size} bytes`);
+});
+
+Deno.test("Every relative link leads to an existing file and heading", () => {
+  const broken: string[] = [];
+  for (const path of docs) {
+    for (const link of captures(proseOf(path), /\]\((?![a-z]+:)([^)]+)\)/g)) {
+      const [file, anchor] = link.split("#");
+      const target = file === "" ? path : join(dirname(path), file);
+      if (!exists(target) || (anchor !== undefined && !anchorsOf(target).includes(anchor))) {
+        broken.push(`${path}: ${link}`);
+      }
+    }
+  }
+  assert.deepEqual(broken, []);
+});
+
+Deno.test("Every repository path that the docs name exists", () => {
+  const paths = captures(allText, /[` ]((?:lib|cli|tests|bench|deploy|docs|\.ci)\/[\w./-]*\w)/g);
+  assert.ok(paths.length > 0);
+  assert.deepEqual(paths.filter((path) => !exists(path)), []);
+});
+
+Deno.test("Every room of lib/ has a row in docs/architecture.md", () => {
+  const rooms = new Set(sourceFiles("lib").map((path) => /^lib\/\w+\//.exec(path)?.[0] ?? path));
+  const listed = captures(readSource("docs/architecture.md"), /^\| `(lib\/[^`]+)` \|/gm);
+  assert.deepEqual([...rooms].filter((room) => !listed.includes(room)), []);
+});
+
+Deno.test("Every message that docs/troubleshooting.md quotes is in the source", () => {
+  const source = ["lib", "cli"].flatMap(sourceFiles).map(readSource).join("\n").replace(/^\s*(\/\/|\/?\*).*$/gm, "");
+  const messages = captures(readSource("docs/troubleshooting.md"), /`"([^`]+)"`/g);
+  assert.ok(messages.length > 0);
+  assert.deepEqual(messages.filter((message) => !source.includes(message)), []);
+});
+
+Deno.test("CONTRIBUTING.md gives a reason for each package of deno.json, with its version", () => {
+  const imports: Record<string, string> = JSON.parse(readSource("deno.json")).imports;
+  for (const specifier of Object.values(imports)) {
+    const [, name, version] = /^npm:(.+)@([^@]+)$/.exec(specifier)!;
+    assert.match(
+      readSource("CONTRIBUTING.md"),
+      new RegExp(`^\\| ${name.replaceAll("/", "\\/")} ${version.replaceAll(".", "\\.")} \\| .+ \\|$`, "m"),
+    );
+  }
+});
+
+Deno.test("Every task that the docs name is in deno.json, and every task of deno.json is in the docs", () => {
+  const tasks = Object.keys(JSON.parse(readSource("deno.json")).tasks);
+  const named = [...allText.matchAll(/\bdeno(?:@[\d.]+)? task ([a-z]+(?::[a-z]+)?)/g)].map(([, task]) => task);
+  assert.deepEqual(named.filter((task) => !tasks.includes(task)), []);
+  assert.deepEqual(tasks.filter((task) => !named.includes(task)), []);
+});
+
+Deno.test("The docs, the Dockerfile and the CI script pin the same version of Deno", () => {
+  const versions = [...docs, "Dockerfile", ".ci/run", ".github/workflows/ci.yaml", "deploy/npm/manifest.json"].flatMap((
+    path,
+  ) => [...readSource(path).matchAll(/deno(?:@|_version=|": ")(\d+\.\d+\.\d+)/g)].map(([, version]) => version));
+  assert.equal(new Set(versions).size, 1);
+  assert.ok(versions.length >= 3);
+});
+
+Deno.test("Every flag that the docs show for a command is one that the command knows", async () => {
+  for (
+    const [, line] of allText.matchAll(
+      /(?:(?:^ +|`|\| |-- )kaas|task(?= (?:broker|controller|admin|produce|consume))) ([^\n`|#]*)/gm,
+    )
+  ) {
+    const flags = line.match(/--[a-z-]+/g) ?? [];
+    if (flags.length === 0) continue;
+    const { out } = await run([
+      "help",
+      ...line.split(" ").slice(0, 3).filter((word, at) => at === 0 || /^[a-z]/.test(word)),
+    ]);
+    assert.deepEqual(flags.filter((flag) => !out.includes(flag)), [], line);
+  }
+});

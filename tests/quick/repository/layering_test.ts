@@ -1,0 +1,305 @@
+/**
+ * The rules of the code base as a whole: which room may import which, and what may touch the machine.
+ * The tables here are the one place where these rules stand.
+ */
+
+import assert from "node:assert/strict";
+import { isSettingVariable } from "../../../cli/broker_settings.ts";
+import { codeOnly, importsOf, readSource, sourceFiles } from "../../support/source/source_files.ts";
+
+/**
+ * The entries of a folder, from the ground up: each imports only from the entries before it. Entries that share a string
+ * do not import each other. "." stands for the other files directly in the folder.
+ */
+const layers: Record<string, readonly string[]> = {
+  "": ["deno.json", "lib", "cli", "main.ts"],
+  "lib": [
+    "partition_state.ts base",
+    "protocol config",
+    "volume",
+    "storage network",
+    "security",
+    "cluster coordinator registry",
+    "backup",
+    "broker kubernetes",
+    "admin",
+  ],
+  "lib/base": [".", "async observability"],
+  "lib/protocol": [". records", "messages"],
+  "lib/volume": ["disk", ".", "state isolation"],
+  "lib/storage": [
+    "remote",
+    "journal segment",
+    "side_files wal",
+    "log",
+    "takeover compaction",
+    "image",
+    "inspection .",
+  ],
+  "lib/network": [".", "server", "client"],
+  "lib/security": ["sasl tls", "authentication authorization quotas"],
+  "lib/cluster": ["lease", ". membership", "topics", "controller"],
+  "lib/backup": ["settings", "repository snapshots", "increments", ".", "standby"],
+  "lib/coordinator": [".", "groups transactions"],
+  "lib/broker": ["partitions", "shards workers", "schemas shares", "metrics", "backup health", "handlers", "."],
+  "lib/broker/backup": ["snapshots", "increments", "."],
+  "lib/coordinator/groups": ["classic regex", "membership", "consumer share streams", "."],
+  "lib/broker/handlers": [
+    "shared",
+    "acls authentication backup cluster configs groups metrics partitions schemas shares topics transactions",
+    ".",
+  ],
+  "lib/kubernetes": [".", "operator"],
+  "lib/admin": [". check_volume http import_kafka operations", "schemas", "console"],
+  "lib/registry": ["formats", "."],
+};
+
+/** The console's pages run in a browser. Outside their folder, they import only the types of these files. */
+const pages = "lib/admin/console/web";
+const typesForPages = ["lib/admin/console/api.ts", "lib/security/authorization/acl.ts"];
+
+/** The packages that may be imported, and by whom. */
+const packages: Record<string, readonly string[]> = {
+  "@commander-js/extra-typings": ["cli"],
+  "@kubernetes/client-node": ["lib/kubernetes"],
+  "@aws-sdk/credential-provider-node": ["lib/storage/remote"],
+  "@aws-sdk/nested-clients/sts": ["lib/storage/remote"],
+  "@smithy/fetch-http-handler": ["lib/storage/remote"],
+  "aws4fetch": ["lib/storage/remote"],
+  "@bufbuild/protobuf": ["lib/registry/formats/protobuf"],
+  "@bufbuild/protobuf/reflect": ["lib/registry/formats/protobuf"],
+  "@bufbuild/protobuf/txtpb": ["lib/registry/formats/protobuf"],
+  "@bufbuild/protobuf/wire": ["lib/registry/formats/protobuf"],
+  "@bufbuild/protobuf/wkt": ["lib/registry/formats/protobuf"],
+  "@cfworker/json-schema": ["lib/registry/formats/json"],
+  "ajv": ["lib/registry/formats/json"],
+  "ajv/dist/2019.js": ["lib/registry/formats/json"],
+  "ajv/dist/2020.js": ["lib/registry/formats/json"],
+  "ajv-draft-04": ["lib/registry/formats/json"],
+  "diff": ["lib/admin/schemas"],
+  "jks-js": ["lib/security/tls"],
+  "jose": ["lib/security/authentication"],
+  "jsep": ["lib/admin/console/server"],
+  "node-forge": ["lib/security/tls"],
+  "preact": [pages],
+  "preact/hooks": [pages],
+  "protobufjs": ["lib/base/observability"],
+  "re2js": ["lib/coordinator/groups/regex"],
+  "snappyjs": ["lib/protocol/records"],
+  "sucrase": ["lib/admin/console"],
+  "uplot": [pages],
+  "yaml": ["cli"],
+  "zod": [
+    "lib/storage",
+    "lib/volume/state",
+    "lib/security",
+    "lib/cluster",
+    "lib/backup",
+    "lib/registry",
+    "lib/broker/shards",
+    "lib/kubernetes",
+    "lib/admin/console/server",
+  ],
+  "node:async_hooks": ["lib/base"],
+  "node:buffer": ["lib", "cli"],
+  "node:crypto": [
+    "lib/registry",
+    "lib/network",
+    "lib/backup",
+    "lib/broker/backup",
+    "lib/storage",
+    "lib/security",
+    "lib/kubernetes",
+  ],
+  "node:events": ["lib/network", "lib/security/tls"],
+  "node:fs": ["cli"],
+  "node:fs/promises": ["lib/volume/disk"],
+  "node:https": ["lib/kubernetes"],
+  "node:net": ["lib/network", "lib/security/tls"],
+  "node:os": ["lib/volume/disk"],
+  "node:path": ["lib", "cli"],
+  "node:process": ["lib/storage/remote", "lib/base/observability", "lib/kubernetes", "lib/volume/disk"],
+  "node:stream": ["lib/network", "lib/security/tls"],
+  "node:tls": ["lib/network", "lib/security/tls"],
+  "node:url": ["lib", "cli"],
+  "node:vm": ["lib/registry"],
+  "node:zlib": ["lib/backup", "lib/volume/disk", "lib/protocol/records"],
+};
+
+/** Packages of deno.json that only tests import; they are not in the executable. */
+const testPackages = ["axe-core", "playwright-core", "hash-wasm", "kafkajs"];
+
+/** Where the machine, the time and chance may be asked directly; everything else is handed a Disk, a Clock, a Random. */
+const machineFiles = [
+  /^lib\/base\/(clock\.ts|observability\/)/,
+  /^lib\/volume\/disk\//,
+  /^lib\/network\/(server|client)\/(connection|listener|transport)\w*\.ts$/,
+  /^lib\/security\/tls\/(listener_with_tls|https_bridge|client_tls)\.ts$/,
+  /^lib\/kubernetes\//,
+  /^lib\/admin\/(operations|console)\//,
+  /^cli\//,
+];
+const machineUse =
+  /\bDeno\.|\bDate\.now\b|\bnew Date\(\)|\bMath\.random\b|\bperformance\.|\b(set|clear)(Timeout|Interval)\b|\brandomUUID\b|\bgetRandomValues\b/;
+
+const code = ["lib", "cli"].flatMap(sourceFiles);
+
+function mayImport(path: string, target: string): boolean {
+  if (path.startsWith(pages)) return target.startsWith(pages) || typesForPages.includes(target);
+  // The npm package's declarations are the contract that the test cluster implements.
+  if (target.endsWith(".d.cts")) return path.startsWith("cli/test_cluster/");
+  const from = path.split("/");
+  const to = target.split("/");
+  const depth = from.findIndex((name, at) => name !== to[at]);
+  const order = layers[from.slice(0, depth).join("/")]?.map((layer) => layer.split(" "));
+  if (order === undefined) return true;
+  const entries = [from[depth], to[depth]].map((name) =>
+    name.includes(".") && !order.flat().includes(name) ? "." : name
+  );
+  const [own, other] = entries.map((entry) => order.findIndex((layer) => layer.includes(entry)));
+  return other >= 0 && (other < own || entries[0] === entries[1]);
+}
+
+Deno.test("Imports go from the upper layers to the lower", () => {
+  const wrong = code.flatMap((path) =>
+    importsOf(path, readSource(path)).filter(({ target, isFile }) => isFile && !mayImport(path, target))
+      .map(({ target }) => `${path} imports ${target}`)
+  );
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("The layers forbid imports upward, sideways and of what they do not list", () => {
+  for (
+    const target of [
+      "cli/exit.ts",
+      "lib/broker/a.ts",
+      "lib/storage/a.ts",
+      "lib/network/a.ts",
+      "lib/new/a.ts",
+      "lib/a.ts",
+    ]
+  ) {
+    assert.ok(!mayImport("lib/storage/log/a.ts", target), target);
+  }
+});
+
+Deno.test("No file imports itself through others", () => {
+  const imports = new Map(
+    code.map((
+      path,
+    ) => [
+      path,
+      importsOf(path, readSource(path)).filter((one) => one.isFile).map((one) => one.target),
+    ]),
+  );
+  const done = new Set<string>();
+  const visit = (path: string, above: readonly string[]) => {
+    assert.ok(!above.includes(path), `cycle: ${[...above.slice(above.indexOf(path)), path].join(" → ")}`);
+    if (done.has(path)) return;
+    for (const target of imports.get(path) ?? []) visit(target, [...above, path]);
+    done.add(path);
+  };
+  for (const path of code) visit(path, []);
+});
+
+Deno.test("Packages are imported where the table allows, and each one of deno.json is in it", () => {
+  const wrong: string[] = [];
+  for (const path of code) {
+    for (const { target, isFile } of importsOf(path, readSource(path))) {
+      if (!isFile && !packages[target]?.some((folder) => path.startsWith(`${folder}/`))) {
+        wrong.push(`${path} imports ${target}`);
+      }
+    }
+  }
+  assert.deepEqual(wrong, []);
+  const declared = Object.keys(JSON.parse(readSource("deno.json")).imports);
+  const packageOf = (target: string) => /^(@[^/]+\/)?[^/]*/.exec(target)![0];
+  const known = [...Object.keys(packages).map(packageOf), ...testPackages, "commander"];
+  assert.deepEqual(declared.filter((name) => !known.includes(name)), []);
+  const used = [...code, ...sourceFiles("tests")].flatMap((path) =>
+    importsOf(path, readSource(path)).map((one) => packageOf(one.target))
+  );
+  assert.deepEqual(declared.filter((name) => !used.includes(name) && name !== "commander"), []);
+});
+
+Deno.test("Only the edges touch the machine, the time and chance", () => {
+  const wrong: string[] = [];
+  for (const path of code) {
+    if (machineFiles.some((pattern) => pattern.test(path))) continue;
+    codeOnly(readSource(path)).split("\n").forEach((line, at) => {
+      if (machineUse.test(line)) wrong.push(`${path}:${at + 1}: ${line.trim()}`);
+    });
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("Every exported value is used by the product and imported somewhere", () => {
+  const wordsOf = (path: string) => codeOnly(readSource(path)).match(/\w+/g) ?? [];
+  const uses = Map.groupBy([...code, "main.ts"].flatMap(wordsOf), (word) => word);
+  const all = [...code, "main.ts", ...["tests", "bench", "deploy/build"].flatMap(sourceFiles)];
+  const files = Map.groupBy(all.flatMap((path) => [...new Set(wordsOf(path))]), (word) => word);
+  const wrong: string[] = [];
+  // The conformance tests import every message by reflection.
+  for (const path of code.filter((path) => !path.startsWith("lib/protocol/messages/"))) {
+    for (const [, name] of readSource(path).matchAll(/^export (?:async )?(?:function\*?|class|const) (\w+)/gm)) {
+      if (uses.get(name)?.length === 1) wrong.push(`${path}: ${name} is not used by the product`);
+      else if (files.get(name)?.length === 1) wrong.push(`${path}: ${name} is not imported`);
+    }
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("Files are named in snake_case and none only passes on what others export", () => {
+  for (const path of code) {
+    assert.match(path.split("/").at(-1)!, /^[a-z0-9_]+\.tsx?$/);
+    const statements = codeOnly(readSource(path)).split("\n").filter((line) => line.trim() !== "");
+    const isBarrel = statements.length > 0 &&
+      statements.every((line) => /^export\s+(\*|\{|type)/.test(line) && line.includes("from"));
+    assert.ok(!isBarrel, `${path} only passes on what others export`);
+  }
+});
+
+Deno.test("zod is imported as a namespace: its export z keeps all its locales in every broker's memory", () => {
+  assert.deepEqual(code.filter((path) => /^import \{.*\bz\b.*"zod"/m.test(readSource(path))), []);
+});
+
+Deno.test("No variable of the tests is taken for a setting by the brokers that inherit it", () => {
+  const variables = [".ci/run", ...sourceFiles("tests")].flatMap((path) =>
+    [...readSource(path).matchAll(/(?:^export |env\.(?:get|has)\(")(KAAS_\w+)/gm)].map(([, name]) => name)
+  );
+  assert.ok(variables.includes("KAAS_TEST_CLIENTS"));
+  assert.deepEqual(variables.filter(isSettingVariable), []);
+});
+
+Deno.test("Nothing is left open in the code", () => {
+  const wrong: string[] = [];
+  for (const path of [...code, "main.ts"]) {
+    readSource(path).split("\n").forEach((line, at) => {
+      if (/\b(TODO|FIXME|XXX|HACK)\b/.test(line)) wrong.push(`${path}:${at + 1}: ${line.trim()}`);
+    });
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("No file names a ticket, a package registry's host or a path of one machine", () => {
+  const hosts = ["registry.npm" + "js", "py" + "pi.org", "repo1.ma" + "ven", "proxy.gol" + "ang", "deb.deb" + "ian"];
+  const tickets = /\b(KAFKA-\d{2,}|gh #\d+|issues? #?\d+\b)/i;
+  const wrong: string[] = [];
+  for (const path of [...code, ...["tests", "bench"].flatMap(sourceFiles), "main.ts", "deno.json", "deno.lock"]) {
+    readSource(path).split("\n").forEach((line, at) => {
+      const named = hosts.some((host) => line.includes(host)) || /(^|[^\w.])\/(root|work|home)\//.test(line);
+      if (path !== "tests/quick/repository/layering_test.ts" && (named || tickets.test(line))) {
+        wrong.push(`${path}:${at + 1}: ${line.trim()}`);
+      }
+    });
+  }
+  assert.deepEqual(wrong, []);
+});
+
+Deno.test("The search for code sees through comments, strings and patterns", () => {
+  const text =
+    "a; // Deno.x\n\"Deno.y\"; 'Deno.z'; /* Deno.\n w */ `Deno.t ${Deno.real(`${1}`)} Deno.u`; f(/Deno.v/); b = {Deno: 1};";
+  const found = codeOnly(text);
+  assert.equal(found.split("\n").length, text.split("\n").length);
+  assert.deepEqual(found.match(/Deno\.\w+/g), ["Deno.real"]);
+});

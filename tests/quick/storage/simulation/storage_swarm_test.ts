@@ -1,0 +1,15 @@
+/** Many schedules of one partition's life, each from its seed, held against the rules of `storage_history.ts`. */
+
+import assert from "node:assert/strict";
+import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
+import { runSchedule } from "./storage_schedule.ts";
+
+const SEEDS = 400;
+
+Deno.test("Acknowledged batches survive whatever a seed does to a partition", async () => {
+  let total = 0;
+  await forEachSeed(SEEDS, async (seed) => {
+    total += (await runSchedule(seed, { failed: console.error })).acknowledgedBatches;
+  });
+  assert.ok(isReplay || total > seeds(SEEDS).length, `only ${total} batches were acknowledged`);
+});

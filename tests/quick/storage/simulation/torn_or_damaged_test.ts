@@ -1,0 +1,140 @@
+/** After a crash without a checkpoint, recovery tells damage to synced records from an unfinished write. */
+
+import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { segmentStem } from "../../../../lib/partition_state.ts";
+import { leaderEpoch, setBaseOffset, setLeaderEpoch } from "../../../../lib/protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
+import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { replaceFiles } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { append, batchOf, batchOfBytes, numbers, offsetsOf, produce, rangesOf, read } from "../support.ts";
+
+const PATH = `/p/${segmentStem(1, 0)}.log`;
+const SECTOR_BYTES = 512;
+
+/** Writes each list of batches in one commit, crashes, changes the file, and takes the log over twice. */
+async function recovered(
+  commits: readonly Uint8Array[][],
+  change: (file: Uint8Array) => Uint8Array,
+): Promise<PartitionLog> {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
+  const takeOver = (leaderEpoch: number) =>
+    PartitionLog.takeOver(disk, "/p", { leaderEpoch, config: defaultLogConfig, clock: new SimulatedClock() });
+  await disk.makeFolder("/p");
+  const log = await takeOver(1);
+  for (const batches of commits) {
+    for (const batch of batches) append(log, batch);
+    await log.flush();
+  }
+  await log.abandon();
+  const bytes = change(await disk.readFile(PATH));
+  await replaceFiles(disk, [{ path: PATH, bytes }]);
+  await (await takeOver(2)).abandon();
+  assert.deepEqual(await disk.readFile(PATH), bytes, "written bytes never change");
+  return await takeOver(3);
+}
+
+Deno.test("Whichever byte of a synced batch changes, the records behind keep their offsets", async () => {
+  const { length } = batchOf(1);
+  for (const perCommit of [1, 4]) {
+    const commits = numbers(0, 12 / perCommit).map(() => numbers(0, perCommit).map(() => batchOf(1)));
+    for (const at of numbers(5 * length, length)) {
+      const log = await recovered(commits, (file) => file.with(at, file[at] ^ 0x10));
+      assert.deepEqual([log.logEndOffset, await offsetsOf(log, 6)], [12, numbers(6, 6)], `byte ${at % length}`);
+    }
+  }
+});
+
+Deno.test("A batch that recovery has found damaged is not served, nor by a later leader", async () => {
+  const { length } = batchOf(1);
+  const at = 3 * length - 2;
+  const log = await recovered(numbers(0, 5).map(() => [batchOf(1)]), (file) => file.with(at, file[at] ^ 0x10));
+  assert.equal((await read(log)).bytes.length, 2 * length);
+  assert.deepEqual(
+    await log.read({ offset: 2, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" }),
+    { kind: "refused", errorCode: ErrorCode.CORRUPT_MESSAGE },
+  );
+});
+
+Deno.test("A zeroed sector in front of a later commit is damage", async () => {
+  const commits = numbers(0, 4).map(() => [batchOfBytes(600)]);
+  const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES));
+  assert.deepEqual(await offsetsOf(log, 2), [2, 3]);
+});
+
+Deno.test("Whichever sectors of the last write are missing, the log ends before the first and has no hole", async () => {
+  const commits = [[batchOfBytes(200)], numbers(0, 10).map(() => batchOfBytes(200))];
+  const { length } = commits[0][0];
+  for (const subset of numbers(1, 63)) {
+    const lost = numbers(0, 6).filter((sector) => subset & 1 << sector).map((sector) => sector * SECTOR_BYTES);
+    const log = await recovered(
+      commits,
+      (file) => lost.reduce((bytes, at) => bytes.fill(0, Math.max(at, length), at + SECTOR_BYTES), file),
+    );
+    const whole = Math.max(1, Math.floor(lost[0] / length));
+    assert.deepEqual([log.logEndOffset, await offsetsOf(log)], [whole, numbers(0, whole)], `${lost}`);
+  }
+});
+
+Deno.test("A batch inside a record of a torn write proves nothing", async () => {
+  const forged = batchOf(1);
+  setBaseOffset(forged, 0, 2);
+  setLeaderEpoch(forged, 0, 1);
+  const carrier = buildBatch({ timestamp: 1, records: [{ value: forged }, { value: "the end" }] });
+  const log = await recovered([[batchOf(1)], [carrier]], (file) => file.slice(0, -3));
+  assert.equal(log.logEndOffset, 1);
+});
+
+Deno.test("Consumers get the leader epoch without the continuation bit", async () => {
+  const { bytes } = await read(await recovered([[batchOf(1), batchOf(1)]], (file) => file));
+  assert.deepEqual([leaderEpoch(bytes), leaderEpoch(bytes, bytes.length / 2)], [1, 1]);
+});
+
+Deno.test("A transaction whose marker is damaged does not end as its producer's next one", async () => {
+  const producer = { producerId: 7, producerEpoch: 0, coordinatorEpoch: 0 };
+  const transaction = (baseSequence: number, result: "abort" | "commit") => [
+    buildBatch({ ...producer, baseSequence, isTransactional: true, records: [{ value: result }] }),
+    buildEndTransactionMarker({ ...producer, result }, 0),
+  ];
+  const batches = [batchOf(1), ...transaction(0, "abort"), ...transaction(1, "commit")];
+  const at = batches[0].length + batches[1].length + 75;
+  const log = await recovered(batches.map((batch) => [batch]), (file) => file.with(at, file[at] ^ 0x10));
+  const committed = async (offset: number) => {
+    const outcome = await log.read({ offset, maxBytes: 1 << 20, minOneBatch: true, limit: "lastStableOffset" });
+    return outcome.kind === "refused" ? outcome.errorCode : rangesOf(outcome.bytes);
+  };
+  assert.deepEqual(await Array.fromAsync([0, 1, 3], committed), [[[0, 0]], ErrorCode.CORRUPT_MESSAGE, [[3, 3], [
+    4,
+    4,
+  ]]]);
+});
+
+Deno.test("The loss of a dead leader's segment is reported, and its offsets are not used again", async () => {
+  for (const leaders of [1, 2]) {
+    const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
+    const errors: string[] = [];
+    const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
+    const takeOver = (leaderEpoch: number) =>
+      PartitionLog.takeOver(disk, "/p", { leaderEpoch, logger, config: defaultLogConfig, clock: new SimulatedClock() });
+    await disk.makeFolder("/p");
+    for (const epoch of numbers(0, leaders)) {
+      const log = await takeOver(epoch);
+      for (const _ of numbers(0, 20)) await produce(log, batchOf(1));
+      await log.abandon();
+    }
+    const path = `/p/${segmentStem(leaders - 1, (leaders - 1) * 20)}.log`;
+    await disk.remove(path);
+    const log = await takeOver(leaders);
+    const { logEndOffset } = log;
+    assert.deepEqual([errors.at(-1), logEndOffset >= leaders * 20], ["synced records are missing", true]);
+    await produce(log, batchOf(1));
+    await log.relinquish();
+    assert.deepEqual(await offsetsOf(await takeOver(leaders + 1), logEndOffset), [logEndOffset]);
+  }
+});

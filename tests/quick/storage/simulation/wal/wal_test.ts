@@ -1,0 +1,216 @@
+/** What the write-ahead log costs, what bounds it, and what readers see meanwhile. */
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../../../lib/base/clock.ts";
+import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
+import { inspectPartition } from "../../../../../lib/storage/inspection/partition_inspection.ts";
+import { defaultLogConfig } from "../../../../../lib/storage/log/log_config.ts";
+import { closedExtent, retentionDueMs } from "../../../../../lib/storage/unopened_log.ts";
+import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
+import { folderOfPartition, WalWorld } from "./wal_world.ts";
+
+const { fewLogs } = WAL_LIMITS;
+/** Two files of 15 s. */
+const DRAINED_MS = 31_000;
+
+Deno.test("A request, or a transaction's markers, take one sync however many partitions they touch", async () => {
+  for (const partitions of [20, 200]) {
+    const { world, leader } = await WalWorld.create({ partitions, fewLogs });
+    await leader.write();
+    await leader.write();
+    leader.disk.calls = [];
+    assert.equal(await leader.write(), partitions);
+    assert.equal(leader.disk.matching(/^sync/).length, 1);
+    await Promise.all(leader.logs.map((log) => {
+      log.append(
+        buildEndTransactionMarker({ result: "commit", producerId: 1, producerEpoch: 0, coordinatorEpoch: 0 }, 1),
+        1,
+      );
+      return log.sync();
+    }));
+    assert.equal(leader.disk.matching(/^sync/).length, 2);
+    assert.ok((await world.survivesCrash()).logs.every(({ highWatermark }) => highWatermark === 4));
+  }
+});
+
+Deno.test("Batches that arrive during a sync share the next, also in the partitions of that sync", async () => {
+  const { leader } = await WalWorld.create({ partitions: 2 });
+  await leader.write();
+  leader.disk.calls = [];
+  let later: Promise<number> | undefined;
+  leader.disk.before = (call) => {
+    if (call.startsWith("sync")) later ??= leader.write();
+    return false;
+  };
+  await leader.write([0]);
+  assert.equal(await later, 2);
+  assert.equal(leader.disk.matching(/^sync/).length, 2);
+});
+
+Deno.test("A few busy partitions, and bulk data in many, never touch the WAL", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 20, fewLogs });
+  for (let round = 0; round < 20; round++) await leader.write(world.all.slice(0, fewLogs));
+  await leader.write(world.all, 70_000);
+  assert.deepEqual(leader.disk.matching(/wal/), []);
+});
+
+Deno.test("Records reach their segments at an even pace, and a quiet broker then does nothing", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 60 });
+  await leader.write();
+  for (let ms = 0; ms < DRAINED_MS; ms += 1000) {
+    const before = leader.counters.writeBacks;
+    await world.pass(1000);
+    assert.ok(leader.counters.writeBacks - before <= 6);
+  }
+  assert.equal(leader.resources.tails.unwrittenBytes, 0);
+  assert.deepEqual((await world.walFiles()).map(({ size }) => size), [0]);
+  const { operations } = world.disk;
+  await world.pass(DRAINED_MS);
+  assert.equal(world.disk.operations, operations);
+  assert.ok((await world.survivesCrash()).logs.every(({ report }) => report.replayedBytes === 0));
+});
+
+Deno.test("A slow write-back slows producers evenly, and bounds the WAL and the memory", async () => {
+  const fileBytes = 100_000;
+  const { world, leader } = await WalWorld.create({ partitions: 160, fileBytes });
+  leader.disk.before = (call) => /^sync .*\.log$/.test(call) && sleep(world.clock, 300);
+  let isProducing = true;
+  let longestMs = 0;
+  const producing = (async () => {
+    for (let first = 0; isProducing; first = (first + 10) % 160) {
+      const sinceMs = world.clock.monotonicMs();
+      assert.equal(await leader.write(world.all.slice(first, first + 10)), 10);
+      longestMs = Math.max(longestMs, world.clock.monotonicMs() - sinceMs);
+      assert.ok(Math.max(leader.wal.sizeBytes, leader.resources.tails.unwrittenBytes) < 2.6 * fileBytes);
+    }
+  })();
+  await world.pass(20_000);
+  isProducing = false;
+  await Promise.all([producing, world.pass(2000)]);
+  assert.ok(leader.counters.writtenBytes > 4 * fileBytes && leader.counters.throttledMs > 1000);
+  assert.ok(longestMs <= 1000, `waited ${longestMs} ms, and the write-back of a whole file takes 3000`);
+  await world.survivesCrash();
+});
+
+for (const trouble of ["hung", "failing", "abandoned"]) {
+  Deno.test(`One ${trouble} partition stops no other, and keeps only its own entries in the WAL`, async () => {
+    const { world, leader } = await WalWorld.create({ fileBytes: 5000 });
+    await leader.write();
+    if (trouble === "abandoned") await leader.logs[0].abandon();
+    else if (trouble === "hung") leader.disk.hang(/t\/0\//);
+    else leader.disk.before = (call) => /t\/0\//.test(call) && Promise.reject(new DiskError("io", "write", call));
+    for (let round = 0; round < 100; round++) {
+      assert.equal((await Promise.all([leader.write([1, 2, 3]), world.pass(500)]))[0], 3);
+    }
+    await world.pass(DRAINED_MS);
+    const sizes = (await world.walFiles()).map(({ size }) => size).filter((size) => size > 0);
+    assert.ok(sizes.length === 1 && sizes[0] < 300, String(sizes));
+    assert.equal(leader.counters.failures, 0);
+    await world.survivesCrash();
+  });
+}
+
+for (const trouble of ["hangs", "fails", "is removed"]) {
+  Deno.test(`While the WAL ${trouble}, partitions sync by themselves; later they use it again`, async () => {
+    const { world, leader } = await WalWorld.create();
+    await leader.write();
+    await world.pass(1000);
+    const [{ path }] = await world.walFiles();
+    if (trouble === "is removed") await world.disk.remove(path);
+    else if (trouble === "hangs") world.clock.schedule(12_000, leader.disk.hang(new RegExp(path)));
+    else leader.disk.before = (call) => call === `sync ${path}` && Promise.reject(new DiskError("io", "sync", path));
+    assert.equal((await Promise.all([leader.write([0, 1]), world.pass(20_000)]))[0], 2);
+    assert.ok(leader.counters.failures > 0);
+    assert.equal(leader.resources.tails.unwrittenBytes, 0);
+    await leader.write();
+    assert.ok(leader.resources.tails.loggedBytes > 0);
+    await world.survivesCrash();
+  });
+}
+
+for (const [part, pattern] of [["manifest", /wal@kaas.*manifest/], ["files", /wal@kaas.*wal$/]] as const) {
+  Deno.test(`A lasting hang of the WAL's ${part} holds producers up only once`, async () => {
+    const { world, leader } = await WalWorld.create();
+    const resume = leader.disk.hang(pattern);
+    await Promise.all([leader.write(), world.pass(6000)]);
+    for (let round = 0; round < 12; round++) {
+      const passing = world.pass(1000);
+      assert.equal(await Promise.race([leader.write(), passing]), 4);
+      await passing;
+    }
+    resume();
+    await world.pass(6000);
+    await leader.write();
+    assert.ok(leader.resources.tails.loggedBytes > 0);
+    await world.survivesCrash();
+  });
+}
+
+Deno.test("When the volume is nearly full, all is written back at once and the WAL rests", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  leader.roomBytes = 1_000_000;
+  await world.pass(200);
+  assert.equal(await leader.write([0]), 1);
+  assert.equal(leader.resources.tails.unwrittenBytes, 0);
+  assert.deepEqual(await world.walFiles(), []);
+});
+
+Deno.test("Consumers and lookups by time see records once the WAL has synced them, and no sooner", async () => {
+  const { world, leader } = await WalWorld.create();
+  const [log] = leader.logs;
+  await leader.write();
+  await log.flush();
+  await world.pass(100);
+  const resume = leader.disk.hang(/^sync .*wal$/);
+  const writing = leader.write();
+  await world.disk.settle();
+  assert.equal(await leader.read(0, 1), "");
+  resume();
+  await writing;
+  await leader.check();
+  assert.equal((await log.offsetForTimestamp(world.clock.wallMs()))?.offset, 1);
+  assert.equal((await log.maxTimestamp())?.offset, 1);
+});
+
+Deno.test("A planned move reads no WAL, and a clean stop leaves none", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  await Promise.all([leader.logs[0].prepareHandover(), leader.write()]);
+  await leader.write();
+  await leader.logs[0].relinquish();
+  const successor = await world.node(1).lead([0]);
+  await successor.check([0]);
+  assert.deepEqual(successor.disk.matching(/wal/), []);
+  await Promise.all([leader.stop(), successor.stop()]);
+  assert.equal(world.disk.openHandles, 0);
+  assert.deepEqual(await world.walFiles(), []);
+  await world.disk.remove("/data/.wal@kaas", { recursive: true });
+  await world.disk.syncFolder("/data");
+  await world.survivesCrash();
+});
+
+Deno.test("Maintenance opens an unused partition that depends on a WAL, whatever its retention", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write([0]);
+  await world.crash();
+  for (const changed of [{ retentionMs: -1 }, { deletes: false, compacts: true }]) {
+    const dueMs = (index: number) =>
+      retentionDueMs(world.disk, folderOfPartition(index), { ...defaultLogConfig, ...changed }, world.clock.wallMs());
+    assert.deepEqual([await dueMs(0), await dueMs(1)], [0, Infinity]);
+  }
+});
+
+Deno.test("An inspection opens no segment, and says when the newest records may be in a WAL", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write([0]);
+  const calls = world.disk.log().length;
+  const { wal, foreign, takeover } = await inspectPartition(world.disk, folderOfPartition(0));
+  assert.deepEqual({ wal, foreign }, { wal: ".wal@kaas/0", foreign: [] });
+  assert.match(takeover[0], /from the write-ahead log/);
+  assert.doesNotMatch(world.disk.log().slice(calls).join("\n"), /(open|read).*\.(log|wal)/);
+  assert.equal(await closedExtent(world.disk, folderOfPartition(0)), null);
+  await leader.stop();
+  assert.equal((await inspectPartition(world.disk, folderOfPartition(0))).wal, null);
+});

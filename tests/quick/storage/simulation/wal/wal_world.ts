@@ -1,0 +1,220 @@
+/** Nodes that lead many partitions on one simulated disk, each with a write-ahead log, and all that they acknowledged. */
+
+import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
+import { partitionStateOf, pendingWalPointers } from "../../../../../lib/partition_state.ts";
+import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
+import { defaultLogConfig, type LogConfig } from "../../../../../lib/storage/log/log_config.ts";
+import { createResources } from "../../../../../lib/storage/log/resources.ts";
+import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
+import { type EntriesNeeded, walFolderOf } from "../../../../../lib/storage/wal/wal_folder.ts";
+import { WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import type { Disk, FileHandle, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
+import { listIfExists } from "../../../../../lib/volume/disk/list_if_exists.ts";
+import { fetchedRecords } from "../../../../support/brokers/wire_broker.ts";
+import { DiskWrapper } from "../../../../support/simulation/flawed_disk.ts";
+import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
+
+export const DATA = "/data";
+
+export interface WalWorldOptions {
+  readonly seed?: number;
+  readonly partitions?: number;
+  /** Default 0: every small commit uses the WAL. */
+  readonly fewLogs?: number;
+  readonly fileBytes?: number;
+  readonly config?: Partial<LogConfig>;
+}
+
+export function folderOfPartition(index: number): string {
+  return `${DATA}/t/${index}`;
+}
+
+export class WalWorld {
+  readonly clock = new SimulatedClock();
+  readonly random: SeededRandom;
+  readonly all: number[];
+  /** The values of each partition, by offset. */
+  readonly acknowledged: Map<number, string>[];
+  /** The messages that were logged as errors. */
+  readonly errors: string[] = [];
+  disk: SimulatedDisk;
+  /** Numbers sessions, leader epochs and values. */
+  counter = 0;
+
+  private constructor(readonly options: WalWorldOptions) {
+    this.random = new SeededRandom(options.seed ?? 0);
+    this.disk = new SimulatedDisk({ random: this.random.fork(), clock: this.clock });
+    this.all = Array.from({ length: options.partitions ?? 4 }, (_, index) => index);
+    this.acknowledged = this.all.map(() => new Map());
+  }
+
+  /** Returns a world, and node 0 as the leader of all partitions. */
+  static async create(options: WalWorldOptions = {}): Promise<{ world: WalWorld; leader: WalNode }> {
+    const world = new WalWorld(options);
+    for (const index of world.all) await world.disk.makeFolder(folderOfPartition(index));
+    for (const folder of [`${DATA}/t`, DATA, "/"]) await world.disk.syncFolder(folder);
+    return { world, leader: await world.node(0).lead() };
+  }
+
+  /** Starts a session. */
+  node(nodeId: number, disk: Disk = this.disk): WalNode {
+    return new WalNode(this, nodeId, new WatchedDisk(disk));
+  }
+
+  /** All machines lose power. */
+  async crash(): Promise<void> {
+    const next = this.disk.restart();
+    await this.disk.settle();
+    this.disk = next;
+  }
+
+  /** Lets time pass in small steps, with all the work that each step brings. */
+  async pass(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed += 100) {
+      await this.disk.settle();
+      this.clock.advance(100);
+    }
+    await this.disk.settle();
+  }
+
+  /** Takes all partitions over after a power failure, and checks that nothing acknowledged is lost or damaged. */
+  async survivesCrash(): Promise<WalNode> {
+    await this.crash();
+    const successor = await this.node(9).lead();
+    await successor.check();
+    assert.deepEqual(this.errors.filter((message) => message !== "partition stalled"), []);
+    return successor;
+  }
+
+  async walFiles(nodeId = 0): Promise<{ path: string; size: number }[]> {
+    const folder = walFolderOf(DATA, nodeId);
+    const names = (await listIfExists(this.disk, folder)).filter(({ name }) => name.endsWith(".wal"));
+    const paths = names.map(({ name }) => `${folder}/${name}`);
+    return await Array.fromAsync(paths, async (path) => ({ path, size: (await this.disk.stat(path)).size }));
+  }
+
+  readonly areNeeded: EntriesNeeded = async ({ index, walId, memberId }) => {
+    const files = (await this.disk.list(folderOfPartition(index))).map(({ name }) => ({ name, size: 0 }));
+    return pendingWalPointers(partitionStateOf(files)).some((one) => one.walId === walId && one.memberId === memberId);
+  };
+}
+
+/** One session of a broker. */
+export class WalNode {
+  readonly logs: PartitionLog[] = [];
+  readonly resources = createResources();
+  readonly counters = new WalCounters();
+  readonly wal: WriteAheadLog;
+  hasSession = true;
+  roomBytes = Infinity;
+  readonly #logger = { ...silentLogger, error: (message: string) => void this.world.errors.push(message) };
+
+  constructor(private readonly world: WalWorld, nodeId: number, readonly disk: WatchedDisk) {
+    const { clock, random, options: { fewLogs = 0, fileBytes = 1_000_000 } } = world;
+    this.wal = new WriteAheadLog({
+      disk,
+      clock,
+      random,
+      logger: this.#logger,
+      dataFolder: DATA,
+      nodeId,
+      brokerEpoch: ++world.counter,
+      handles: this.resources.handles,
+      counters: this.counters,
+      limits: { fewLogs, minFileBytes: fileBytes, maxFileBytes: fileBytes },
+      roomBytes: () => this.roomBytes,
+    });
+  }
+
+  async lead(indexes = this.world.all, leaderEpoch = ++this.world.counter): Promise<this> {
+    for (const index of indexes) {
+      this.logs[index] = await PartitionLog.takeOver(this.disk, folderOfPartition(index), {
+        leaderEpoch,
+        clock: this.world.clock,
+        logger: this.#logger,
+        config: { ...defaultLogConfig, ...this.world.options.config },
+        resources: this.resources,
+        walAccess: { wal: this.wal, label: { topic: "t", topicId: "id", index } },
+        mayLead: () => this.hasSession,
+      });
+    }
+    return this;
+  }
+
+  /** Appends a record to each of these partitions, as one request does. Resolves to how many were acknowledged. */
+  async write(indexes = this.world.all, valueBytes = 100): Promise<number> {
+    const { world } = this;
+    const results = await Promise.all(indexes.map(async (index) => {
+      const value = `<${++world.counter}>`.padEnd(valueBytes, ".");
+      const timestamp = world.clock.wallMs();
+      const outcome = this.logs[index].append(buildBatch({ timestamp, records: [{ value }] }), timestamp);
+      if (outcome.kind === "refused" || await this.logs[index].durable(outcome.ticket) !== ErrorCode.NONE) return false;
+      assert.ok(!world.acknowledged[index].has(outcome.baseOffset), "an acknowledged offset is lost");
+      world.acknowledged[index].set(outcome.baseOffset, value);
+      return true;
+    }));
+    return results.filter(Boolean).length;
+  }
+
+  /** Returns the value at an offset, or the error. */
+  async read(index: number, offset: number): Promise<string | ErrorCode> {
+    const read = await this.logs[index].read({ offset, maxBytes: 1, minOneBatch: true, limit: "highWatermark" });
+    if (read.kind === "refused") return read.errorCode;
+    const value = new TextDecoder().decode(fetchedRecords(read.bytes)[0]?.value ?? undefined);
+    read.release();
+    return value;
+  }
+
+  async check(indexes = this.world.all): Promise<void> {
+    for (const index of indexes) {
+      for (const [offset, value] of this.world.acknowledged[index]) {
+        assert.equal(await this.read(index, offset), value, `offset ${offset} of partition ${index} is lost`);
+      }
+    }
+  }
+
+  async stop(): Promise<void> {
+    for (const log of this.logs) await log?.relinquish();
+    await this.wal.close(this.world.areNeeded);
+  }
+}
+
+/** Records the calls on open files, and lets a test hold up, fail or skip them. */
+class WatchedDisk extends DiskWrapper {
+  calls: { call: string; bytes: number }[] = [];
+  /** Gets calls such as `sync /data/t/0/….log`. */
+  before: (call: string) => unknown = () => {};
+
+  matching(pattern: RegExp) {
+    return this.calls.filter(({ call }) => pattern.test(call));
+  }
+
+  /** Holds up the matching calls until the returned function is called. */
+  hang(pattern: RegExp): () => void {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.before = (call) => pattern.test(call) && promise;
+    return resolve;
+  }
+
+  override async open(path: string, mode: OpenMode): Promise<FileHandle> {
+    const handle = await super.open(path, mode);
+    const note = async (name: string, bytes = 0) => {
+      this.calls.push({ call: `${name} ${path}`, bytes });
+      return await this.before(`${name} ${path}`);
+    };
+    return {
+      path,
+      read: (position, into) => note("read", into.length).then(() => handle.read(position, into)),
+      write: (position, bytes) => note("write", bytes.length).then(() => handle.write(position, bytes)),
+      sync: () => note("sync").then((verdict) => verdict === "skip" ? undefined : handle.sync()),
+      truncate: (size) => handle.truncate(size),
+      size: () => handle.size(),
+      identity: () => handle.identity(),
+      close: () => handle.close(),
+    };
+  }
+}

@@ -1,0 +1,69 @@
+/** The suite of `disk_suite.ts` over the real disk, the simulated one, and a registry of open handles around each. */
+
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { DiskThread, threadDisk } from "../../../../lib/volume/disk/disk_thread.ts";
+import { fillRandom } from "../../../../lib/volume/disk/machine.ts";
+import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
+import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
+import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
+import { type DiskUnderTest, testDisk } from "./disk_suite.ts";
+
+async function real(): Promise<DiskUnderTest> {
+  const folder = await Deno.makeTempDir({ prefix: "kaas-disk-" });
+  const dispose = () => Deno.remove(folder, { recursive: true });
+  return { disk: realDisk, folder, openHandles: () => openBelow(folder).length, dispose };
+}
+
+async function simulated(): Promise<DiskUnderTest> {
+  const disk = new SimulatedDisk({ random: new SeededRandom(1) });
+  await disk.makeFolder("/data");
+  return { disk, folder: "/data", openHandles: () => disk.openHandles, dispose: () => Promise.resolve() };
+}
+
+/** The real disk as a broker uses it on a network volume. */
+async function guardedThread(): Promise<DiskUnderTest> {
+  const under = await real();
+  const clock = new SimulatedClock();
+  const worker = threadDisk(new DiskThread(import.meta.resolve("../../../support/processes/thread.ts"), clock, 10_000));
+  const config = BrokerConfig.of({ "log.dir": under.folder });
+  return {
+    ...under,
+    disk: new GuardedDisk({ disk: worker, clock, logger: silentLogger, config }),
+    dispose() {
+      clock.advance(60_000); // ends the idle worker
+      return under.dispose();
+    },
+  };
+}
+
+function registered(make: () => Promise<DiskUnderTest>): () => Promise<DiskUnderTest> {
+  return async () => {
+    const under = await make();
+    const registry = new HandleRegistry(under.disk);
+    return { ...under, disk: registry, openHandles: () => registry.openCount };
+  };
+}
+
+testDisk("Real disk", real);
+testDisk("Guarded disk on a worker", guardedThread);
+testDisk("Simulated disk", simulated);
+testDisk("Registry over the real disk", registered(real));
+testDisk("Registry over the simulated disk", registered(simulated));
+
+Deno.test("A disk thread moves more bytes than its shared buffer holds", async () => {
+  const { disk, folder, dispose } = await guardedThread();
+  const bytes = fillRandom(new Uint8Array(2_500_000));
+  const into = new Uint8Array(4_000_000);
+  const file = await disk.open(`${folder}/large.log`, "create");
+  await file.write(7, bytes);
+  const count = await file.read(7, into);
+  await file.close();
+  await dispose();
+  assert.deepEqual(into.subarray(0, count), bytes);
+});

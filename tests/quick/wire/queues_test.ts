@@ -1,0 +1,65 @@
+/** Share groups over real connections, and the commands for them. */
+
+import assert from "node:assert/strict";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
+import { startCommand } from "../../support/clients/record_commands.ts";
+import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { until } from "../../support/processes/broker_process.ts";
+
+const commandOf = (wire: WireBroker) => (line: string, ...input: string[]) =>
+  startCommand(`127.0.0.1:${wire.port}`, line, input);
+
+Deno.test("A queue is consumed, described, reset and redriven from the command line", async () => {
+  await using wire = await WireBroker.start({ "errors.deadletterqueue.auto.create.topics.enable": true });
+  const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();
+  const member = new Sharer(wire.client, await wire.createTopic("t"));
+  const hasLag = (lag: number) =>
+    until(async () => (await new Queue(() => wire.client).position())?.[1] === lag, "the lag");
+  await run("produce t -H h=1 -f %T:%v,", ...Array.from("abcde", (value) => `${Date.now() + 600_000}:${value},`));
+  assert.equal(await run("consume t --share-group q -n 1"), "a\n");
+  await run("admin configs alter --group q --set errors.deadletterqueue.topic.name=dlq.t");
+  assert.equal(await member.take(), "1-4#1");
+  await member.acknowledge([1, 1, "reject"], [3, 4, "reject", "release"]);
+  await hasLag(2);
+  assert.match(
+    await run("admin groups describe q"),
+    /share group.*lag 2\n[^]*\nt +0 +2 +5 +2 +\S+ +1 +0 +0 +1 +a \(1\)/,
+  );
+  await run("admin configs alter --group q --set errors.deadletterqueue.copy.record.enable=true");
+  await member.acknowledge([2, 2, "reject"]);
+  await hasLag(1);
+  assert.match(await run("admin groups redrive q"), /3 records would be sent back to t/);
+  await wire.deleteRecords("t", 3);
+  await run(
+    "produce dlq.t -H __dlq.errors.group=q -H __dlq.errors.topic=dlq.t -H __dlq.errors.partition=0",
+    "forged\n",
+  );
+  const { code, out, err } = await commandOf(wire)("admin groups redrive q --execute").ended;
+  assert.match(`${code} ${out}${err}`, /^1 2 records sent back to t\n.*2 dead letters cannot/);
+  assert.match(await run("admin groups redrive q --execute"), /no new dead letters/);
+  assert.equal(await run("consume t --share-group q -f %v:%h,"), "e:h=1,d:h=1,c:,");
+  await run("admin groups reset-offsets q --all-topics --shift-by -1 --execute");
+  assert.equal(await run("consume t --share-group q"), "c\n");
+  await run("admin groups delete-offsets q --topic t");
+  await hasLag(-1);
+});
+
+Deno.test("The end of a connection releases its locks, and quotas throttle deliveries", async () => {
+  await using wire = await WireBroker.start();
+  const topicId = await wire.createTopic("t");
+  const connection = await wire.connect();
+  await wire.append("t", { records: [{ value: "v".repeat(100_000) }] });
+  await new Queue(() => wire.client).begin();
+  assert.equal(await new Sharer(connection, topicId, "a").take(), "0-0#1");
+  await new LooseClient(wire.client).call("AlterClientQuotas", {
+    entries: [{
+      entity: [{ entityType: "client-id", entityName: null }],
+      ops: [{ key: "consumer_byte_rate", value: 8000 }],
+    }],
+  });
+  const waiting = new Sharer(wire.client, topicId, "b").fetch({ maxWaitMs: 20_000 });
+  connection.close();
+  const { acquiredRecords, throttleTimeMs } = await waiting;
+  assert.deepEqual([acquiredRecords[0].deliveryCount, throttleTimeMs > 0], [2, true]);
+});

@@ -1,0 +1,327 @@
+/** Damage on the volume: what consumers see of it, and what the backups keep. */
+
+import assert from "node:assert/strict";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { WAL_LIMITS } from "../../../lib/storage/wal/write_ahead_log.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { damage } from "../../quick/storage/support.ts";
+import { backupTest, OBJECT, onRequest, sweeping } from "../../support/backup/backup_case.ts";
+import {
+  admin,
+  assertRefused,
+  incompleteBackup,
+  pathsIn,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  valuesOf,
+  write,
+} from "../../support/backup/support.ts";
+import { steadyClock } from "../../support/brokers/steady_clock.ts";
+import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { removeWhileInUse, until } from "../../support/processes/broker_process.ts";
+
+/** Two batches of 170 bytes fit into a segment. */
+const small = { "segment.bytes": "400" };
+const VALUE_BYTES = 100;
+
+function segmentsOf({ folder }: WireBroker): string[] {
+  return pathsIn(`${folder}/t`, /\.(log|remote)$/).filter((path) => Deno.statSync(path).size > 0);
+}
+
+function whileStopped(wire: WireBroker, act: () => void): Promise<void> {
+  return wire.restart(() => Promise.resolve(act()));
+}
+
+async function backedUp(wire: WireBroker, letters: string, configs: Record<string, string> = small): Promise<void> {
+  await wire.createTopic("t", configs);
+  await write(wire, "t", letters, VALUE_BYTES);
+  await admin("backup run", wire);
+}
+
+async function untilHealed({ broker }: WireBroker, segments: number): Promise<void> {
+  const healed = async () =>
+    JSON.stringify([...await broker.exported.metrics()].find(({ name }) => name === "kaas_healed_segments_total"));
+  await until(async () => new RegExp(`\\b${segments}\\b`).test(await healed()), "the metric");
+}
+
+const damages: Record<string, (path: string) => void> = {
+  "a flipped bit": (path) => damage(path, 100),
+  "a shortened file": (path) => Deno.truncateSync(path, 20),
+  "a missing file": (path) => Deno.removeSync(path),
+};
+
+for (const [name, harm] of Object.entries(damages)) {
+  backupTest(
+    `A consumer reads on through ${name}, in the first, a middle and the last segment`,
+    {},
+    async ({ wire }) => {
+      await backedUp(wire, "abcdefghij");
+      const before = new Map(segmentsOf(wire).map((path) => [path, Deno.readFileSync(path)]));
+      for (const isRunning of [false, true]) {
+        const harmThree = () => [0, 2, 4].forEach((at) => harm([...before.keys()][at]));
+        await whileStopped(wire, () => isRunning || harmThree());
+        await until(async () => (await wire.listOffset("t", -1)).offset === 10, "the log");
+        if (isRunning) harmThree();
+        assert.deepEqual(await valuesOf(wire, "t"), [..."abcdefghij"]);
+        // An open handle still reads a file that was removed.
+        await admin("backup run", wire);
+        await untilHealed(wire, 3);
+        for (const [path, bytes] of before) assert.deepEqual(Deno.readFileSync(path), bytes);
+      }
+    },
+  );
+}
+
+backupTest("The background verification has a partition healed that nobody reads", {
+  "log.verification.backoff.ms": 50,
+  "log.verification.io.max.bytes.per.second": 1e12,
+}, async ({ wire }) => {
+  await backedUp(wire, "abcd");
+  await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
+  await untilHealed(wire, 1);
+  await until(() => !/damaged/.test(JSON.stringify(wire.broker.health.summary(true))), "health");
+});
+
+backupTest("Damage in the active segment does not reach the backup", sweeping, async ({ wire, restored }) => {
+  await backedUp(wire, "abc", {});
+  damage(segmentsOf(wire)[0], 250);
+  await write(wire, "t", "de");
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+  await untilHealed(wire, 1);
+  assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
+});
+
+backupTest("The active segment is removed under its leader, and no offset is skipped", {}, async ({ wire }) => {
+  await backedUp(wire, "abc", {});
+  Deno.removeSync(segmentsOf(wire)[0]);
+  await wire.createTopic("other");
+  await admin("backup run", wire);
+  await untilHealed(wire, 1);
+  assert.equal(await wire.append("t", { records: [{ value: "d" }] }), 3);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+});
+
+backupTest("A write finds the active segment removed, and no offset is skipped", {}, async ({ wire }) => {
+  await backedUp(wire, "abc", {});
+  // A leader looks for its file at most once a second.
+  const writtenMs = steadyClock.monotonicMs();
+  await until(() => steadyClock.monotonicMs() - writtenMs > 1000, "the next look");
+  Deno.removeSync(segmentsOf(wire)[0]);
+  assert.equal((await wire.produce("t", batchOf(["refused"]))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+  await until(async () => (await wire.produce("t", batchOf(["d"]))).errorCode === ErrorCode.NONE, "the next epoch");
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+});
+
+for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]]) {
+  backupTest(`A ${what} finds its segment removed, and keeps the records of the WAL`, {}, async ({ wire }) => {
+    using cleanup = new DisposableStack();
+    cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
+    WAL_LIMITS.fewLogs = 0;
+    // A sweep may already have made the broker copy the limits.
+    await wire.restart();
+    await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
+    const removedMs = steadyClock.monotonicMs();
+    Deno.removeSync(segmentsOf(wire)[0]);
+    for (const value of "de") await wire.append("t", { records: [{ value }] });
+    await until(() => steadyClock.monotonicMs() - removedMs > 1000, "the next look");
+    assert.equal((await wire.produce("t", batchOf(["x".repeat(70_000)]))).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    await until(async () => (await wire.produce("t", batchOf(["f"]))).errorCode === ErrorCode.NONE, "the next epoch");
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcdef"]);
+  });
+}
+
+backupTest("Removed stubs are written again, and their objects stay", sweeping, async ({ wire, swept }) => {
+  await backedUp(wire, "abcde", { ...tiered, "segment.bytes": "200" });
+  await untilLocalFrom(wire, "t", 4);
+  await admin("backup run", wire);
+  const stubs = segmentsOf(wire).slice(0, 4);
+  await whileStopped(wire, () => [0, 2].forEach((at) => Deno.removeSync(stubs[at])));
+  await admin("backup run", wire);
+  await swept();
+  assert.deepEqual(segmentsOf(wire).slice(0, 4), stubs);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});
+
+backupTest(
+  "Damage to records that no backup has is named, and all others are kept",
+  {},
+  async ({ wire, store, restored }) => {
+    await backedUp(wire, "ab", {});
+    await write(wire, "t", "cde", VALUE_BYTES);
+    await whileStopped(wire, () => [100, 620].forEach((position) => damage(segmentsOf(wire)[0], position)));
+    const gap = /t\/0 lacks offsets 3 to 3: they were damaged on the volume/;
+    assert.match((await tryAdmin("backup run", wire)).out, gap);
+    for (const command of ["backup status", "backup verify", "health"]) await assertRefused(gap, command, wire);
+    await until(async () => (await wire.fetch("t", 3)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
+    await assertRefused(gap, `restore ${store.url} --data ${store.path}/new`);
+    assert.deepEqual(await valuesOf(await restored({}, `${store.url} --allow-incomplete`), "t"), [..."abce"]);
+    await admin("backup run --accept-losses", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abce"]);
+    await admin("backup verify", wire);
+  },
+);
+
+backupTest("While the store is away, damage is a pause that health reports", {}, async ({ wire, store }) => {
+  await backedUp(wire, "abcd");
+  await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
+  Deno.renameSync(store.path, `${store.path}-away`);
+  try {
+    await wire.opened("t");
+    await until(async () => /cannot get records from the store/.test((await tryAdmin("health", wire)).out), "health");
+    assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    await write(wire, "t", "e");
+  } finally {
+    Deno.renameSync(`${store.path}-away`, store.path);
+  }
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});
+
+backupTest("An offline partition keeps its last state in the backup, and is named", sweeping, async (setup) => {
+  const { wire, restored, swept } = setup;
+  await wire.createTopic("u");
+  await backedUp(wire, "abc");
+  await write(wire, "t", "de");
+  await admin("groups reset-offsets g --topic t --to-offset 5 --execute", wire);
+  await whileStopped(wire, () => Deno.removeSync(`${wire.folder}/t/0`, { recursive: true }));
+  await write(wire, "u", "xy");
+  await incompleteBackup(wire);
+  await assertRefused(/t\/0 lacks any records from offset 3 on: the partition was offline/, "backup status", wire);
+  await swept();
+  const copy = await restored();
+  assert.deepEqual([await valuesOf(copy, "t"), await valuesOf(copy, "u")], [[..."abc"], [..."xy"]]);
+  assert.match((await tryAdmin("groups describe g", copy)).out, /^t +0 +3 +3 /m);
+
+  await whileStopped(wire, () => Deno.mkdirSync(`${wire.folder}/t/0`));
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+});
+
+backupTest(
+  "A topic that vanishes stays in the backups until it is restored or given up",
+  sweeping,
+  async ({ wire, swept }) => {
+    await wire.createTopic("u");
+    await backedUp(wire, "abc");
+    await wire.restart(async () => {
+      for (const name of ["t", "u"]) await removeWhileInUse(`${wire.folder}/${name}`);
+    });
+    await wire.createTopic("u");
+    await incompleteBackup(wire);
+    await swept();
+    await assertRefused(/t\/0 lacks .* vanished/, "backup status", wire);
+    await admin("restore --topic t", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+    assert.match((await incompleteBackup(wire)).problems.join(), /^u-lost-\w+\/0 lacks [^/]*$/);
+    assert.deepEqual((await admin("backup run --accept-losses", wire)).problems, []);
+  },
+);
+
+backupTest(
+  "After a crash that takes the last segment, a person lets consumers pass the unknown offsets",
+  {},
+  async ({ wire }) => {
+    await backedUp(wire, "abc");
+    await whileStopped(wire, () => {
+      Deno.removeSync(segmentsOf(wire).at(-1)!);
+      // The fence of a leader that has died.
+      Deno.mkdirSync(`${wire.folder}/t/0/.owner.leader.${wire.topicId("t")}.0.dead-1`);
+    });
+    await incompleteBackup(wire);
+    await write(wire, "t", "d");
+    await admin("backup run --accept-losses", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+    await admin("backup verify", wire);
+  },
+);
+
+backupTest("A damaged stub in front of a missing last segment keeps no log closed", {}, async ({ wire }) => {
+  await backedUp(wire, "ab", { ...tiered, "segment.bytes": "200" });
+  await untilLocalFrom(wire, "t", 1);
+  const [stub, last] = segmentsOf(wire).filter((path, at) => at > 0 || path.endsWith(".remote"));
+  await whileStopped(wire, () => {
+    Deno.truncateSync(stub, 10);
+    Deno.removeSync(last);
+  });
+  assert.deepEqual(await valuesOf(wire, "t"), [..."ab"]);
+});
+
+backupTest(
+  "Healing brings no key back that was deleted since the backup",
+  { "log.cleaner.backoff.ms": 20 },
+  async ({ wire }) => {
+    const compacted = { "cleanup.policy": "compact", "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0" };
+    const append = (key: string, value: string | null) => wire.append("t", { records: [{ key, value }] });
+    await wire.createTopic("t", { ...compacted, "segment.bytes": "100" });
+    await wire.append("t", { records: [{ key: "a", value: "kept" }, { key: "b", value: "erased" }] });
+    await admin("backup run", wire);
+    // Lets the leader see the backup.
+    await wire.restart();
+    await append("b", null);
+    for (const round of "1234") {
+      const offset = await append("c", round);
+      const checkpoint = () =>
+        Deno.readTextFile(`${wire.folder}/t/0/cleaner-checkpoint.json`).then(JSON.parse, () => ({}));
+      await until(async () => (await checkpoint()).cleanedUpTo === offset, "compaction");
+    }
+    await whileStopped(wire, () => damage(segmentsOf(wire)[0], 65));
+    await until(
+      async () => fetchedValues((await wire.fetch("t", 0)).records).join() === "kept",
+      "healing and compaction",
+    );
+    await untilHealed(wire, 1);
+  },
+);
+
+backupTest(
+  "Damage that is found during the upload of its records is healed after that upload",
+  {},
+  async ({ store }) => {
+    let beforePublishing = () => Promise.resolve();
+    async function rename(from: string, to: string) {
+      if (to.includes("/backups/")) await beforePublishing();
+      await realDisk.rename(from, to);
+    }
+    await using wire = await WireBroker.start({ ...onRequest, "backup.url": store.url }, {
+      disk: { ...realDisk, rename },
+    });
+    await wire.createTopic("t", small);
+    await write(wire, "t", "abc", VALUE_BYTES);
+    await wire.restart();
+    beforePublishing = async () => {
+      beforePublishing = () => Promise.resolve();
+      damage(segmentsOf(wire)[0], 100);
+      await until(async () => (await wire.fetch("t", 0)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
+    };
+    await admin("backup run", wire);
+    await write(wire, "t", "d");
+    await admin("backup run", wire);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
+  },
+);
+
+backupTest("An earlier backup stands in for what the latest has lost", {}, async ({ wire, store }) => {
+  await wire.createTopic("u");
+  await backedUp(wire, "a", {});
+  const first = pathsIn(store.path, OBJECT);
+  await write(wire, "t", "bc", VALUE_BYTES);
+  await admin("backup run", wire);
+  await whileStopped(wire, () => {
+    for (const path of pathsIn(store.path, OBJECT)) if (!first.includes(path)) Deno.removeSync(path);
+    Deno.removeSync(`${wire.folder}/u`, { recursive: true });
+    damage(segmentsOf(wire)[0], 100);
+  });
+  await admin("restore --topic t --as earlier", wire);
+  assert.match((await incompleteBackup(wire)).problems.join(), /^u\/0 lacks [^/]* vanished [^/]*$/);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+});
+
+backupTest("A folder that has lost its backup state heals from its former repository", {}, async ({ wire }) => {
+  await backedUp(wire, "abcde");
+  await whileStopped(wire, () => {
+    Deno.removeSync(`${wire.folder}/__cluster/backup`, { recursive: true });
+    Deno.removeSync(segmentsOf(wire)[1]);
+  });
+  await admin("backup run", wire);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+});

@@ -1,0 +1,180 @@
+/** Continuous backup: what increments hold, what they cost, and how their chain survives trouble. */
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import { folderOf } from "../../../lib/volume/disk/atomic_replace.ts";
+import { INCREMENT, offsetOf, Sites, textOf, transaction } from "../../support/backup/sites.ts";
+import { admin, archived, assertRefused, pathsIn, tryAdmin, valuesOf, write } from "../../support/backup/support.ts";
+import { batchOf, fetchedValues } from "../../support/brokers/wire_broker.ts";
+import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { until } from "../../support/processes/broker_process.ts";
+
+Deno.test("Each point has the records, transactions, offsets, queues, topics and users of its moment", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  const member = new Sharer(site.client, await site.createTopic("q"));
+  await site.createTopic("t");
+  await write(site, "t", "ab");
+  await write(site, "q", "xyz");
+  await new Queue(() => site.client, "q").begin();
+  await member.take();
+  await member.acknowledge([1, 1, "accept"]);
+  const password = `${sites.folder()}/password`;
+  Deno.writeTextFileSync(password, "a long password");
+  await admin(`users create early --password-file ${password}`, site);
+  const kept = await transaction(site, "C");
+  const undone = await transaction(site, "X");
+  const first = await archived(site);
+  await admin("backup run", site);
+  await undone.end(false);
+  await kept.end(true);
+  await write(site, "q", "!");
+  await archived(site);
+  await site.deleteTopic("q");
+  await admin("users delete early", site);
+  await admin("configs alter --topic t --set retention.ms=9223372036854775807", site);
+  await archived(site);
+
+  const early = await sites.restored(`--to-datetime ${first}`);
+  assert.deepEqual([await textOf(early), await offsetOf(early, "C")], ["ab", -1]);
+  assert.equal(await new Sharer(early.client, member.topicId).take(), "0-0#1 2-2#1");
+  assert.match((await tryAdmin("users list", early)).out, /early/);
+  const late = await sites.restored();
+  assert.deepEqual([await textOf(late), await offsetOf(late, "C"), await offsetOf(late, "X")], ["abC", 1, -1]);
+  assert.doesNotMatch((await tryAdmin("users list", late)).out, /early/);
+  assert.deepEqual(pathsIn(`${late.data}/q`, /./), []);
+  assert.match((await tryAdmin("topics describe t", late)).out, /9223372036854775807/);
+  await admin("backup run", late);
+
+  await admin(`restore --topic t --as then --to-datetime ${first}`, site);
+  await admin("restore --topic q", site);
+  assert.deepEqual([await textOf(site, "then"), await textOf(site, "q")], ["ab", "xyz!"]);
+  await assertRefused(
+    /no backup from before that time/,
+    "restore --topic t --as x --to-datetime 2020-01-01T00:00:00Z",
+    site,
+  );
+});
+
+Deno.test("An idle cluster uploads nothing, and neither increments nor backups touch quiet partitions", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t", {}, 50);
+  for (let partition = 0; partition < 50; partition++) await site.append("t", batchOf(["a"]), { partition });
+  const { id } = await admin("backup run", site);
+  await archived(site);
+  const before = sites.objects(/./);
+  for (let rounds = 0; rounds < 3; rounds++) await archived(site);
+  assert.deepEqual(sites.objects(/./), before);
+  await write(site, "t", "b");
+  await archived(site);
+  assert.deepEqual(
+    sites.objects(/./).filter((path) => !before.includes(path)).map((path) => Deno.statSync(path).size < 700),
+    [true],
+  );
+
+  site.faults.linked.length = 0;
+  await admin("configs alter --all-brokers --set backup.base.interval.ms=100", site);
+  await until(async () => (await admin("backup status", site)).backups.at(-1).id !== id, "a backup");
+  assert.deepEqual(site.faults.linked.map(folderOf), [`${site.data}/t/0`]);
+  const copy = await sites.restored();
+  await copy.opened("t", 49);
+  assert.deepEqual([await textOf(copy), fetchedValues((await copy.fetch("t", 0, { partition: 49 })).records)], ["ab", [
+    "a",
+  ]]);
+});
+
+Deno.test("Producers outlast the store, unless a bound stops them, and increments catch up past retention and restarts", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t", { "segment.bytes": "3000000" });
+  await write(site, "t", "a");
+  await archived(site);
+  site.faults.isStoreAway = true;
+  await write(site, "t", "bcdefghijk", 1e6);
+  await site.deleteRecords("t", 4);
+  await until(async () => (await tryAdmin("health", site)).out.includes("increment failed"), "the report");
+  await admin("configs alter --all-brokers --set backup.max.lag.ms=1", site);
+  assert.equal((await site.produce("t", batchOf(["x"]))).errorCode, ErrorCode.NOT_ENOUGH_REPLICAS);
+  await admin("configs alter --all-brokers --set backup.max.lag.ms=600000", site);
+  await write(site, "t", "l");
+  await site.restart();
+  await site.opened("t");
+  assert.equal((await site.produce("t", batchOf(["x"]))).errorCode, ErrorCode.NOT_ENOUGH_REPLICAS);
+  site.faults.isStoreAway = false;
+  await archived(site);
+  await admin("configs alter --all-brokers --set backup.interval.ms=200000", site);
+  await write(site, "t", "m");
+  assert.equal((await admin("backup status", site)).backups.length, 1);
+  await site.stop();
+  const copy = await sites.restored();
+  assert.equal((await valuesOf(copy, "t", 4)).join(""), "efghijklm");
+  assert.equal((await copy.listOffset("t", -2)).offset, 4);
+});
+
+Deno.test("A missing, damaged or foreign increment is named, with the last consistent point", async () => {
+  await using sites = new Sites();
+  await using others = new Sites();
+  await others.serve();
+  const site = await sites.serve();
+  await site.createTopic("t");
+  for (const letter of "abc") await write(site, "t", letter).then(() => archived(site));
+  const path = sites.objects(INCREMENT).at(-2)!;
+  const bytes = Deno.readFileSync(path);
+  const faults = [
+    [/is missing/, () => Deno.removeSync(path)],
+    [/is foreign/, () => Deno.copyFileSync(others.objects(INCREMENT)[0], path)],
+    [/wrong checksum/, () => Deno.writeFileSync(path, bytes.subarray(0, 40))],
+    [/wrong checksum/, () => Deno.writeFileSync(path, bytes.with(-2, ~bytes.at(-2)!))],
+  ] as const;
+  for (const [problem, cause] of faults) {
+    cause();
+    const message = new RegExp(`${path}.*${problem.source}.*last consistent point is 20`);
+    await assertRefused(message, `restore ${sites.store.url} --data ${sites.folder()}`);
+    await assertRefused(problem, `standby ${sites.store.url} --data ${sites.folder()} --once`);
+    assert.equal(await textOf(await sites.restored("--allow-incomplete")), "a");
+  }
+  await assertRefused(/the changes after/, "backup verify", site);
+  await until(async () => (await tryAdmin("backup status", site)).code === 0, "a new backup");
+  assert.equal(await textOf(await sites.restored()), "abc");
+});
+
+Deno.test("A volume that was rolled back does not continue the chain", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t");
+  await write(site, "t", "a");
+  const { url } = await admin("backup status", site);
+  const saved = sites.folder();
+  const filter = (path: string) => !path.endsWith("/mark");
+  await site.restart(() => Promise.resolve(cpSync(site.data, saved, { recursive: true, filter })));
+  await site.opened("t");
+  await write(site, "t", "b");
+  await archived(site);
+  await site.stop();
+  Deno.renameSync(`${site.data}/__cluster/backup/mark`, `${saved}/__cluster/backup/mark`);
+  const twin = await sites.start(saved);
+  await twin.opened("t");
+  await write(twin, "t", "XY");
+  await archived(twin);
+  assert.equal(await textOf(await sites.restored("", url)), "ab");
+  assert.equal(await textOf(await sites.restored("", (await admin("backup status", twin)).url)), "aXY");
+});
+
+Deno.test("A large clone waits for a backup, and increments expire with their window", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve(undefined, { "backup.increment.retention.ms": 0, "backup.sweep.interval.ms": 1 });
+  await site.createTopic("t");
+  await write(site, "t", "a".repeat(18), 1e6);
+  const time = await archived(site);
+  const early = sites.objects(/increments/);
+  await admin("topics clone t copy", site);
+  await archived(site);
+  assert.equal(sites.objects(/\/backups\//).length, 2);
+  await write(site, "copy", "b");
+  await archived(site);
+  await until(() => !sites.objects(/increments/).some((path) => early.includes(path)), "the expiry");
+  assert.deepEqual(await valuesOf(await sites.restored(), "copy", 17), ["a", "b"]);
+  await assertRefused(/increments expire/, `restore ${sites.store.url} --data ${sites.folder()} --to-datetime ${time}`);
+});

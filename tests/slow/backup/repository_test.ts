@@ -1,0 +1,330 @@
+/** Who may read and delete in a repository, what leaves it, and what kaas says when the store has lost something. */
+
+import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { cpSync } from "node:fs";
+import { gunzipSync } from "node:zlib";
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { unfenced } from "../../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { damage } from "../../quick/storage/support.ts";
+import { backupTest, OBJECT, onRequest, sweeping } from "../../support/backup/backup_case.ts";
+import {
+  admin,
+  assertRefused,
+  incompleteBackup,
+  pathsIn,
+  temporaryFolder,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  valuesOf,
+  write,
+} from "../../support/backup/support.ts";
+import { steadyClock } from "../../support/brokers/steady_clock.ts";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
+
+const HOUR_MS = 3_600_000;
+
+async function tieredTopic(wire: WireBroker, name = "t"): Promise<void> {
+  await wire.createTopic(name, tiered);
+  await write(wire, name, "abc");
+  await admin("backup run", wire);
+  await untilLocalFrom(wire, name, 2);
+}
+
+backupTest(
+  "A restore goes by the records' timestamps, and not by the file server's clock",
+  {},
+  async ({ wire, store, restored }) => {
+    await wire.createTopic("t", { "retention.ms": `${HOUR_MS}` });
+    await write(wire, "t", "abc");
+    const past = new Date(Date.now() - 3 * HOUR_MS);
+    for (const path of pathsIn(`${wire.folder}/t`, /\.log$/)) Deno.utimeSync(path, past, past);
+    await admin("backup run", wire);
+    const copy = await restored(
+      { "log.retention.check.interval.ms": 20 },
+      `${store.url} --config retention.ms=${HOUR_MS}`,
+    );
+    await copy.opened("t");
+    await copy.createTopic("expiring", { "retention.ms": "1" });
+    await write(copy, "expiring", "x");
+    await until(async () => (await copy.listOffset("expiring", -2)).offset === 1, "a round of retention");
+    assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
+  },
+);
+
+backupTest(
+  "Of a folder and its clone with the same inodes, only one deletes",
+  sweeping,
+  async ({ wire, store, swept }) => {
+    using folder = temporaryFolder();
+    await tieredTopic(wire);
+    await wire.restart(() => Promise.resolve(cpSync(wire.folder, folder.path, { recursive: true })));
+    const file = backupStateFile(realDisk, folder.path);
+    await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, inode: undefined });
+    const { url } = await admin("backup status", wire);
+    Deno.writeTextFileSync(new URL(`${url}/data/unused`), "");
+    await swept();
+    await using twin = await WireBroker.start({
+      "backup.url": store.url,
+      ...onRequest,
+      ...sweeping,
+      "log.dir": folder.path,
+    });
+    await until(
+      async () => (await tryAdmin("backup status", twin)).out.includes(`still needs ${url}`),
+      "the twin to leave",
+    );
+    await swept();
+    assert.equal((await admin("backup status", wire)).pins.length, 1);
+    await admin("backup run", twin);
+    await until(async () => (await admin("backup status", wire)).pins.length === 0, "the twin to release its pin");
+    assert.deepEqual(await valuesOf(twin, "t"), [..."abc"]);
+  },
+);
+
+Deno.test("A wrong clock neither thins the history nor dates later backups, and a first backup can be overdue", async () => {
+  using store = temporaryFolder();
+  let aheadMs = 0;
+  const clock = { ...steadyClock, wallMs: () => Date.now() + aheadMs };
+  await using wire = await WireBroker.start({ "backup.url": `${store.url}/mount`, "backup.interval.ms": 1000 }, {
+    clock,
+  });
+  const setClock = (ms: number) => wire.restart(() => Promise.resolve(void (aheadMs = ms)));
+  await assertRefused(/backup/, "backup status", wire);
+  await setClock(HOUR_MS);
+  await assertRefused(/backup: the first is overdue/, "health", wire);
+  await admin("configs alter --all-brokers --set backup.interval.ms=0", wire);
+  Deno.mkdirSync(`${store.path}/mount`);
+  const made = [];
+  for (const ms of [0, 0, 0, 365 * 24 * HOUR_MS, 0]) {
+    await setClock(ms);
+    made.push(await admin("backup run", wire));
+  }
+  const { backups } = await admin(`backup status ${store.url}/mount`);
+  assert.deepEqual(backups.slice(-5).map(({ id }: { id: string }) => id), made.map(({ id }) => id));
+  assert.ok(made[4].takenMs <= Date.now());
+});
+
+backupTest("The last backup of a deleted topic is not thinned", {}, async ({ wire }) => {
+  for (const name of ["t", "u"]) await wire.createTopic(name);
+  await write(wire, "t", "abc");
+  await admin("backup run", wire);
+  await wire.deleteTopic("t");
+  for (const letter of "abcdefghijkl") await write(wire, "u", letter).then(() => admin("backup run", wire));
+  assert.equal((await admin("backup status", wire)).backups.length, 11);
+  await admin("restore --topic t", wire);
+  assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+});
+
+backupTest("Clusters that share a URL cannot read each other, and a person can tell them apart", {}, async (setup) => {
+  const { wire, store, restored } = setup;
+  await wire.createTopic("pay");
+  await write(wire, "pay", "abc");
+  await admin("backup run", wire);
+  const { url } = await admin("backup status", wire);
+  const drill = await restored();
+  await admin(`restore ${url} --topic pay --as again`, drill);
+  await admin("backup run", drill);
+  assert.ok((await tryAdmin("topics delete again --purge --yes", drill)).err.includes(url));
+  await using other = await WireBroker.start({ "backup.url": store.url, ...onRequest });
+  await admin("backup run", other);
+  await assertRefused(/only from its own repository/, `restore ${url} --topic pay`, other);
+  const { code, err } = await tryAdmin(`restore ${store.url} --topic pay`, other);
+  assert.ok(code !== 0 && !err.includes(url), err);
+  await using trusted = await WireBroker.start({
+    "backup.url": store.url,
+    ...onRequest,
+    "backup.restore.urls": [store.url],
+  });
+  await admin(`restore ${url} --topic pay`, trusted);
+
+  const choices = (await tryAdmin(`restore ${store.url} --data ${store.path}/new`)).err;
+  assert.match(choices, new RegExp(`${url}\\n +1 MiB in 1 topic: pay\\n +1 backup, from 20`));
+  assert.match(choices, new RegExp(`2 topics: again, pay\\n.*\\n +restored, copied or moved from ${url}`));
+  assert.match(choices, /0 MiB in 0 topics/);
+});
+
+backupTest(
+  "A purged topic leaves the objects that it shares with tiered records",
+  sweeping,
+  async ({ wire, store, swept }) => {
+    const secret = Buffer.from(crypto.getRandomValues(new Uint8Array(60_000)));
+    await wire.createTopic("person");
+    await wire.append("person", { records: [{ value: secret }] });
+    await tieredTopic(wire);
+    const objects = () => pathsIn(store.path, /\/(data|trimmed)\//);
+    const contentOf = (path: string) =>
+      path.includes("/trimmed/") ? gunzipSync(Deno.readFileSync(path)) : Buffer.from(Deno.readFileSync(path));
+    const isStored = () => objects().some((path) => contentOf(path).includes(secret.subarray(0, 32)));
+    await wire.restart(() => Promise.resolve(assert.ok(isStored())));
+    assert.match(
+      (await tryAdmin("topics delete person --purge --yes", wire)).err,
+      /The last copy leaves file:\S+ by 20/,
+    );
+    await admin("backup run", wire);
+    await swept();
+    await wire.restart(() => Promise.resolve(assert.ok(!isStored())));
+    assert.ok(objects().reduce((sum, path) => sum + Deno.statSync(path).size, 0) < secret.length / 2);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+    await admin("backup verify", wire);
+  },
+);
+
+backupTest("An emptied store is not up to date, until its objects are back", {}, async ({ wire, store }) => {
+  using saved = temporaryFolder();
+  await tieredTopic(wire);
+  const { id } = await admin("snapshots create", wire);
+  cpSync(store.path, saved.path, { recursive: true });
+  for (const path of pathsIn(store.path, /./)) Deno.removeSync(path);
+  await wire.restart();
+  await wire.opened("t");
+  const failing = /1 partition cannot get records from the store/;
+  await until(async () => failing.test((await tryAdmin("backup status", wire)).err), "the failed read");
+  await assertRefused(failing, "health", wire);
+  assert.match(
+    (await tryAdmin("backup run", wire)).out,
+    /not every record can be read back:\n- t\/0 lacks offsets 0 to/,
+  );
+  await assertRefused(new RegExp(`2 remote segments of snapshot ${id} cannot be read`), "health", wire);
+  await assertRefused(/t\/0 lacks offsets 0 to 1/, "backup verify", wire);
+
+  cpSync(saved.path, store.path, { recursive: true });
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+  await until(async () => (await tryAdmin("backup status", wire)).code === 0, "a clean status");
+});
+
+backupTest(
+  "A restore names the topic of a lost object, and restores the rest",
+  {},
+  async ({ wire, store, restored }) => {
+    await wire.createTopic("idle");
+    await write(wire, "idle", "abc");
+    await admin("backup run", wire);
+    const [first] = pathsIn(store.path, OBJECT);
+    await wire.createTopic("busy");
+    await write(wire, "busy", "xy");
+    await admin("backup run", wire);
+    Deno.removeSync(first);
+    await assertRefused(
+      /idle\/0 lacks offsets 0 to 2[^]*--allow-incomplete/,
+      `restore ${store.url} --data ${store.path}/new`,
+    );
+    const copy = await restored({}, `${store.url} --allow-incomplete`);
+    assert.deepEqual(await valuesOf(copy, "busy"), [..."xy"]);
+    assert.equal(await copy.append("idle", { records: [{ value: "d" }] }), 3);
+  },
+);
+
+/** Starts a broker on the data folder in `root`, with a new store there. */
+function startWithStore(root: { path: string; url: string }, name: string): Promise<WireBroker> {
+  Deno.mkdirSync(`${root.path}/${name}`);
+  return WireBroker.start({ ...onRequest, "backup.url": `${root.url}/${name}`, "log.dir": `${root.path}/data` });
+}
+
+Deno.test("A snapshot that a crash has left unfinished does not keep a former store in use", async () => {
+  using root = temporaryFolder();
+  {
+    await using first = await startWithStore(root, "old");
+    await tieredTopic(first);
+    await admin("snapshots create", first);
+    await admin("topics delete t --purge --yes", first);
+  }
+  for (const path of pathsIn(`${root.path}/data`, /snapshot\.json/)) Deno.removeSync(path);
+  await using wire = await startWithStore(root, "new");
+  await admin("backup run", wire);
+  assert.deepEqual((await admin("backup status", wire)).neededUrls, []);
+});
+
+Deno.test("A former store that is gone stops no backup, and is named", async () => {
+  using root = temporaryFolder();
+  await startWithStore(root, "old").then((first) => tieredTopic(first).finally(() => first.stop()));
+  Deno.renameSync(`${root.path}/old`, `${root.path}/away`);
+  await using wire = await startWithStore(root, "new");
+  await wire.createTopic("u");
+  await write(wire, "u", "xy");
+  await incompleteBackup(wire);
+  await assertRefused(/still needs file:\S+\/old\/[^]*t\/0 lacks offsets/, "backup status", wire);
+  await admin("restore --topic u --as v", wire);
+  Deno.renameSync(`${root.path}/away`, `${root.path}/old`);
+  assert.deepEqual((await admin("backup run", wire)).problems, []);
+  await admin("backup verify", wire);
+});
+
+Deno.test(
+  "An upload that hangs gives up its space before a producer is refused",
+  { ignore: !await mayMount() },
+  async () => {
+    using volume = (await mountImage(128 << 20))!;
+    using store = temporaryFolder();
+    const hung = Promise.withResolvers<void>();
+    const resumed = Promise.withResolvers<void>();
+    async function rename(from: string, to: string) {
+      if (to.startsWith(store.path)) {
+        hung.resolve();
+        await resumed.promise;
+      }
+      await realDisk.rename(from, to);
+    }
+    await using wire = await WireBroker.start({
+      ...onRequest,
+      "log.dir": volume.folder,
+      "log.dir.reserve.bytes": 8 << 20,
+      "log.retention.check.interval.ms": 20,
+      "broker.session.timeout.ms": 600_000,
+      "backup.url": store.url,
+      "backup.request.timeout.ms": 600_000,
+    }, { disk: { ...realDisk, rename } });
+    await wire.createTopic("t", { "segment.bytes": "2100000", "retention.bytes": "70000000" });
+    await write(wire, "t", "x".repeat(70), 1e6);
+    const running = tryAdmin("backup run", wire);
+    await hung.promise;
+    try {
+      for (let count = 0; count < 70; count++) {
+        await write(wire, "t", "y", 1e6);
+        await until(async () => (await realDisk.space(volume.folder)).freeBytes > 12 << 20, "room");
+      }
+    } finally {
+      resumed.resolve();
+    }
+    await running;
+    assert.deepEqual((await admin("backup run", wire)).problems, []);
+  },
+);
+
+Deno.test("No sweep deletes while a data folder is only a mount point", async () => {
+  using root = temporaryFolder();
+  const second = `${root.path}/second`;
+  for (const path of [second, `${root.path}/store`]) Deno.mkdirSync(path);
+  const folders = { "log.dirs": [`${root.path}/first`, second], "backup.url": `${root.url}/store` };
+  await using wire = await WireBroker.start({ ...onRequest, ...sweeping, ...folders });
+  await admin("backup run", wire);
+  await wire.restart(() => Deno.rename(second, `${root.path}/away`).then(() => Deno.mkdir(second)));
+  const failure = /sweep failed: use data folder \S+second/;
+  await until(async () => failure.test((await tryAdmin("backup status", wire)).err), "the sweep to fail");
+  await admin("backup run", wire);
+});
+
+backupTest(
+  "A damaged object is found in a new topic too, and a restore names the loss that is on record",
+  {},
+  async (setup) => {
+    const { wire, store } = setup;
+    await tieredTopic(wire);
+    await wire.deleteTopic("t");
+    await admin("backup run", wire);
+    await admin("topics undelete t", wire);
+    const { url, extents: [{ key, position }] } = JSON.parse(
+      Deno.readTextFileSync(pathsIn(`${wire.folder}/t`, /remote$/)[0]),
+    );
+    damage(new URL(`${url}/${key}`).pathname, position + 30);
+    await assertRefused(/the records of \S+t\/0\S+ cannot be read/, "backup verify", wire);
+    await incompleteBackup(wire);
+    await assertRefused(/damaged/, "backup verify", wire);
+    await incompleteBackup(wire);
+    await assertRefused(/t\/0 lacks offsets 0 to 0/, `restore ${store.url} --data ${store.path}/new`);
+  },
+);

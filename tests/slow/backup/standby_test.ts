@@ -1,0 +1,248 @@
+/** A standby, its promotion, and the way back. */
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
+import { promote } from "../../../lib/backup/standby/promotion.ts";
+import { systemRandom } from "../../../lib/base/clock.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { sweeping } from "../../support/backup/backup_case.ts";
+import { INCREMENT, offsetOf, type Site, Sites, textOf, transaction } from "../../support/backup/sites.ts";
+import { admin, archived, assertRefused, follow, pathsIn, tryAdmin, write } from "../../support/backup/support.ts";
+import { steadyClock } from "../../support/brokers/steady_clock.ts";
+import { batchOf } from "../../support/brokers/wire_broker.ts";
+import { startCommand } from "../../support/clients/record_commands.ts";
+import { record, Rest } from "../../support/schemas/rest.ts";
+
+const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
+
+Deno.test("A planned switch loses nothing and uploads nothing again, and the way back is the same", async () => {
+  await using sites = new Sites();
+  const first = await sites.serve();
+  await first.createTopic("t", { "segment.bytes": "2500000" });
+  await write(first, "t", "abc", 1e6);
+  await admin("backup run", first);
+  const folder = await sites.standby();
+  await assert.rejects(sites.start(folder), /belongs to a standby/);
+  await write(first, "t", "d", 1e6);
+  await admin("backup run", first);
+  await follow(`${sites.store.url} --data ${folder}`);
+  await admin("configs alter --all-brokers --set backup.interval.ms=0", first);
+  await (await transaction(first, "E")).end(true);
+  await transaction(first, "X");
+  assert.equal((await admin(`promote --planned --data ${folder}`)).isLossless, true);
+  const late = first.produce("t", batchOf(["late"])).then(({ errorCode }) => errorCode, () => -1);
+  assert.match(await first.broker.superseded, /another site has been promoted/);
+  await assertRefused(/./, "topics create late", first);
+  await first.stop();
+  assert.notEqual(await late, 0);
+  await assert.rejects(sites.start(first.data), /another site has been promoted/);
+  assert.deepEqual(pathsIn(folder, /\.remote$|standby/), []);
+
+  const storedBytes = bytesOf(sites.objects(/./));
+  const second = await sites.start(folder);
+  assert.deepEqual([await textOf(second), await offsetOf(second, "E"), await offsetOf(second, "X")], ["abcdE", 1, -1]);
+  await admin("backup run", second);
+  assert.ok(bytesOf(sites.objects(/./)) - storedBytes < 50_000);
+  await write(second, "t", "f");
+
+  const inodes = () => pathsIn(`${first.data}/t`, /\.log$/).slice(0, 2).map((path) => Deno.statSync(path).ino);
+  const before = inodes();
+  await follow(`${sites.store.url} --data ${first.data}`);
+  // Brokers that start while the promotion waits only hand over.
+  await second.stop();
+  await assertRefused(/start its brokers/, `promote --planned --wait 1ms --data ${first.data}`);
+  await sites.start(folder);
+  await admin(`promote --planned --data ${first.data}`);
+  assert.deepEqual(inodes(), before);
+  const again = await sites.start(first.data);
+  assert.equal(await textOf(again), "abcdEf");
+  await admin("backup run", again);
+  assert.equal(await textOf(await sites.restored()), "abcdEf");
+});
+
+Deno.test("An old site that is cut off harms nothing, and its records are listed and exported", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve(undefined, sweeping);
+  await old.createTopic("t");
+  await write(old, "t", "a");
+  const spanning = await transaction(old, "S");
+  await admin("backup run", old);
+  await write(old, "t", "b");
+  await archived(old);
+  const folder = await sites.standby();
+  old.faults.isStoreAway = true;
+  assert.equal((await admin(`promote --data ${folder}`)).isLossless, false);
+  await spanning.end(true);
+  await (await transaction(old, "X")).end(false);
+  await transaction(old, "O");
+  await old.createTopic("u");
+  await write(old, "u", "y");
+  const site = await sites.serve(folder);
+  await write(site, "t", "c");
+  await assertRefused(/a broker is running/, `diverged --data ${old.data}`);
+  old.faults.isStoreAway = false;
+  await assertRefused(/promoted/, "backup run", old);
+  await old.broker.superseded;
+  await old.stop();
+  await archived(site);
+  assert.equal(await textOf(await sites.restored()), "abc");
+
+  await assertRefused(/has 3 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  const file = `${sites.folder()}/lost`;
+  assert.deepEqual((await admin(`diverged --data ${old.data} --export ${file}`)).partitions, [
+    { topic: "t", partition: 0, firstOffset: 1, records: 2, uncommitted: 1 },
+    { topic: "u", partition: 0, firstOffset: 0, records: 1, uncommitted: 0 },
+  ]);
+  const lines = Deno.readTextFileSync(file).trim().split("\n").map((line) => JSON.parse(line));
+  assert.deepEqual(lines.map(({ value, uncommitted }) => uncommitted ? `${value}?` : value).sort(), ["O?", "S", "y"]);
+  await assertRefused(/no other site has taken over/, `standby ${sites.store.url} --data ${folder} --once --discard`);
+  await follow(`${sites.store.url} --data ${old.data} --discard`);
+  await admin(`promote --planned --data ${old.data}`);
+  assert.equal(await textOf(await sites.start(old.data)), "abc");
+});
+
+Deno.test("Schemas that only the old site has are listed, and make its exported records readable", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  const at = ({ port }: Site, line: string, input = "") => startCommand(`127.0.0.1:${port}`, line, [input]).output();
+  const references = [{ name: "City", subject: "city", version: 1 }];
+  const rest = Rest.of(old.broker);
+  await rest.register("city", record("City"));
+  await rest.register("t-value", record("T"));
+  await archived(old);
+  const folder = await sites.standby();
+  old.faults.isStoreAway = true;
+  await rest.register("t-value", record("T", { to: ["null", "City"] }), { references });
+  await at(old, "produce t --schema t-value", '{"to":{}}');
+  await old.stop();
+  await admin(`promote --data ${folder}`);
+
+  await assertRefused(/1 record, 1 schema.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  const file = `${sites.folder()}/lost`;
+  const { schemas } = await admin(`diverged --data ${old.data} --export ${file} --export-schemas ${file}.json`);
+  assert.deepEqual(schemas, [{ subject: "t-value", version: 2, id: 3 }]);
+  const site = await sites.start(folder);
+  await Rest.of(site.broker).register("t-value", record("T", { other: ["null", "int"] }));
+  await at(site, `schemas import ${file}.json --context old`);
+  await at(site, `produce t --json ${file}`);
+  assert.equal(await at(site, "consume t"), '{"to":{}}\n');
+});
+
+Deno.test("What the old site was still uploading during a promotion is never read", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  await old.createTopic("t");
+  await write(old, "t", "a");
+  await archived(old);
+  const folder = await sites.standby();
+  const before = sites.objects(/./);
+  await write(old, "t", "XY");
+  await admin("backup run", old);
+  await old.stop();
+  const late = sites.objects(/./).filter((path) => !before.includes(path)).map((path) => ({
+    path,
+    bytes: Deno.readFileSync(path),
+  }));
+  for (const { path } of late) Deno.removeSync(path);
+  const { url } = await admin(`promote --data ${folder}`);
+  for (const { path, bytes } of late) Deno.writeFileSync(path, bytes);
+  const site = await sites.serve(folder);
+  await write(site, "t", "b");
+  await archived(site);
+  assert.equal(await textOf(await sites.restored()), "ab");
+  await admin("backup run", site);
+  assert.equal((await admin("backup status", site)).url, url);
+});
+
+Deno.test("Of two promotions one wins, and the loser goes on as a standby", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  await old.createTopic("t");
+  await write(old, "t", "a");
+  await old.stop();
+  const folders = [await sites.standby(), await sites.standby()];
+  const codes = await Promise.all(folders.map(async (folder) => (await tryAdmin(`promote --data ${folder}`)).code));
+  assert.deepEqual(codes.toSorted(), [0, 1]);
+  const [winner, loser] = codes[0] === 0 ? folders : folders.toReversed();
+  await assertRefused(/another standby has been promoted/, `promote --data ${loser}`);
+  await assert.rejects(sites.start(loser), /belongs to a standby/);
+  assert.deepEqual(pathsIn(loser, /\.log$/), []);
+  await write(await sites.serve(winner), "t", "b");
+  await follow(`${sites.store.url} --data ${loser}`);
+  await admin(`promote --planned --data ${loser}`);
+  assert.equal(await textOf(await sites.start(loser)), "ab");
+});
+
+Deno.test("A drill, and a promotion that is refused, leave the first site alone", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t", { "segment.bytes": "100" });
+  await write(site, "t", "ab");
+  await admin("backup run", site);
+  await write(site, "t", "c");
+  await archived(site);
+  const folder = await sites.standby();
+  const drill = sites.folder();
+  const { out } = await tryAdmin(`promote --data ${folder} --drill ${drill}`);
+  assert.match(out, /broker --data .* --set backup.interval.ms=0$/m);
+  const practice = await sites.start(drill);
+  assert.equal(await textOf(practice), "abc");
+  await write(practice, "t", "X");
+  await admin("backup run", practice);
+
+  const disk = { ...realDisk, link: (from: string) => Promise.reject(new DiskError("permission", "link", from)) };
+  const machine = {
+    disk,
+    clock: steadyClock,
+    random: systemRandom,
+    logger: silentLogger,
+    progress: new SharedProgress(),
+  };
+  await assert.rejects(
+    promote({ ...machine, dataFolder: folder, access: { environment: {}, timeoutMs: 60_000 } }),
+    /no conditional writes/,
+  );
+  for (const letter of "de") await write(site, "t", letter).then(() => archived(site));
+  const { url } = await admin("backup status", site);
+  Deno.removeSync(pathsIn(new URL(url).pathname, INCREMENT).at(-2)!);
+  await assertRefused(/last consistent point/, `promote --data ${folder}`);
+  assert.deepEqual(sites.objects(/\.begun$/), []);
+  await admin(`promote --data ${folder} --allow-incomplete`);
+  assert.equal(await textOf(await sites.serve(folder)), "abc");
+});
+
+Deno.test("Records that the store had lost before a promotion are listed at the old site", async () => {
+  await using sites = new Sites();
+  const old = await sites.serve();
+  const folder = await sites.standby();
+  await old.createTopic("t", { "segment.bytes": "5500000" });
+  await write(old, "t", "abcdef", 1e6);
+  await admin("backup run", old);
+  await old.stop();
+  Deno.removeSync(sites.objects(/\/data\//).find((path) => bytesOf([path]) > 4e6)!);
+  await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
+  await admin(`promote --data ${folder} --allow-incomplete`);
+  await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+});
+
+for (const cluster of ["its cluster", "a promoted cluster"]) {
+  Deno.test(`A standby reports that ${cluster} has begun another repository`, async () => {
+    await using sites = new Sites();
+    const site = await sites.serve();
+    const folder = await sites.standby();
+    await site.stop();
+    let { data } = site;
+    if (cluster === "a promoted cluster") {
+      await admin(`promote --data ${data = await sites.standby()}`);
+      await (await sites.serve(data)).stop();
+    }
+    const moved = sites.folder();
+    cpSync(data, moved, { recursive: true });
+    const { url } = await admin("backup status", await sites.serve(moved));
+    await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
+    await follow(`${url} --data ${sites.folder()}`);
+  });
+}

@@ -1,0 +1,21 @@
+/** `kaas broker` on a terminal, which the program `script` provides. */
+
+import assert from "node:assert/strict";
+import { brokerCommand, start, withFolder } from "../../support/processes/broker_task.ts";
+import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+
+const ignore = !isAvailable("script (util-linux)", succeeds("script", "--version"));
+
+Deno.test("On a terminal the log is text, and Ctrl-C ends the broker cleanly", { ignore }, async () => {
+  await withFolder(async (folder) => {
+    const command = brokerCommand("--data", folder, "--listen", "127.0.0.1:0").map((word) => `'${word}'`).join(" ");
+    const { child, output, ended } = await start(["script", "-qec", `exec ${command}`, "/dev/null"]);
+    assert.match(output, /^\d\d:\d\d:\d\d\.\d{3} INFO .*kaas broker started {2}version=/m);
+    const keyboard = child.stdin.getWriter();
+    await keyboard.write(Uint8Array.of(3)); // Ctrl-C
+    await keyboard.close();
+    const end = await ended();
+    assert.match(end.output, /stopping {2}signal=SIGINT/);
+    assert.equal(end.code, 0);
+  });
+});

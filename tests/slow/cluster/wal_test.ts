@@ -1,0 +1,189 @@
+/** Where the write-ahead log and the rest of format 2 meet the other features, with real processes and SIGKILL. */
+
+import assert from "node:assert/strict";
+import { globSync } from "node:fs";
+import { readAssignment } from "../../../lib/admin/operations/volume.ts";
+import { brokerName } from "../../../lib/cluster/membership/broker_record.ts";
+import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
+import {
+  alterPartitionReassignmentsRequest,
+  alterPartitionReassignmentsResponse,
+} from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
+import { clusterTest, withCluster } from "../../support/brokers/cluster_case.ts";
+import type { TestCluster } from "../../support/brokers/cluster_load.ts";
+import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+import { succeeds } from "../../support/processes/programs.ts";
+import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
+import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
+import { onWire, troubleTest } from "./trouble/support.ts";
+
+const PARTITIONS = 16;
+const MIB = 1024 * 1024;
+
+async function admin(command: string, ...flags: string[]): Promise<string> {
+  const result = await run(["admin", ...command.split(" "), ...flags]);
+  assert.equal(result.code, 0, JSON.stringify(result));
+  return JSON.stringify(result);
+}
+
+function walHas({ dataFolder }: TestCluster, text: string): boolean {
+  return succeeds("grep", "-rqF", text, `${dataFolder}/.wal@kaas`);
+}
+
+/** Returns the WAL files and the pointers to them. */
+function walNames({ dataFolder }: TestCluster): string[] {
+  return globSync([".wal@kaas/*/*.wal", "*/*/*.wal", ".deleted/*/*/*.wal"], { cwd: dataFolder });
+}
+
+/** Creates a topic on broker 0, whose newest records are in the WAL. */
+async function loggedTopic(cluster: TestCluster, topic: string, valueBytes = 0): Promise<KeyedLoad> {
+  await cluster.createTopic(topic, PARTITIONS, {}, 0);
+  const load = new KeyedLoad(cluster, topic, PARTITIONS, valueBytes);
+  await until(() => load.progress().then(() => walHas(cluster, topic)), "records in the WAL");
+  return load;
+}
+
+clusterTest("Undelete finds all records, and purged ones leave the WAL", { brokerCount: 2 }, async (cluster) => {
+  const [leader, other] = cluster.brokers;
+  const ask = (command: string) => admin(command, "--bootstrap", other.bootstrap);
+  const early = await loggedTopic(cluster, "early");
+  await ask("topics delete early --yes");
+  await ask("topics undelete early");
+  await early.verify();
+
+  await loggedTopic(cluster, "secret");
+  const late = await loggedTopic(cluster, "late");
+  const kept = await loggedTopic(cluster, "kept");
+  await ask("topics delete secret --purge --yes");
+  await leader.kill();
+  await onWire(other, (wire) => wire.deleteTopic("late"));
+  await cluster.spread("kept", [other]);
+  await kept.verify();
+  await until(() => walNames(cluster).length === 0, "the dead broker's WAL to be swept", 90_000);
+  assert.ok(!walHas(cluster, "secret"));
+  await ask("topics undelete late");
+  await late.verify();
+});
+
+troubleTest("Clones, snapshots, backups and repair see the records in the WAL", true, async () => {
+  const store = await Deno.makeTempDir({ prefix: "kaas-store-" });
+  await withCluster({ brokerCount: 1, settings: { "backup.url": `file://${store}` } }, async (cluster) => {
+    const [broker] = cluster.brokers;
+    const ask = (command: string) => admin(command, "--bootstrap", broker.bootstrap);
+    const load = await loggedTopic(cluster, "orders");
+    await ask("topics clone orders copy");
+    await load.verify({ topic: "copy" });
+
+    await load.progress();
+    await broker.kill();
+    assert.match(
+      await admin("inspect-partition orders/15", "--data", cluster.dataFolder),
+      /only in the write-ahead log/,
+    );
+    await admin("repair --yes", "--data", cluster.dataFolder);
+    await broker.restart();
+    await ask("snapshots create crashed");
+    await ask("topics clone orders past --snapshot crashed");
+    await load.verify({ topic: "past" });
+
+    await load.progress();
+    await ask("backup run");
+    const dataFolder = await Deno.makeTempDir({ prefix: "kaas-restored-" });
+    await admin(`restore file://${store}`, "--data", dataFolder);
+    await withCluster({ brokerCount: 1, dataFolder }, (restored) => load.verify({ cluster: restored }));
+  }).finally(() => Deno.remove(store, { recursive: true }));
+});
+
+clusterTest("No WAL exists while a broker of 0.1.0 could lead", { brokerCount: 2 }, async (cluster) => {
+  const { dataFolder, brokers: [broker, older] } = cluster;
+  const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
+  await older.kill();
+  const { formatVersion: _, crc32: __, ...record } = read("brokers/1.json");
+  Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/1.json`, JSON.stringify(record));
+  // The broker will return with fewer workers, and a single worker cannot be forgotten.
+  const nodeId = workerId(1, 1);
+  const worker = { ...record, nodeId, holder: brokerName(nodeId) };
+  Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/${nodeId}.json`, JSON.stringify(worker));
+  await broker.terminate();
+  await broker.restart();
+  await cluster.createTopic("before", PARTITIONS, {}, 0);
+  await new KeyedLoad(cluster, "before", PARTITIONS).progress();
+  assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
+  assert.match(broker.logs(), /no write-ahead log until/);
+
+  await older.restart();
+  await older.terminate();
+  const load = await loggedTopic(cluster, "after");
+  assert.equal(read("cluster.json").formatVersion, 2);
+  await broker.kill();
+  await assert.rejects(admin("downgrade", "--data", dataFolder), /0.1.0 would lose/);
+  await broker.restart();
+  await assert.rejects(admin("downgrade", "--data", dataFolder), /a broker is running/);
+  assert.equal(await broker.terminate(), 0);
+  await admin("downgrade", "--data", dataFolder);
+  assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
+  await broker.restart();
+  await load.verify();
+});
+
+clusterTest("Moves in a large cluster outlast its controller, and a downgrade", { brokerCount: 2 }, async (cluster) => {
+  const { dataFolder, brokers } = cluster;
+  const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
+  await cluster.createTopic("quiet", 2048);
+  await cluster.createTopic("moved", 1, {}, 0);
+  const load = new KeyedLoad(cluster, "moved", 1);
+  const moveByDelta = () =>
+    until(async () => {
+      const leader = await cluster.leaderOf("moved", 0);
+      const target = brokers.find((one) => one !== leader)!;
+      await onWire(leader, ({ client }) =>
+        client.call(alterPartitionReassignmentsRequest, alterPartitionReassignmentsResponse, 0, {
+          timeoutMs: 5000,
+          topics: [{ name: "moved", partitions: [{ partitionIndex: 0, replicas: [brokers.indexOf(target)] }] }],
+        }));
+      await cluster.spread("moved", [target]);
+      await load.progress();
+      return (await readAssignment(dataFolder))!.assignmentVersion > read("assignment.json").assignmentVersion;
+    }, "a move that leaves the base alone");
+  await moveByDelta();
+  assert.equal(read("cluster.json").formatVersion, 2);
+  const controller = brokers.find((_, nodeId) => brokerName(nodeId) === read("assignment.json").controller)!;
+  await controller.kill();
+  await controller.restart();
+  await moveByDelta();
+  await load.verify();
+
+  await Promise.all(brokers.map((broker) => broker.kill()));
+  const { partitions } = (await readAssignment(dataFolder))!;
+  await admin("downgrade", "--data", dataFolder);
+  assert.deepEqual(read("assignment.json").partitions, partitions);
+});
+
+clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }, async (cluster) => {
+  const { brokers } = cluster;
+  await loggedTopic(cluster, "unused");
+  await brokers[1].terminate();
+  await brokers[0].kill();
+  for (const broker of brokers) await broker.restart();
+  await Promise.all(brokers.map((broker) => broker.terminate()));
+  await admin("downgrade", "--data", cluster.dataFolder);
+});
+
+troubleTest("The ballast has room for a replay under a quota", canInjectFaults && await mayMount(), async () => {
+  using volume = (await mountImage(64 * MIB))!;
+  using faults = new InjectedFaults();
+  faults.start("hide capacity", volume.folder);
+  const dataFolder = `${volume.folder}/data`;
+  const settings = { "log.dir.ballast.bytes": String(2 * MIB) };
+  await withCluster({ brokerCount: 1, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
+    const load = await loggedTopic(cluster, "orders", 50_000);
+    await load.progress(5);
+    await until(() => Deno.statSync(`${dataFolder}/.ballast@0`).size > 6.5 * MIB, "the ballast to grow");
+    await cluster.brokers[0].kill();
+    succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
+    await cluster.brokers[0].restart();
+    await load.verify();
+  });
+});

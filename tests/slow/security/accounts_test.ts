@@ -1,0 +1,190 @@
+/** What passwords can cost before they are known to be right. */
+
+import assert from "node:assert/strict";
+import { storePassword, type Users } from "../../../lib/admin/operations/users.ts";
+import { yieldToEventLoop } from "../../../lib/base/clock.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import type { Connection } from "../../../lib/network/server/connection.ts";
+import { Accounts } from "../../../lib/security/authentication/accounts.ts";
+import { ConnectionLogin, type ListenerLogins } from "../../../lib/security/authentication/connection_login.ts";
+import { FailedLogins, TooManyFailures } from "../../../lib/security/authentication/failed_logins.ts";
+import { PendingLogins } from "../../../lib/security/authentication/pending_logins.ts";
+import { UserStore } from "../../../lib/security/authentication/user_store.ts";
+import { saslPrep } from "../../../lib/security/sasl/scram.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { stateOptions } from "../../support/brokers/cluster_state.ts";
+import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
+
+function noAccounts(): Accounts {
+  const clock = new SimulatedClock();
+  const users = new UserStore(stateOptions({ disk: realDisk, clock, dataFolder: "unused" }));
+  return new Accounts({ clock, users, tokens: null });
+}
+
+Deno.test("A long run of combining marks is not sorted, which would stall the broker", () => {
+  const name = "a" + "\u0301".repeat(1000) + "\u0316".repeat(1000);
+  assert.ok(saslPrep(name) === name);
+  assert.equal(saslPrep("e\u0301"), "é");
+});
+
+Deno.test("A huge password does not wait in memory to be hashed", async () => {
+  await assert.rejects(noAccounts().checkPassword("a", "x".repeat(500_000), [], { clientHost: "::1" }), /too long/);
+});
+
+Deno.test("A flood of passwords from one address neither locks out another nor goes first", async () => {
+  const accounts = noAccounts();
+  const leaving = new AbortController();
+  const outcomes: string[] = [];
+  const attempt = (clientHost: string) =>
+    accounts.checkPassword("a", "x", [], { clientHost, signal: leaving.signal })
+      .catch(({ message }) => outcomes.push(`${clientHost}: ${message}`));
+  const flood = Array.from({ length: 8193 }, () => attempt("flood"));
+  await attempt("other");
+  const expected = ["flood: too many log-ins at once", "flood: unknown user", "other: unknown user"];
+  assert.deepEqual(outcomes, expected);
+  leaving.abort();
+  await Promise.all(flood);
+});
+
+Deno.test("A right password does not overtake the guesses before it, which would then cost nothing", async () => {
+  const accounts = noAccounts();
+  const clock = new SimulatedClock();
+  const failures = new FailedLogins(clock, 1);
+  const checks: Promise<unknown>[] = [];
+  const guess = (password: string) => {
+    const applicant = { clientHost: "a", user: "alice", claim: password };
+    const check = accounts.checkPassword("alice", password, ["30"], applicant);
+    checks.push(check);
+    return failures.attempt(applicant, () => check).catch((error) => error);
+  };
+  const outcomes = Array.from({ length: 31 }, (_, at) => guess(`${at}`));
+  await Promise.allSettled(checks);
+  await yieldToEventLoop();
+  clock.advance(5000);
+  assert.ok(await outcomes[30] instanceof TooManyFailures);
+});
+
+Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {
+  for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
+    const clock = new SimulatedClock();
+    const pending = new PendingLogins(clock, 100, 1024);
+    let arrived = 0;
+    let loggedIn = 0;
+    const logIn = async () => {
+      let isClosed = false;
+      const connection = {
+        clientHost: hostOf(arrived++),
+        close() {
+          isClosed = true;
+          pending.delete(connection);
+        },
+      };
+      pending.add(connection);
+      for (let step = 0; step < 3 && !isClosed; step++) await pending.turn(connection, step > 0);
+      if (!isClosed) loggedIn++;
+      pending.delete(connection);
+    };
+    while (arrived < 100) logIn();
+    for (let turn = 0; turn < 100; turn++) {
+      for (let count = 0; count < 10; count++) logIn();
+      await yieldToEventLoop();
+      clock.advance(2);
+    }
+    assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
+  }
+});
+
+Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are long", async () => {
+  for (const [turnMs, expected] of [[2, 11], [40, 101]]) {
+    const clock = new SimulatedClock();
+    const pending = new PendingLogins(clock, 2048, 1024);
+    let steps = 0;
+    for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
+    for (let turn = 0; turn < 10; turn++) {
+      await yieldToEventLoop();
+      clock.advance(turnMs);
+    }
+    await yieldToEventLoop();
+    assert.equal(steps, expected);
+  }
+});
+
+Deno.test("A handshake in many pieces loses its priority, and gets no turn once its connection is closed", async () => {
+  const priorities: boolean[] = [];
+  const pending = {
+    add() {},
+    delete() {},
+    turn(_: unknown, hasPriority: boolean) {
+      if (priorities.push(hasPriority) === 20) login.close();
+      return Promise.resolve();
+    },
+  };
+  const common = { clock: new SimulatedClock(), config: BrokerConfig.of({}), revocable: new Set() };
+  const shared = { ...common, pending, security: { protocol: "SSL" } } as unknown as ListenerLogins;
+  const login = new ConnectionLogin({ close() {} } as unknown as Connection, shared);
+  let pieces = 0;
+  await login.secure(async (turn) => {
+    for (; pieces < 100; pieces++) await turn();
+    return { clientChain: [], serverCertificate: new Uint8Array(), serverName: null };
+  });
+  assert.equal(pieces, 19);
+  assert.deepEqual(priorities, [false, ...Array(9).fill(true), ...Array(10).fill(false)]);
+});
+
+Deno.test("Costly steps end their turn, and do not make the next turn longer", async () => {
+  const clock = new SimulatedClock();
+  const pending = new PendingLogins(clock, 2048, 1024);
+  let steps = 0;
+  for (let count = 0; count < 100; count++) {
+    pending.turn({ clientHost: "a", close() {} }).then(() => (steps++, clock.advance(30)));
+  }
+  for (let turn = 1; turn <= 5; turn++) {
+    await yieldToEventLoop();
+    assert.equal(steps, turn);
+    clock.advance(100);
+  }
+});
+
+Deno.test("Hundreds of clients may send a large token at once, but few a huge token", () => {
+  for (const [bytes, expected] of [[20_000, 256], [500_000, 64]]) {
+    const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10);
+    const clients = Array.from({ length: 300 }, () => ({ clientHost: "a", close() {} }));
+    assert.equal(clients.filter((one) => pending.admitsFrame(one, bytes)).length, expected);
+    pending.delete(clients[0]);
+    assert.ok(pending.admitsFrame(clients[299], bytes));
+  }
+});
+
+Deno.test("A log-in's time runs only while the broker waits for the client", async () => {
+  const clock = new SimulatedClock();
+  const pending = { add() {}, delete() {}, turn: () => yieldToEventLoop().then(() => clock.advance(60_000)) };
+  const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };
+  let isClosed = false;
+  const connection = { close: () => isClosed = true } as unknown as Connection;
+  await new ConnectionLogin(connection, shared as unknown as ListenerLogins).secure(async (turn) => {
+    clock.advance(29_000);
+    await turn();
+    return { clientChain: [], serverCertificate: new Uint8Array(), serverName: null };
+  });
+  assert.ok(!isClosed);
+  clock.advance(1000);
+  assert.ok(isClosed);
+});
+
+Deno.test("A large token that finds no memory waits, and that is reported", () => {
+  const events: string[] = [];
+  const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10, (setting) => events.push(setting));
+  const clients = Array.from({ length: 65 }, () => ({ clientHost: "a", close() {} }));
+  for (const one of clients) pending.admitsFrame(one, 500_000, () => events.push("granted"));
+  assert.deepEqual(events.splice(0), ["the bound on large log-in messages"]);
+  pending.delete(clients[0]);
+  assert.deepEqual(events, ["granted"]);
+});
+
+Deno.test("A user's password may look like a placeholder, but not like a usual placeholder", async () => {
+  const users = { alter: () => Promise.resolve() } as unknown as Users;
+  await storePassword(users, "alice", "${a:b}");
+  for (const password of ["${PASSWORD}", "${PASSWORD:-x}", "${env:PASSWORD}"]) {
+    await assert.rejects(storePassword(users, "alice", password), /placeholder/);
+  }
+});

@@ -1,0 +1,41 @@
+/** A test of one broker in this process, with a folder as its store. */
+
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import type { StaticSettings } from "../../../lib/config/broker_config.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { WireBroker } from "../brokers/wire_broker.ts";
+import { until } from "../processes/broker_process.ts";
+import { admin, temporaryFolder } from "./support.ts";
+
+export const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
+export const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
+export const OBJECT = /\/data\/[-\w]+$/;
+
+interface Setup {
+  readonly wire: WireBroker;
+  readonly store: { readonly path: string; readonly url: string };
+  /** Restores the cluster, and starts a broker on it. */
+  restored(settings?: StaticSettings, from?: string): Promise<WireBroker>;
+  /** Resolves when two more sweeps have run from start to end. */
+  swept(): Promise<void>;
+}
+
+export function backupTest(name: string, settings: StaticSettings, test: (setup: Setup) => Promise<void>): void {
+  Deno.test(name, async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const store = cleanup.use(temporaryFolder());
+    const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, ...onRequest, ...settings }));
+    async function restored(settings = {}, from = store.url) {
+      const { path } = cleanup.use(temporaryFolder());
+      await admin(`restore ${from} --data ${path}`);
+      const idle = { "remote.log.manager.task.interval.ms": 1e9 };
+      return cleanup.use(await WireBroker.start({ ...idle, ...settings, "log.dir": path }));
+    }
+    const swept = (seen = new Set()) =>
+      until(
+        async () => seen.add((await backupStateFile(realDisk, wire.folder).readOrThrow())!.sweptMs).size > 3,
+        "sweeps",
+      );
+    await test({ wire, store, restored, swept });
+  });
+}

@@ -1,0 +1,242 @@
+/**
+ * A process in a simulation of several: its view of time and of the disk, which end while it is paused or dead, and lag
+ * while its volume hangs. All processes share one disk and one time; each has a wall clock that is off by something.
+ *
+ * Whatever a process awaits (a timer, the disk) is where it can be stopped: a paused one goes on from there later, with
+ * the time that has passed meanwhile; a dead one never does.
+ */
+
+import type { Clock, Timer } from "../../../lib/base/clock.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
+import { isFencedRemoval } from "../volumes/fenced_names.ts";
+import { CachingDisk } from "./caching_disk.ts";
+
+export interface GateOptions {
+  /** How long names and attributes are cached, in ms; see {@link CachingDisk}. */
+  readonly attributeCacheMs?: number;
+  /** Whether the process's clocks stand still while it is paused, which no machine's wall clock does. */
+  readonly clockStops?: boolean;
+  /** Called when the process removes a file, with whether it has it open itself. */
+  removing?(path: string, isOpen: boolean): Promise<void>;
+}
+
+/** See the file's head. */
+export class ProcessGate {
+  /** How often the process has each file open. */
+  readonly #open = new Map<string, number>();
+  #blocked = 0;
+  #dead = false;
+  #waiting: (() => void)[] = [];
+  #stalledUntilMs = -Infinity;
+  #pausedAtMs = 0;
+  #missedMs = 0;
+  #isSuspended = false;
+  #wallJumpMs = 0;
+  readonly clock: Clock;
+  readonly disk: Disk;
+
+  constructor(
+    private readonly world: Clock,
+    disk: Disk,
+    skewMs: number,
+    private readonly options: GateOptions = {},
+  ) {
+    this.clock = {
+      wallMs: () => world.wallMs() + skewMs - this.#missedMs + this.#wallJumpMs,
+      monotonicMs: () => world.monotonicMs() + skewMs - this.#missedMs,
+      schedule: (delayMs, fire) => this.#schedule(delayMs, fire),
+    };
+    const { attributeCacheMs = 0 } = options;
+    const seen = attributeCacheMs > 0 ? new CachingDisk(disk, world, attributeCacheMs) : disk;
+    this.disk = new GatedDisk(seen, this);
+  }
+
+  get isRunning(): boolean {
+    return this.#blocked === 0 && !this.#dead;
+  }
+
+  /** Files that the process has open. */
+  openPaths(): string[] {
+    return [...this.#open.keys()];
+  }
+
+  opened(path: string): void {
+    this.#open.set(path, (this.#open.get(path) ?? 0) + 1);
+  }
+
+  closed(path: string): void {
+    const left = (this.#open.get(path) ?? 0) - 1;
+    if (left > 0) this.#open.set(path, left);
+    else this.#open.delete(path);
+  }
+
+  async removing(path: string): Promise<void> {
+    if (!this.#dead) await this.options.removing?.(path, this.#open.has(path));
+  }
+
+  /** Sets the wall clock of this process's machine. */
+  jumpWall(ms: number): void {
+    this.#wallJumpMs += ms;
+  }
+
+  /** SIGSTOP, or the suspension of its machine, which only the wall clock counts. */
+  pause(isSuspended = false): void {
+    this.#isSuspended = isSuspended;
+    if (this.#blocked++ === 0) this.#pausedAtMs = this.world.monotonicMs();
+  }
+
+  /** SIGCONT. */
+  resume(): void {
+    this.#blocked--;
+    if (!this.isRunning) return;
+    const pausedMs = this.world.monotonicMs() - this.#pausedAtMs;
+    if (this.options.clockStops || this.#isSuspended) this.#missedMs += pausedMs;
+    if (!this.options.clockStops && this.#isSuspended) this.#wallJumpMs += pausedMs;
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const go of waiting) go();
+  }
+
+  /** SIGKILL. */
+  kill(): void {
+    this.#dead = true;
+    this.#waiting = [];
+  }
+
+  /** Every operation of this process on the volume takes until then. */
+  stallDisk(ms: number): void {
+    this.#stalledUntilMs = this.world.monotonicMs() + ms;
+  }
+
+  /** Resolves when the process may go on. */
+  pass(): Promise<void> | void {
+    if (this.isRunning) return;
+    return new Promise((resolve) => this.#dead || this.#waiting.push(resolve));
+  }
+
+  /** Resolves when the process may go on, and its volume answers. */
+  async passToDisk(): Promise<void> {
+    await this.pass();
+    while (this.world.monotonicMs() < this.#stalledUntilMs) {
+      const leftMs = this.#stalledUntilMs - this.world.monotonicMs();
+      await new Promise<void>((resolve) => this.world.schedule(leftMs, resolve));
+      await this.pass();
+    }
+  }
+
+  /** Does something on the volume, held up on the way there and back. */
+  async through<T>(run: () => Promise<T>): Promise<T> {
+    await this.passToDisk();
+    try {
+      return await run();
+    } finally {
+      await this.passToDisk();
+    }
+  }
+
+  #schedule(delayMs: number, fire: () => void): Timer {
+    let cancelled = false;
+    const timer = this.world.schedule(delayMs, async () => {
+      await this.pass();
+      if (!cancelled) fire();
+    });
+    return {
+      cancel() {
+        cancelled = true;
+        timer.cancel();
+      },
+    };
+  }
+}
+
+class GatedDisk implements Disk {
+  constructor(private readonly disk: Disk, private readonly gate: ProcessGate) {}
+
+  get writerId(): string {
+    return this.disk.writerId;
+  }
+
+  open(path: string, mode: OpenMode): Promise<FileHandle> {
+    return this.gate.through(async () => new GatedHandle(await this.disk.open(path, mode), this.gate));
+  }
+  list(path: string): Promise<Entry[]> {
+    return this.gate.through(() => this.disk.list(path));
+  }
+
+  async refresh(path: string): Promise<void> {
+    await this.list(path);
+  }
+  stat(path: string): Promise<FileStat> {
+    return this.gate.through(() => this.disk.stat(path));
+  }
+  readFile(path: string): Promise<Uint8Array> {
+    return this.gate.through(() => this.disk.readFile(path));
+  }
+  makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    return this.gate.through(() => this.disk.makeFolder(path, options));
+  }
+  rename(from: string, to: string): Promise<void> {
+    return this.gate.through(async () => {
+      if (isFencedRemoval(to)) await this.gate.removing(from);
+      await this.disk.rename(from, to);
+    });
+  }
+  link(from: string, to: string): Promise<void> {
+    return this.gate.through(() => this.disk.link(from, to));
+  }
+  remove(path: string, options?: { recursive?: boolean }): Promise<void> {
+    return this.gate.through(async () => {
+      await this.gate.removing(path);
+      await this.disk.remove(path, options);
+    });
+  }
+  syncFolder(path: string): Promise<void> {
+    return this.gate.through(() => this.disk.syncFolder(path));
+  }
+  space(path: string): Promise<{ freeBytes: number; totalBytes: number }> {
+    return this.gate.through(() => this.disk.space(path));
+  }
+}
+
+class GatedHandle implements FileHandle {
+  #isOpen = true;
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(private readonly handle: FileHandle, private readonly gate: ProcessGate) {
+    gate.opened(handle.path);
+  }
+
+  get path(): string {
+    return this.handle.path;
+  }
+  read(position: number, into: Uint8Array): Promise<number> {
+    return this.#through(() => this.handle.read(position, into));
+  }
+  write(position: number, bytes: Uint8Array): Promise<void> {
+    return this.#through(() => this.handle.write(position, bytes));
+  }
+  sync(): Promise<void> {
+    return this.#through(() => this.handle.sync());
+  }
+  truncate(size: number): Promise<void> {
+    return this.#through(() => this.handle.truncate(size));
+  }
+  size(): Promise<number> {
+    return this.#through(() => this.handle.size());
+  }
+  identity(): Promise<string> {
+    return this.#through(() => this.handle.identity());
+  }
+  async close(): Promise<void> {
+    await this.handle.close();
+    if (this.#isOpen) this.gate.closed(this.path);
+    this.#isOpen = false;
+  }
+
+  /** In the order asked, also where a call is held up before it reaches the handle. */
+  #through<T>(run: () => Promise<T>): Promise<T> {
+    const turn = this.#last.then(() => this.gate.through(run));
+    this.#last = turn.catch(() => {});
+    return turn;
+  }
+}
