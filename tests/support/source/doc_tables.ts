@@ -62,7 +62,7 @@ function clientTable(): string {
 /** Reads a version from a pom.xml, requirements.txt, go.mod or package.json. */
 function pinnedVersion(name: string, manifest: string): string {
   const pattern = new RegExp(`${name}(?:</artifactId>\\s*<version>|==| v|": ")(\\d+(?:\\.\\d+)+)`);
-  const match = pattern.exec(readSource(`tests/clients/${manifest}`));
+  const match = pattern.exec(readSource(`tests/clients/programs/${manifest}`));
   if (match === null) throw new Error(`${manifest} does not pin ${name}`);
   return match[1];
 }
