@@ -30,7 +30,6 @@ import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
 import { profilesCommand } from "./profiles/command.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
-import { downgradeCommand } from "./volume/downgrade.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
 import { importKafkaCommand } from "./volume/import_kafka.ts";
@@ -77,7 +76,6 @@ export function addCommands(
       checkVolumeCommand,
       repairCommand,
       freeSpaceCommand,
-      downgradeCommand,
       inspectPartitionCommand,
       dumpSegmentCommand,
     ],

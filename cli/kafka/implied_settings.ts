@@ -35,7 +35,7 @@ export function givenListeners(given: GivenValues["given"]): ListenerSecurity[] 
   );
 }
 
-/** Returns whether the manifests have started this broker. A new flag in them would stop the pods of 0.1.0. */
+/** Returns whether the manifests have started this broker. */
 export function isInPod(environment: GivenValues["environment"]): boolean {
   return Boolean(environment.KUBERNETES_SERVICE_HOST && environment.POD_NAME);
 }

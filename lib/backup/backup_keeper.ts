@@ -24,7 +24,6 @@ import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { Fence } from "../volume/fence.ts";
 import type { Platform } from "../volume/platform.ts";
-import { FORMAT_VERSION } from "../volume/state/format_version.ts";
 import {
   type BackupState,
   backupStateFile,
@@ -45,6 +44,7 @@ import { gapText, isHole } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { timelineText } from "./repository/promotions.ts";
 import {
+  BACKUP_FORMAT,
   backupKey,
   type BackupSummary,
   type ChainPlace,
@@ -370,7 +370,7 @@ export class BackupKeeper {
     const summary = { id: backupIdOf(before.timeline, sequence, takenMs, random), takenMs, bytes: upload.bytes };
     const ancestors = [...new Set([...before.ancestors, before.url ?? url])].filter((other) => other !== url);
     await held.save({ sequence, discarded: [...before.discarded, summary.id].slice(-MAX_DISCARDED) });
-    const backup = { formatVersion: FORMAT_VERSION, ...summary, root: upload.root, chain: place, ancestors };
+    const backup = { formatVersion: BACKUP_FORMAT, ...summary, root: upload.root, chain: place, ancestors };
     await stores.publish(url, backupKey(summary.id), backup);
     if (url !== before.url || before.backups.at(-1)?.madeMs === undefined) await this.#ownership.recordRepository(url);
     const nowMs = held.state.uptimeMs;

@@ -68,8 +68,7 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
     readonly partitions: number;
     readonly retention: RetentionReport;
   }[];
-  /** Brokers of version 0.1.0 do not tell. */
-  readonly lacks?: RestoreOmissions;
+  readonly lacks: RestoreOmissions;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
   /** Of a whole cluster: why the store has no record of the new generation; null if it has. */

@@ -76,5 +76,6 @@ async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "us
 }
 
 async function hasBrokers({ disk, dataFolder }: DataFolder): Promise<boolean> {
-  return (await listIfExists(disk, brokersFolder(dataFolder))).length > 0;
+  const startsWithNodeId = /^\d/;
+  return (await listIfExists(disk, brokersFolder(dataFolder))).some(({ name }) => startsWithNodeId.test(name));
 }

@@ -52,12 +52,12 @@ type Options =
 
 export async function run(context: CommandContext, options: Options & { readonly acceptLosses?: true }): Promise<void> {
   const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptLosses, show));
-  printResult(context, options, report, ({ id, bytes, uploadedBytes, problems = [] }) => {
+  printResult(context, options, report, ({ id, bytes, uploadedBytes, problems }) => {
     const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
     if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
     return `backup ${id} was made, but not every record can be read back:\n${bulleted(problems)}`;
   });
-  if (report.problems?.length) throw new CommandFailure("the backup is incomplete");
+  if (report.problems.length > 0) throw new CommandFailure("the backup is incomplete");
 }
 
 function bulleted(lines: readonly string[]): string {
@@ -186,8 +186,8 @@ export function restoreText(
     table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
     ...liftedRetentionLines(topics),
     `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
-    ...(lacks ? omissionLines(lacks) : []).map((line) => `- ${line}`),
-    ...lacks?.gaps.length ? ["Transactions that wrote to these partitions may be incomplete."] : [],
+    ...omissionLines(lacks).map((line) => `- ${line}`),
+    ...lacks.gaps.length > 0 ? ["Transactions that wrote to these partitions may be incomplete."] : [],
     ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
     ...generationProblem
       ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]

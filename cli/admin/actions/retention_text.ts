@@ -4,19 +4,17 @@ import type { RetentionReport } from "../../../lib/backup/restored_settings.ts";
 
 interface RestoredTopic {
   readonly topic: string;
-  /** Brokers of kaas 0.1.0 report none. */
-  readonly retention?: RetentionReport | undefined;
+  readonly retention: RetentionReport;
 }
 
 /** Returns the limits in one line, without a line break. */
 export function limitsText({ retention }: RestoredTopic): string {
-  if (retention === undefined) return "as before: this broker is too old for --config";
   return retention.map(({ name, value }) => `${name}=${value}`).join(" ") || "no limit by age or size";
 }
 
 /** Returns the lines that name the lifted limits, and the commands that set them again. */
 export function liftedRetentionLines(topics: readonly RestoredTopic[]): string[] {
-  const commands = topics.flatMap(({ topic, retention = [] }) => {
+  const commands = topics.flatMap(({ topic, retention }) => {
     const flags = retention.flatMap(({ name, liftedFrom }) => liftedFrom ? `--config ${name}=${liftedFrom}` : []);
     return flags.length > 0 ? `  kaas admin topics alter ${topic} ${flags.join(" ")}` : [];
   });

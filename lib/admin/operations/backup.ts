@@ -39,9 +39,7 @@ export async function runBackup(
 /** @param backup an ID; null for the latest */
 export async function verifyServedBackup(client: ClusterClient, backup: string | null, onProgress?: Progress) {
   const options = { subject: "backup", onProgress };
-  const found = await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options);
-  // Brokers of version 0.1.0 only name objects.
-  return { gaps: [], unreadableStubs: [], ...found as Partial<ClusterVerification> } as ClusterVerification;
+  return await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options) as ClusterVerification;
 }
 
 /** Returns one line for each range of records that cannot be read back. */

@@ -23,7 +23,6 @@ import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
 import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
-import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import { fileKey, Mirror } from "./mirror.ts";
 import { type Promotion, readPromotion, timelineOf } from "./promotions.ts";
 
@@ -72,6 +71,9 @@ const chainPlaceSchema = z.object({
   earlierIds: z.array(z.string()),
 });
 export type ChainPlace = z.infer<typeof chainPlaceSchema>;
+
+/** The `formatVersion` of a backup's manifest. */
+export const BACKUP_FORMAT = 1;
 
 const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
@@ -149,7 +151,7 @@ export class Repository {
     const body = withoutChecksum(await this.store.get(key));
     if (body === null) throw new StoreError("damaged", url, "wrong checksum");
     const json = JSON.parse(`${Buffer.from(body)}}`);
-    if (json.formatVersion === FORMAT_VERSION) return backupSchema.parse(json);
+    if (json.formatVersion === BACKUP_FORMAT) return backupSchema.parse(json);
     throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
   }
 

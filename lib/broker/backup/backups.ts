@@ -56,8 +56,8 @@ type RestoreOrder = Omit<ValueOf<typeof restoreTopicRequest>, "jobId">;
 
 export interface BackupReport extends BackupSummary {
   readonly uploadedBytes: number;
-  /** What cannot be read back, in words. Brokers of version 0.1.0 do not tell. */
-  readonly problems?: readonly string[];
+  /** What cannot be read back, in words. */
+  readonly problems: readonly string[];
 }
 
 export interface ClusterVerification extends Verification {
@@ -126,7 +126,7 @@ export class Backups {
   }
 
   get #mayArchive(): boolean {
-    return this.#isKeeper && this.#isLoaded && this.#keeper.state!.url === this.#url && this.#archiver.isSupported;
+    return this.#isKeeper && this.#isLoaded && this.#keeper.state!.url === this.#url;
   }
 
   start(): void {

@@ -1,8 +1,5 @@
 /** The write-ahead logs of this broker's current session, one in each data folder. */
 
-import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
-import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
-import { FormatUpgrade } from "../../cluster/membership/format_upgrade.ts";
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
@@ -10,11 +7,8 @@ import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 
 export interface WriteAheadLogsOptions {
-  /** The home folder. */
-  readonly dataFolder: string;
   readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
-  readonly brokers: LeaseWatch<BrokerRecord>;
   readonly resources: FolderResources;
   /** The part of their full size that files may reach. A file's batches stay in memory until their write-back. */
   readonly scale: number;
@@ -27,12 +21,9 @@ export class WriteAheadLogs implements MembershipListener {
   /** By data folder. */
   readonly current = new Map<string, WriteAheadLog>();
   readonly #counters = new Map<string, WalCounters>();
-  readonly #format: FormatUpgrade;
 
   constructor(private readonly platform: Platform, private readonly options: WriteAheadLogsOptions) {
-    const { dataFolder, brokers, membership } = options;
-    this.#format = new FormatUpgrade({ ...platform, dataFolder, brokers });
-    membership.listen(this);
+    options.membership.listen(this);
   }
 
   /** Returns the WAL of a data folder, which has no files before it is needed; undefined between sessions. */
@@ -48,7 +39,6 @@ export class WriteAheadLogs implements MembershipListener {
       handles,
       limits: { ...WAL_LIMITS, maxFileBytes: this.options.scale * WAL_LIMITS.maxFileBytes },
       counters: this.#countersOf(dataFolder),
-      mayBegin: () => this.#format.upgrade(),
       roomBytes: () => space?.roomBytes ?? Infinity,
     });
     this.current.set(dataFolder, wal);

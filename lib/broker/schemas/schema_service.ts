@@ -17,7 +17,7 @@ import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
-import { SCHEMA_HOST } from "../../cluster/membership/shard_layout.ts";
+import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../protocol/messages/schema_registry.ts";
 import {
@@ -136,7 +136,7 @@ export class SchemaService {
       if (reply !== null) return reply;
       await sleep(clock, backoff.nextMs());
     } while (!this.#isStopped && clock.monotonicMs() < deadlineMs);
-    return refuseCall("NO_OWNER", "the broker that owns the registry does not respond, or is of version 0.1.0");
+    return refuseCall("NO_OWNER", "the broker that owns the registry does not respond");
   }
 
   /** Resolves to null if the call should be made again. */
@@ -146,7 +146,7 @@ export class SchemaService {
     links: BrokerLinks,
   ): Promise<RegistryReply | null> {
     const { clock, cluster, nodeId } = this.options;
-    const ownerNow = () => cluster.coordinatorOf(SCHEMA_HOST.topic, SCHEMA_HOST.partition);
+    const ownerNow = () => cluster.coordinatorOf(SCHEMA_SHARDS, 0);
     const owner = ownerNow();
     if (owner === null || owner === nodeId) return null;
     const request = {

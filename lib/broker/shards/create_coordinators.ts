@@ -5,7 +5,6 @@ import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import {
   GROUP_SHARDS,
-  SCHEMA_HOST,
   SCHEMA_SHARDS,
   shardWitness,
   TRANSACTION_SHARDS,
@@ -97,9 +96,6 @@ export function createCoordinators(
         marker,
       ),
   });
-  const schemaShards = new SchemaShards({
-    ...shardOptions(SCHEMA_SHARDS),
-    onStalled: (_, epoch) => void session.release([{ ...SCHEMA_HOST, epoch }], "stalled"),
-  }, dataFolder);
+  const schemaShards = new SchemaShards(shardOptions(SCHEMA_SHARDS), dataFolder);
   return { groups, transactions, schemaShards, producerIds, verificationGuards };
 }

@@ -54,8 +54,6 @@ export interface ControllerOptions {
   readonly folder: string;
   /** The assignment file, if this process shares it. */
   readonly file?: AssignmentFile | undefined;
-  /** See {@link AssignmentFile.write}. Default: never. */
-  allowsDelta?(): Promise<boolean>;
   readonly lease: Omit<LeaseOptions, "disk" | "clock" | "path" | "onLost" | "incarnation">;
   /** Returns a unique id for each session. */
   newIncarnation(): string;
@@ -315,7 +313,7 @@ export class Controller {
 
   /** Replaces the assignment durably, and returns it. @throws {DiskError} */
   async #write(assignment: Assignment, lease: HeldLease): Promise<Assignment> {
-    await this.#file.write(lease.fence, assignment, this.options.allowsDelta);
+    await this.#file.write(lease.fence, assignment);
     this.options.onAssigned?.(assignment);
     return assignment;
   }

@@ -3,7 +3,7 @@
  * `kaas controller` runs one standalone.
  */
 import type { Clock } from "../../base/clock.ts";
-import { errorText, type Logger, silentLogger } from "../../base/observability/logger.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
@@ -15,12 +15,11 @@ import { type AssignmentFile, lastAssignment } from "../membership/assignment_fi
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
 import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/broker_record.ts";
-import { FormatUpgrade } from "../membership/format_upgrade.ts";
 import { readGeneration } from "../membership/generation_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
 import { indexOf, movesOf } from "../membership/partition_index.ts";
-import { coordinatorKinds, hash } from "../membership/shard_layout.ts";
+import { hash, journalKinds } from "../membership/shard_layout.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
 import { Controller } from "./controller.ts";
@@ -110,10 +109,6 @@ export function createController(
     clock,
     folder: `${dataFolder}/__cluster`,
     file: options.file,
-    async allowsDelta() {
-      const format = new FormatUpgrade({ disk, clock, logger: silentLogger, dataFolder, brokers: options.brokers });
-      return await areControllersCurrent(volume) && await format.upgrade();
-    },
     lease: {
       holder: options.holder,
       process: { ...machine, address: options.address },
@@ -147,7 +142,7 @@ export function createController(
         else await topics.reloadEach(names);
       },
     },
-    coordinators: coordinatorKinds,
+    coordinators: journalKinds,
     firstLeaderEpoch: async () => (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     epochOnDisk: (topic, partition) => {
       const home = `${dataFolder}/${topic}/${partition}`;
@@ -171,14 +166,6 @@ export function createController(
     onChanged: (previous, next) => logChanges(logger, previous, next),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
   });
-}
-
-/** Returns false if a standby of format 1 may take over, and would plan without the latest moves. */
-async function areControllersCurrent(volume: VolumeView): Promise<boolean> {
-  const controllers = watchControllers(volume);
-  await controllers.observe();
-  return controllers.isComplete &&
-    controllers.observations().every(({ record }) => record.released || record.formatVersion !== undefined);
 }
 
 /** Logs why partitions move, and where they are afterwards. */

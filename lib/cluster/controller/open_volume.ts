@@ -1,14 +1,15 @@
-/** The first step of every broker and controller: opens the data folders, and initializes them if they are new. */
+/** The first step of every broker and controller: opens the data folders, and initializes or upgrades them. */
 import type { Clock, Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import { requireKnownFormat } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
+import { raiseFormat } from "./format_upgrade.ts";
 import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
@@ -23,12 +24,13 @@ export interface Volume {
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
  * @throws {UnknownFormatError}
+ * @throws {OlderVersionError} if a process of an earlier version is running
  * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
  */
 export async function openVolume(
   options: { disk: GuardedDisk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
 ): Promise<Volume> {
-  const { disk, random, logger, config } = options;
+  const { disk, clock, random, logger, config } = options;
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
   const clusterFolder = `${dataFolder}/__cluster`;
@@ -38,6 +40,7 @@ export async function openVolume(
   await makeDurableFolder(disk, brokersFolder(dataFolder));
   await disk.syncFolder(dataFolder);
   await requireSharedFolder(options);
+  await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
   const wanted = config.get("cluster.id");
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
   if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });

@@ -5,7 +5,7 @@ import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence } from "../../volume/fence.ts";
-import { WAL_FORMAT } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { HeldLease, leaseRole, parseLease } from "../lease/lease.ts";
 import { controllersFolder, type VolumeView } from "./create_controller.ts";
 
@@ -17,6 +17,7 @@ export interface Presence extends Component {
   readonly lease: HeldLease;
   /**
    * Acquires the lease again if it has expired.
+   * @throws {UnknownFormatError} if a later version has raised the format meanwhile
    * @throws {DiskError}
    */
   restore(): Promise<void>;
@@ -24,6 +25,7 @@ export interface Presence extends Component {
 
 /**
  * Acquires the presence lease of the controller `name`.
+ * @throws {UnknownFormatError}
  * @throws {DiskError}
  */
 export async function acquirePresence(
@@ -44,7 +46,8 @@ export async function acquirePresence(
       incarnation: random.uuid(),
       process: { ...machine, address: "" },
       durationMs,
-      extraFields: () => ({ formatVersion: WAL_FORMAT }),
+      extraFields: () => ({ formatVersion: FORMAT_VERSION }),
+      afterWrite: () => requireKnownFormat(disk, dataFolder),
       holderIsGone: () => true,
     });
   let lease = await acquire();

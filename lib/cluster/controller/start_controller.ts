@@ -20,6 +20,7 @@ import { realDisk } from "../../volume/disk/real_disk.ts";
 import { accessVolume } from "../../volume/isolation/volume_access.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { ChangeLock } from "../../volume/state/change_lock.ts";
+import { UnknownFormatError } from "../../volume/state/format_version.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
@@ -72,6 +73,8 @@ export interface RunningController {
   readonly isActive: boolean;
   /** Port of the health listener, or null if there is none. */
   readonly healthPort: number | null;
+  /** Resolves with the reason if a later version has raised the format, so that this process must stop. */
+  readonly superseded: Promise<string>;
   /** Steps down. */
   stop(): Promise<void>;
 }
@@ -164,6 +167,7 @@ export async function startController(
     clusterId,
   });
 
+  const superseded = Promise.withResolvers<string>();
   // These start from the top and stop from the bottom.
   const components = inOrder(
     health,
@@ -179,7 +183,10 @@ export async function startController(
     polling(clock, brokers.pollIntervalMs(), async () => {
       // An active controller watches the brokers itself.
       if (!controller.isActive) await brokers.observe().catch(ignoreDiskError);
-      await presence.restore().catch(ignoreDiskError);
+      await presence.restore().catch((error) => {
+        if (error instanceof UnknownFormatError) superseded.resolve(error.message);
+        else ignoreDiskError(error);
+      });
     }),
     { stop: health.stopping },
   );
@@ -187,6 +194,7 @@ export async function startController(
   return {
     name,
     healthPort: health.port,
+    superseded: superseded.promise,
     get isActive() {
       return controller.isActive;
     },

@@ -15,7 +15,7 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { brokerIdByName, type BrokerRecord, type Silence } from "../membership/broker_record.ts";
-import { brokerIdOf } from "../membership/worker_ids.ts";
+import { brokerIdOf, workerOf } from "../membership/worker_ids.ts";
 
 // In session timeouts. A session is renewed four times in each.
 const SILENT = 0.5;
@@ -50,7 +50,7 @@ export class UnreachableBrokers {
   /** @param live the records of the live brokers that are not being drained for another reason */
   observe(live: readonly BrokerRecord[]): void {
     const nowMs = this.clock.monotonicMs();
-    const judged = live.filter(({ sendsProbes, silence }) => sendsProbes && silence).map((one) =>
+    const judged = live.filter(({ nodeId, silence }) => workerOf(nodeId) === 0 && silence).map((one) =>
       withWorkers(one, live)
     );
     const witnesses = judged.map((record) => this.#atWorst(record, nowMs));

@@ -21,7 +21,7 @@
 import * as z from "zod";
 import { type Clock, type Timer, until } from "../../base/clock.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import { LeaseMarks } from "./lease_marks.ts";
@@ -39,6 +39,8 @@ const leaseSchema = z.looseObject({
   /** Counts the changes of the holder's own keys, which can also travel by heartbeat. */
   revision: z.int().optional(),
   released: z.boolean(),
+  /** The highest data format that the holder can read; 1 if absent. */
+  formatVersion: z.int().optional(),
   /** Identifies the holder's process, for operators and for {@link LeaseOptions.holderIsGone}. */
   process: z.looseObject({
     host: z.string(),
@@ -96,6 +98,8 @@ export interface LeaseOptions {
   readonly observed?: ObservedLease | undefined;
   /** Whether the session only ends its predecessor. It is written as released, so no observer takes it for alive. */
   readonly isTombstone?: boolean;
+  /** Called when the lease is on the volume, before it counts as held. If this throws, the lease is released. */
+  afterWrite?(): Promise<unknown>;
   /** Called once if the lease is lost. Not called on release. */
   onLost?(loss: LeaseLoss): void;
 }
@@ -149,6 +153,7 @@ export class HeldLease {
    * Acquires the lease. If it was not released, waits for it to expire.
    * @throws {LeaseHeldError} if its holder renews it, or another candidate wins
    * @throws {DiskError}
+   * @throws what {@link LeaseOptions.afterWrite} throws
    */
   static async acquire(options: LeaseOptions): Promise<HeldLease> {
     try {
@@ -180,6 +185,11 @@ export class HeldLease {
     };
     await fileOf(options).write(fence, lease);
     if (previous === "damaged") options.onRepaired?.(path);
+    await options.afterWrite?.().catch(async (error) => {
+      await using _ = fence;
+      await fileOf(options).write(fence, { ...lease, released: true }).catch(ignoreDiskError);
+      throw error;
+    });
     const ageMs = await marks.isChallenged(epoch) ? options.durationMs : 0;
     await marks.removeBelow(epoch);
     const held = new HeldLease(options, fence, lease, { ...startedAt, monotonicMs: startedAt.monotonicMs - ageMs });

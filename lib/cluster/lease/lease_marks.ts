@@ -12,6 +12,12 @@
 import { type Disk, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 
+/**
+ * Versions 0.1.0 and 0.2.0 yield to a claim of this epoch, and cannot outbid it, since adding 1 does not change the
+ * number. Later versions ignore the claim.
+ */
+const LOCK_OUT_EPOCH = 2 ** 53;
+
 /** The marks of one lease. Every method throws `DiskError`. */
 export class LeaseMarks {
   readonly #folder: string;
@@ -26,6 +32,11 @@ export class LeaseMarks {
   /** Claims an epoch. Returns false if another candidate has. */
   claim(epoch: number): Promise<boolean> {
     return createMarker(this.disk, `${this.path}.${epoch}`);
+  }
+
+  /** Keeps versions 0.1.0 and 0.2.0 from acquiring the lease, for good. */
+  async claimLockOutEpoch(): Promise<void> {
+    await this.claim(LOCK_OUT_EPOCH);
   }
 
   /** Announces that the holder of `epoch` counts as dead, unless the next read shows a renewal. */
@@ -64,7 +75,7 @@ export class LeaseMarks {
     return (await this.disk.list(this.#folder)).flatMap(({ name }) => {
       const parts = name.startsWith(this.#prefix) &&
         /^(\d+)(\.expired|\.(\d+)ms)?$/.exec(name.slice(this.#prefix.length));
-      if (!parts) return [];
+      if (!parts || Number(parts[1]) === LOCK_OUT_EPOCH) return [];
       return { name, epoch: Number(parts[1]), isExpiry: parts[2] === ".expired", durationMs: Number(parts[3] ?? 0) };
     });
   }

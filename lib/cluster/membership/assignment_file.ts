@@ -34,7 +34,7 @@ export class AssignmentFile {
   readonly #deltaFile: JsonFile<Delta>;
   #readBase: Assignment | undefined;
   /** The base that this process has made durable, until a read finds anything else. */
-  #written: { readonly base: Assignment; allowsDelta?: boolean } | null = null;
+  #writtenBase: Assignment | null = null;
   #isDeltaDamaged = false;
 
   /** @param folder `DATA/__cluster` */
@@ -48,7 +48,7 @@ export class AssignmentFile {
   async read(): Promise<Content<Assignment>> {
     const base = await this.#baseFile.read();
     this.#readBase = base.value;
-    if (base.value !== this.#written?.base) this.#written = null;
+    if (base.value !== this.#writtenBase) this.#writtenBase = null;
     if (base.kind !== "present" || base.value.partitions.length < MIN_BASE_PARTITIONS) return base;
     const delta = await this.#deltaFile.read();
     this.#isDeltaDamaged = delta.kind === "damaged";
@@ -72,19 +72,15 @@ export class AssignmentFile {
     return content.value ?? null;
   }
 
-  /**
-   * Replaces the assignment; durable when it resolves.
-   * @param allowsDelta resolves to whether all processes on the volume can read a delta. Asked once for each base.
-   */
-  async write(fence: FileReplacer, assignment: Assignment, allowsDelta?: () => Promise<boolean>): Promise<void> {
-    const written = this.#written;
-    const delta = written && deltaOf(written.base, assignment);
-    if (delta && (written.allowsDelta ??= await allowsDelta?.())) return await this.#deltaFile.write(fence, delta);
+  /** Replaces the assignment; durable when it resolves. */
+  async write(fence: FileReplacer, assignment: Assignment): Promise<void> {
+    const delta = this.#writtenBase && deltaOf(this.#writtenBase, assignment);
+    if (delta) return await this.#deltaFile.write(fence, delta);
     // After a failed write, either base may be on the volume.
-    this.#written = null;
+    this.#writtenBase = null;
     await this.#baseFile.write(fence, assignment);
     if (this.#isDeltaDamaged) await this.#deltaFile.write(fence, { base: null });
-    this.#written = { base: assignment };
+    this.#writtenBase = assignment;
   }
 }
 

@@ -40,8 +40,6 @@ const recordSchema = z.looseObject({
     /** Marks the listener at which other brokers log in. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
-  /** The highest data format that the broker knows; 1 if absent. */
-  formatVersion: z.int().optional(),
   /** How many workers this node's broker has, each with a record of its own; 1 if absent. */
   workers: z.int().positive().optional(),
   /** URL of the broker's health checks; null if it has none. */
@@ -60,8 +58,7 @@ const recordSchema = z.looseObject({
   writtenMs: z.number().optional(),
   /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */
   unregistered: z.boolean().optional(),
-  /** Whether this node takes part in `reachability.ts`, and what it has measured. */
-  sendsProbes: z.boolean().optional(),
+  /** What `reachability.ts` has measured. Only the first worker of a broker has it. */
   silence: silenceSchema.optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),

@@ -7,14 +7,12 @@ import * as z from "zod";
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { WAL_FOLDER } from "../../partition_state.ts";
-import { folderOf, temporaryPath } from "../../volume/disk/atomic_replace.ts";
+import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { FORMAT_VERSION, WAL_FORMAT } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
 
@@ -54,10 +52,7 @@ export async function clusterIdOf(
   }
   const clusterId = inName ?? await proposeClusterId(disk, clusterFolder, inFile ?? wanted ?? uuidText(random.uuid()));
   if (inFile !== null) return inFile;
-  // A lost file may have had the higher format. The other data folders are not known yet, and may have a WAL too.
-  const mayHaveWal = await exists(disk, `${folderOf(clusterFolder)}/${WAL_FOLDER}`) ||
-    await exists(disk, `${clusterFolder}/folders.json`);
-  await file.write(unfenced(disk), { formatVersion: mayHaveWal ? WAL_FORMAT : FORMAT_VERSION, clusterId });
+  await file.write(unfenced(disk), { formatVersion: FORMAT_VERSION, clusterId });
   if (isFileDamaged) logger.warn("replaced a damaged file", { file: file.path });
   return clusterId;
 }

@@ -3,7 +3,7 @@
  *
  * The session is a lease on the volume. If it expires (a process pause, a hung volume), the broker stops leading
  * immediately and starts a new session under the same node id; its partitions are reassigned. Membership is lost only
- * if another process takes the node id or the data folder disappears.
+ * if another process takes the node id, the data folder disappears, or its format is raised beyond this version.
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
@@ -13,7 +13,7 @@ import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { adviceIfFull } from "../../volume/isolation/ballast.ts";
-import { WAL_FORMAT } from "../../volume/state/format_version.ts";
+import { FORMAT_VERSION, requireKnownFormat, UnknownFormatError } from "../../volume/state/format_version.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { lastAssignment } from "./assignment_file.ts";
 import {
@@ -25,7 +25,6 @@ import {
   type Silence,
 } from "./broker_record.ts";
 import type { Session } from "./session.ts";
-import { workerOf } from "./worker_ids.ts";
 
 /** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
 const NAMED_CHANGES = 1000;
@@ -70,6 +69,8 @@ export interface MembershipOptions {
   readonly health?: string | null;
   readonly security?: BrokerRegistration["security"];
   readonly durationMs: number;
+  /** The highest data format that this broker can read. Only simulations of an upgrade set it. */
+  readonly formatVersion?: number;
   noRoom?(): string | null;
   newIncarnation(): string;
 }
@@ -125,6 +126,7 @@ export class Membership implements Session {
    * Starts the first session. If no node id is requested, uses the preferred one, that of a predecessor with the same
    * addresses, that of a broker that has crashed, or the lowest free one.
    * @throws {NodeIdInUseError} if a live broker holds the requested node id
+   * @throws {UnknownFormatError}
    * @throws {DiskError}
    */
   static async join(options: MembershipOptions): Promise<Membership> {
@@ -329,6 +331,7 @@ export class Membership implements Session {
         (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.brokerEpoch ?? 0,
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
       extraFields: () => this.#extraFields(),
+      afterWrite: () => requireKnownFormat(disk, dataFolder, this.options.formatVersion),
       holderIsGone: (lease) =>
         lease.incarnation === previousIncarnation || (this.locked && holdsLockOn(machine, lease)),
       onLost: (loss) => void (this.#rejoining = this.#lost(loss, incarnation)),
@@ -346,7 +349,7 @@ export class Membership implements Session {
       hasFixedId: this.nodeId === (this.options.nodeId ?? this.options.preferredNodeId),
       rack: this.options.rack,
       listeners: this.options.listeners,
-      formatVersion: WAL_FORMAT,
+      formatVersion: this.options.formatVersion ?? FORMAT_VERSION,
       workers: this.options.workers,
       health: this.options.health ?? null,
       security: this.options.security,
@@ -355,7 +358,6 @@ export class Membership implements Session {
       deletesTopics: this.options.deletesTopics,
       noRoom: this.options.noRoom?.() ?? undefined,
       writtenMs: this.options.clock.wallMs(),
-      sendsProbes: workerOf(this.nodeId) === 0,
       silence: this.silence(),
       draining: this.#draining,
       assignmentVersion: this.#assignmentVersion,
@@ -396,6 +398,7 @@ export class Membership implements Session {
         if (error instanceof LeaseHeldError) {
           return this.#superseded.resolve(`node id ${this.nodeId} was taken by ${error.lease.process.address}`);
         }
+        if (error instanceof UnknownFormatError) return this.#superseded.resolve(error.message);
         if (!(error instanceof DiskError)) reportError(error);
         else if (error.kind !== reported) {
           reported = error.kind;

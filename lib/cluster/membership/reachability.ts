@@ -50,11 +50,11 @@ export class Reachability implements Component {
     this.#timer?.cancel();
   }
 
-  /** Returns the other live brokers, except those of 0.1.0, which send no probes. */
+  /** Returns the first worker of each other live broker. */
   #peers(): number[] {
     const { brokers, membership } = this.options;
     if (workerOf(membership.nodeId) > 0) return [];
-    const live = brokers.observations().filter(({ alive, record }) => alive && record.sendsProbes);
+    const live = brokers.observations().filter(({ alive, record }) => alive && workerOf(record.nodeId) === 0);
     return live.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== membership.nodeId);
   }
 

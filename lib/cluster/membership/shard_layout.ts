@@ -16,22 +16,16 @@ export const TRANSACTION_SHARDS = "__cluster/transactions";
 export const GROUP_SHARD_COUNT = 6;
 const TRANSACTION_SHARD_COUNT = 6;
 
-/** The kinds of shard and their counts. */
+/** The name of the schema registry's only shard in the assignment. */
+export const SCHEMA_SHARDS = "__cluster/schemas";
+
+/** The shards of groups and transactions, which always have a journal. */
 export const coordinatorKinds = [
   { name: GROUP_SHARDS, partitionCount: GROUP_SHARD_COUNT },
   { name: TRANSACTION_SHARDS, partitionCount: TRANSACTION_SHARD_COUNT },
 ] as const;
 
-/** The folder of the schema registry's only shard. */
-export const SCHEMA_SHARDS = "__cluster/schemas";
-
-/**
- * The registry has the owner and the epoch of this shard. It has no entry of its own in the assignment, because a broker
- * of 0.1.0 would take a new kind of shard for groups.
- */
-export const SCHEMA_HOST = { topic: TRANSACTION_SHARDS, partition: 0 } as const;
-
-/** The kinds of journal in `__cluster`. */
+/** All kinds of shard. The registry has no journal before its first schema. */
 export const journalKinds = [...coordinatorKinds, { name: SCHEMA_SHARDS, partitionCount: 1 }] as const;
 
 /** The folders of all journals, relative to the data folder. */

@@ -76,7 +76,7 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
 });
 
 /** Settings for a topic that comes back, over its former settings. */
-const configs = array(struct({ name: string(), value: string() })).tagged(0, 0);
+const configs = array(struct({ name: string(), value: string() }));
 
 /** Without an id, the request means every deleted topic of that name. */
 const deletedTopic = { topic: string(), topicId: uuid().default(ZERO_UUID) };
@@ -117,15 +117,15 @@ export const snapshotStepRequest = request(918, "SnapshotStep", {
   topics: array(string()).nullable(),
   rolls: bool(),
   /** Whether a partition that cannot be saved is left out. */
-  skipsOffline: bool().tagged(0, 0),
+  skipsOffline: bool(),
   /** These two are for the step `heal`. */
-  suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).tagged(1, 0),
-  acceptsLosses: bool().tagged(2, 0),
+  suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })),
+  acceptsLosses: bool(),
   /** For the step `hold`: a `CutWindow`, or 0 to hold until the step `release`. */
-  fromMs: float64().tagged(3, 0),
-  untilMs: float64().tagged(4, 0),
+  fromMs: float64(),
+  untilMs: float64(),
   /** For the step `save`: the keys of the partitions to leave out. */
-  unchanged: array(string()).tagged(5, 0),
+  unchanged: array(string()),
 });
 export const snapshotStepResponse = response(918, "SnapshotStep", {
   /** The partitions and shards that were cut. */
@@ -227,16 +227,16 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   running: array(string()),
   problems: array(string()),
   /** The other repositories that the cluster still needs. */
-  neededUrls: array(string()).tagged(0, 0),
+  neededUrls: array(string()),
   /** The URLs of other clusters' pins in the repository. */
-  pins: array(string()).tagged(1, 0),
+  pins: array(string()),
   /** How long deleted records stay in the store after the next backup, at most. */
-  erasureMs: int64().default(-1).tagged(2, 0),
+  erasureMs: int64().default(-1),
   /** The repositories that the cluster has come from. It deletes nothing there. */
-  formerUrls: array(string()).tagged(3, 0),
+  formerUrls: array(string()),
 });
 
-export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool().tagged(0, 0) });
+export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool() });
 export const runBackupResponse = response(921, "RunBackup", {});
 
 /** `backup` is an id, or null for the latest. */
@@ -252,8 +252,8 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   topic: string(),
   newName: string(),
   configs,
-  allowsIncomplete: bool().tagged(1, 0),
+  allowsIncomplete: bool(),
   /** -1 for the last moment at which the topic existed. */
-  timeMs: int64().default(-1).tagged(2, 0),
+  timeMs: int64().default(-1),
 });
 export const restoreTopicResponse = response(923, "RestoreTopic", {});

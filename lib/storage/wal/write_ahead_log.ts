@@ -66,8 +66,6 @@ export interface WalOptions extends Platform {
   readonly handles: HandleBudget;
   readonly limits?: typeof WAL_LIMITS;
   readonly counters?: WalCounters;
-  /** Resolves to whether all that may take over in this folder can replay a WAL. Asked for each file. @throws {DiskError} */
-  mayBegin?(): Promise<boolean>;
   /** Returns the bytes that the volume has left for records. */
   roomBytes?(): number;
 }
@@ -361,12 +359,8 @@ export class WriteAheadLog {
 
   /** Resolves to null if the WAL cannot be used now. */
   async #newWriter(): Promise<WalWriter | null> {
-    const { clock, handles, mayBegin } = this.#options;
+    const { clock, handles } = this.#options;
     if (!this.#isUsable()) return null;
-    if (mayBegin && !await this.#attempt(mayBegin())) {
-      this.#pause();
-      return null;
-    }
     const folder = await this.#attempt(this.#acquireFolder());
     const file = folder && await this.#attempt(folder.create(this.#walId, ++this.#lastSequence));
     return file && new WalWriter(folder, file, clock, handles);

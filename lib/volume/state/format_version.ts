@@ -1,16 +1,16 @@
 /**
  * The version of all file formats on a volume, kept in `cluster.json`. Every process checks the version before its first
- * write, because files of an unknown format would look damaged, and be "repaired".
+ * write, because files of an unknown format would look damaged, and be "repaired". Brokers and controllers check it
+ * again in each session; see `lib/cluster/controller/format_upgrade.ts`.
  */
 
 import * as z from "zod";
 import type { Disk } from "../disk/disk.ts";
 import { JsonFile } from "../disk/json_file.ts";
+import { listIfExists } from "../disk/list_if_exists.ts";
 
-/** The format of new volumes, and of backups. */
-export const FORMAT_VERSION = 1;
-/** The same, but a partition's newest records may be in a write-ahead log, and the latest moves in a delta. */
-export const WAL_FORMAT = 2;
+/** The format that this version writes. It reads all earlier ones; docs/upgrading.md lists them. */
+export const FORMAT_VERSION = 3;
 
 /** Another format may change everything else in the file. */
 const versioned = z.object({ formatVersion: z.json() });
@@ -20,23 +20,40 @@ export class UnknownFormatError extends Error {
   override readonly name = "UnknownFormatError";
 }
 
+/** Returns the path of the empty file that announces a format, before `cluster.json` has that format. */
+export function announcementPath(dataFolder: string, format: number): string {
+  return `${dataFolder}/__cluster/brokers/format-${format}`;
+}
+
 /**
- * Only reads. A folder without `cluster.json` passes: such a folder is new, or comes from the Rust system.
- * @throws {UnknownFormatError}
+ * Only reads. Resolves to the format in `cluster.json`, or to null if that file is missing or illegible: such a folder
+ * may be new, or come from the Rust system.
+ * @param known the highest format that the caller can read
+ * @throws {UnknownFormatError} if the volume has or announces another format
  * @throws {DiskError}
  */
-export async function requireKnownFormat(disk: Disk, dataFolder: string): Promise<void> {
+export async function requireKnownFormat(
+  disk: Disk,
+  dataFolder: string,
+  known = FORMAT_VERSION,
+): Promise<number | null> {
+  const refusal = (finding: string) =>
+    new UnknownFormatError(
+      `unknown data format: ${finding}, and this kaas supports only 1 to ${known}; ` +
+        "use the version of kaas that wrote the folder",
+    );
   const path = `${dataFolder}/__cluster/cluster.json`;
   const content = await new JsonFile(disk, path, versioned.or(unversioned).parse).read();
   const found = content.kind === "damaged" ? legibleVersion(await disk.readFile(path)) : content.value ?? null;
-  if (found === null || found.formatVersion === FORMAT_VERSION || found.formatVersion === WAL_FORMAT) return;
-  const has = found.formatVersion === null
-    ? "no formatVersion"
-    : `formatVersion ${JSON.stringify(found.formatVersion)}`;
-  throw new UnknownFormatError(
-    `unknown data format: ${path} has ${has}, and this kaas supports only ${FORMAT_VERSION} and ${WAL_FORMAT}; ` +
-      "use the version of kaas that wrote the folder",
-  );
+  if (found?.formatVersion === null) throw refusal(`${path} has no formatVersion`);
+  const format = z.int().min(1).max(known).optional().safeParse(found?.formatVersion);
+  if (!format.success) throw refusal(`${path} has formatVersion ${JSON.stringify(found?.formatVersion)}`);
+
+  for (const { name } of await listIfExists(disk, `${dataFolder}/__cluster/brokers`)) {
+    const announced = Number(/^format-(\d+)$/.exec(name)?.[1]);
+    if (announced > known) throw refusal(`${dataFolder} is being upgraded to formatVersion ${announced}`);
+  }
+  return format.data ?? null;
 }
 
 /** A version counts even if the checksum is wrong: restoring the file would relabel the volume with our own version. */

@@ -60,9 +60,9 @@ function edit(file: string, from: string, to: string): Promise<void> {
 }
 
 const unknownFormats: Record<string, (file: string) => Promise<void>> = {
-  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 3, clusterId: "a" }),
+  "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 4, clusterId: "a" }),
   "a later version with other keys": (file) => replaceJson(realDisk, file, { formatVersion: "2.0" }),
-  "a later version with a wrong checksum": (file) => edit(file, ": 1", ": 3"),
+  "a later version with a wrong checksum": (file) => edit(file, ": 3", ": 4"),
   "no version": (file) => replaceJson(realDisk, file, { clusterId: "a" }),
 };
 
@@ -73,7 +73,7 @@ for (const [what, write] of Object.entries(unknownFormats)) {
     for (const command of commands) {
       const args = command.split(" ").map((word) => word.replace("DIR", folder));
       const { code, err } = await run(args, { nextStopSignal: () => new Promise(() => {}) });
-      assert.match(err, /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 and 2;.*\n$/);
+      assert.match(err, /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 3;.*\n$/);
       assert.equal(code, 1, command);
       assert.deepEqual(pathsIn(folder).filter((path) => Deno.statSync(path).mtime!.getTime() !== 1000), [], command);
     }
@@ -82,7 +82,7 @@ for (const [what, write] of Object.entries(unknownFormats)) {
 
 folderTest("A damaged cluster.json that shows no other version is restored, with its version", async (folder, file) => {
   const intact = Deno.readTextFileSync(file);
-  assert.equal(JSON.parse(intact).formatVersion, 1);
+  assert.equal(JSON.parse(intact).formatVersion, 3);
   for (const damaged of ["{", "formatVersion", "clusterId"]) {
     await edit(file, damaged, "x");
     await initialize(folder);

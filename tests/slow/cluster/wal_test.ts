@@ -1,10 +1,9 @@
-/** Where the write-ahead log and the rest of format 2 meet the other features, with real processes and SIGKILL. */
+/** Where the write-ahead log and the delta of the assignment meet the other features, with real processes and SIGKILL. */
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { readAssignment } from "../../../lib/admin/operations/volume.ts";
 import { brokerName } from "../../../lib/cluster/membership/broker_record.ts";
-import { workerId } from "../../../lib/cluster/membership/worker_ids.ts";
 import {
   alterPartitionReassignmentsRequest,
   alterPartitionReassignmentsResponse,
@@ -96,39 +95,7 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
   }).finally(() => Deno.remove(store, { recursive: true }));
 });
 
-clusterTest("No WAL exists while a broker of 0.1.0 could lead", { brokerCount: 2 }, async (cluster) => {
-  const { dataFolder, brokers: [broker, older] } = cluster;
-  const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
-  await older.kill();
-  const { formatVersion: _, crc32: __, ...record } = read("brokers/1.json");
-  Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/1.json`, JSON.stringify(record));
-  // The broker will return with fewer workers, and a single worker cannot be forgotten.
-  const nodeId = workerId(1, 1);
-  const worker = { ...record, nodeId, holder: brokerName(nodeId) };
-  Deno.writeTextFileSync(`${dataFolder}/__cluster/brokers/${nodeId}.json`, JSON.stringify(worker));
-  await broker.terminate();
-  await broker.restart();
-  await cluster.createTopic("before", PARTITIONS, {}, 0);
-  await new KeyedLoad(cluster, "before", PARTITIONS).progress();
-  assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
-  assert.match(broker.logs(), /no write-ahead log until/);
-
-  await older.restart();
-  await older.terminate();
-  const load = await loggedTopic(cluster, "after");
-  assert.equal(read("cluster.json").formatVersion, 2);
-  await broker.kill();
-  await assert.rejects(admin("downgrade", "--data", dataFolder), /0.1.0 would lose/);
-  await broker.restart();
-  await assert.rejects(admin("downgrade", "--data", dataFolder), /a broker is running/);
-  assert.equal(await broker.terminate(), 0);
-  await admin("downgrade", "--data", dataFolder);
-  assert.deepEqual([walNames(cluster), read("cluster.json").formatVersion], [[], 1]);
-  await broker.restart();
-  await load.verify();
-});
-
-clusterTest("Moves in a large cluster outlast its controller, and a downgrade", { brokerCount: 2 }, async (cluster) => {
+clusterTest("Moves in a large cluster outlast its controller", { brokerCount: 2 }, async (cluster) => {
   const { dataFolder, brokers } = cluster;
   const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
   await cluster.createTopic("quiet", 2048);
@@ -148,17 +115,11 @@ clusterTest("Moves in a large cluster outlast its controller, and a downgrade", 
       return (await readAssignment(dataFolder))!.assignmentVersion > read("assignment.json").assignmentVersion;
     }, "a move that leaves the base alone");
   await moveByDelta();
-  assert.equal(read("cluster.json").formatVersion, 2);
   const controller = brokers.find((_, nodeId) => brokerName(nodeId) === read("assignment.json").controller)!;
   await controller.kill();
   await controller.restart();
   await moveByDelta();
   await load.verify();
-
-  await Promise.all(brokers.map((broker) => broker.kill()));
-  const { partitions } = (await readAssignment(dataFolder))!;
-  await admin("downgrade", "--data", dataFolder);
-  assert.deepEqual(read("assignment.json").partitions, partitions);
 });
 
 clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }, async (cluster) => {
@@ -168,7 +129,7 @@ clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }
   await brokers[0].kill();
   for (const broker of brokers) await broker.restart();
   await Promise.all(brokers.map((broker) => broker.terminate()));
-  await admin("downgrade", "--data", cluster.dataFolder);
+  assert.deepEqual(globSync(".wal@kaas/*/*.wal", { cwd: cluster.dataFolder }), []);
 });
 
 troubleTest("The ballast has room for a replay under a quota", canInjectFaults && await mayMount(), async () => {

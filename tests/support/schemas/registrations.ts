@@ -1,7 +1,7 @@
 /** Registers schemas on several brokers at once, and checks that an answered ID means one schema everywhere. */
 
 import assert from "node:assert/strict";
-import { SCHEMA_HOST } from "../../../lib/cluster/membership/shard_layout.ts";
+import { SCHEMA_SHARDS } from "../../../lib/cluster/membership/shard_layout.ts";
 import { until } from "../processes/broker_process.ts";
 import { record, type Rest, submitted } from "./rest.ts";
 
@@ -9,10 +9,8 @@ const PATIENCE_MS = 240_000;
 
 /** Returns the node ID of the registry's owner, given the text of `assignment.json`. */
 export function registryOwnerIn(assignment: string): number {
-  const shards: { topic: string; partition: number; broker: string }[] = JSON.parse(assignment).coordinators;
-  const { broker } = shards.find(({ topic, partition }) =>
-    topic === SCHEMA_HOST.topic && partition === SCHEMA_HOST.partition
-  )!;
+  const shards: { topic: string; broker: string }[] = JSON.parse(assignment).coordinators;
+  const { broker } = shards.find(({ topic }) => topic === SCHEMA_SHARDS)!;
   return Number(/\d+$/.exec(broker));
 }
 

@@ -105,11 +105,6 @@ export class Archiver implements BackupChain, CutTiming {
     return this.isBackupUrgent || this.#lastDeletion > (this.options.state().backups.at(-1)?.after ?? 0);
   }
 
-  /** False during an upgrade from version 0.1.0. */
-  get isSupported(): boolean {
-    return this.context.cluster.registered().every(({ alive, record }) => !alive || record.formatVersion !== undefined);
-  }
-
   /**
    * Resolves when the store has all that was acknowledged before the call, except for the {@link gaps}.
    * @returns the last increment, and whether the cluster will acknowledge nothing more

@@ -67,7 +67,7 @@ export class IncrementSchedule implements Component {
   /** @param lagMs since the store last equalled the cluster */
   problems(lagMs: number): string[] {
     const { config, archiver } = this.options;
-    if (!isContinuous(config) || !archiver.isSupported) return [];
+    if (!isContinuous(config)) return [];
     const isBehind = lagMs > config.get("backup.interval.ms") + BEHIND_MS;
     const leftOut = Object.keys(archiver.gaps).length;
     return [

@@ -46,8 +46,6 @@ export interface ClusterMetadata {
 
 /** Gives the cut of a backup its moment, and its place among the increments. */
 export interface CutTiming {
-  /** Whether all brokers can cut in a window. */
-  readonly isSupported: boolean;
   /** See `CutPlanner`. */
   atOneMoment<T>(nodeIds: readonly number[], cut: (nodeId: number, window?: CutWindow) => Promise<T>): Promise<T[]>;
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
@@ -149,7 +147,7 @@ export class Snapshots {
     await everywhere("prepare");
     try {
       // The last attempt also does without a window, since a backup that holds clients is better than none.
-      const cut = () => this.#cut(nodeIds, request, needsAll && timing?.isSupported ? timing : undefined);
+      const cut = () => this.#cut(nodeIds, request, needsAll ? timing : undefined);
       const { takenMs, released, topics, files, chain } = await timing?.betweenIncrements(cut) ??
         { ...await cut(), chain: undefined };
       const hasSchemas = await hasSchemaJournal(disk, this.context.dataFolder);

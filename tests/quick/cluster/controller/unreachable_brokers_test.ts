@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { UnreachableBrokers } from "../../../../lib/cluster/controller/unreachable_brokers.ts";
 import type { BrokerRecord } from "../../../../lib/cluster/membership/broker_record.ts";
-import { workerId, workerOf } from "../../../../lib/cluster/membership/worker_ids.ts";
+import { workerId } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 const SESSION_MS = 10_000;
@@ -18,7 +18,6 @@ Deno.test("When no broker reaches another, a broker is not drained while any of 
           nodeId,
           renewals,
           durationMs: SESSION_MS,
-          sendsProbes: workerOf(nodeId) === 0,
           silence,
         } as BrokerRecord;
       };

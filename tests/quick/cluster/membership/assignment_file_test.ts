@@ -102,7 +102,6 @@ storageTest("A file in another layout is read, and a damaged line is noticed", a
 
 const DELTA_NAME = "assignment-delta.json";
 const LARGE: Assignment = { ...assignmentOf(topic("a", 3000)), topics: [{ name: "a", topicId: "id", revision: 0 }] };
-const allowed = () => Promise.resolve(true);
 
 function withMoves(before: Assignment, start: number, end = start + 1): Assignment {
   const partitions = before.partitions.map((one, at) =>
@@ -113,13 +112,13 @@ function withMoves(before: Assignment, start: number, end = start + 1): Assignme
 
 storageTest("A move in a large cluster neither writes nor reads the other partitions", async (bench) => {
   const [writer, follower] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
-  await writer.write(unfenced(bench.disk), LARGE, allowed);
+  await writer.write(unfenced(bench.disk), LARGE);
   await follower.read();
   Deno.renameSync(bench.path(NAME), bench.path("away"));
   let latest = LARGE;
   for (const partition of [7, 2999, 7]) {
     latest = withMoves(latest, partition);
-    await writer.write(unfenced(bench.disk), latest, allowed);
+    await writer.write(unfenced(bench.disk), latest);
     assert.deepEqual(await follower.readOrThrow(latest.assignmentVersion), latest);
   }
   assert.ok(Deno.statSync(bench.path(DELTA_NAME)).size < 1000);
@@ -141,17 +140,10 @@ storageTest("Other changes than a few moves make a new base, which outdates the 
     const changed = { ...withMoves(moved, 0), ...change };
     for (const version of [LARGE, moved, changed]) {
       await follower.read();
-      await writer.write(unfenced(bench.disk), version, allowed);
+      await writer.write(unfenced(bench.disk), version);
     }
     assert.deepEqual([bench.json(NAME), await follower.readOrThrow(3)], [changed, changed]);
   }
-});
-
-storageTest("No delta is written while an older version may run", async (bench) => {
-  const file = new AssignmentFile(bench.disk, bench.folder);
-  const moved = withMoves(LARGE, 0);
-  for (const version of [LARGE, moved]) await file.write(unfenced(bench.disk), version, () => Promise.resolve(false));
-  assert.deepEqual(bench.json(NAME), moved);
 });
 
 storageTest("Damage to the base or the delta is noticed, and the next write mends it", async (bench) => {
@@ -159,11 +151,11 @@ storageTest("Damage to the base or the delta is noticed, and the next write mend
   for (const name of [NAME, DELTA_NAME]) {
     for (const hasSuccessor of [false, true]) {
       const writer = open();
-      for (const version of [LARGE, withMoves(LARGE, 0)]) await writer.write(unfenced(bench.disk), version, allowed);
+      for (const version of [LARGE, withMoves(LARGE, 0)]) await writer.write(unfenced(bench.disk), version);
       Deno.writeTextFileSync(bench.path(name), "{}");
       const mender = hasSuccessor ? open() : writer;
       await assert.rejects(mender.readOrThrow(), DamagedFileError);
-      await mender.write(unfenced(bench.disk), withMoves(LARGE, 1), allowed);
+      await mender.write(unfenced(bench.disk), withMoves(LARGE, 1));
       assert.deepEqual(await open().readOrThrow(), withMoves(LARGE, 1));
     }
   }

@@ -1,0 +1,102 @@
+/**
+ * Raises the format of a volume, which is safe only when every process with a session can read the new format.
+ *
+ * - The raising process announces the format on the volume, and then reads all leases.
+ * - Every other process writes its lease, with the highest format that it knows, and then looks for an announcement.
+ *   It does so for each session, because it may have been paused for any time since the last one.
+ *
+ * So at least one of the two sees the other. `cluster.json` gets the format last, and only then may the format be used.
+ */
+
+import { sleep } from "../../base/clock.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { createMarker } from "../../volume/disk/marker_file.ts";
+import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { type LeaseRecord, parseLease } from "../lease/lease.ts";
+import { LeaseMarks } from "../lease/lease_marks.ts";
+import { LeaseWatch } from "../lease/lease_watch.ts";
+import { brokersFolder } from "../membership/membership.ts";
+import { controllersFolder, type VolumeView } from "./create_controller.ts";
+
+/** Versions with an earlier format (0.1.0 and 0.2.0) check the format only when they start. */
+const FIRST_ANNOUNCED_FORMAT = 3;
+
+type Volume = Pick<VolumeView, "disk" | "clock" | "dataFolder" | "durationMs">;
+
+/** A broker or controller that cannot read the new format is running. */
+export class OlderVersionError extends Error {
+  override readonly name = "OlderVersionError";
+
+  constructor(dataFolder: string, { holder, process }: LeaseRecord) {
+    super(
+      `cannot upgrade ${dataFolder}: ${holder} on ${process.host} runs an earlier version of kaas; ` +
+        "stop all brokers and controllers of that version first",
+    );
+  }
+}
+
+/**
+ * Resolves when the volume durably has `format`, and no process that cannot read it has a session or will get one.
+ * Waits for the sessions of crashed processes to expire. A missing `cluster.json` is left to the caller.
+ * @throws {OlderVersionError} a version that can also write the volume's present format may do so, and try again later
+ * @throws {UnknownFormatError} if the volume has a later format
+ * @throws {DiskError}
+ */
+export async function raiseFormat(volume: Volume, format: number): Promise<void> {
+  const { disk, dataFolder } = volume;
+  if (await requireKnownFormat(disk, dataFolder, format) === format) return;
+  const folders = [brokersFolder(dataFolder), controllersFolder(dataFolder)];
+  const watches = folders.map((folder) => new LeaseWatch({ ...volume, folder, parse: parseLease }));
+  // An announcement would keep the processes of a running cluster from starting again.
+  await awaitOlderSessions(volume, watches, format);
+
+  await createMarker(disk, announcementPath(dataFolder, format));
+  const leases = watches.flatMap((watch) => watch.observations());
+  if (leases.some(({ record }) => formatOf(record) < FIRST_ANNOUNCED_FORMAT)) {
+    await lockOutEarlyVersions(volume, folders);
+  }
+  await disk.syncFolder(brokersFolder(dataFolder));
+  await awaitOlderSessions(volume, watches, format);
+
+  const file = new JsonFile(disk, `${dataFolder}/__cluster/cluster.json`, (json) => json);
+  const { value } = await file.read();
+  if (value !== undefined) await file.write(unfenced(disk), { ...value, formatVersion: format });
+}
+
+/** Waits until the sessions of all processes that cannot read `format` have ended. @throws {OlderVersionError} */
+async function awaitOlderSessions(
+  { clock, dataFolder }: Volume,
+  watches: readonly LeaseWatch<LeaseRecord>[],
+  format: number,
+): Promise<void> {
+  const firstRenewals = new Map<string, number>();
+  while (true) {
+    for (const watch of watches) await watch.observe();
+    const leases = watches.flatMap((watch) => watch.observations());
+    const older = leases.filter(({ alive, record }) => alive && formatOf(record) < format);
+    if (older.length === 0 && watches.every(({ isComplete }) => isComplete)) return;
+    for (const { record } of older) {
+      const first = firstRenewals.get(record.incarnation) ?? record.renewals;
+      if (record.renewals > first) throw new OlderVersionError(dataFolder, record);
+      firstRenewals.set(record.incarnation, first);
+    }
+    await sleep(clock, Math.min(...watches.map((watch) => watch.pollIntervalMs())));
+  }
+}
+
+/** Durably keeps a paused process of 0.1.0 or 0.2.0, which reads no announcement, from acquiring a lease again. */
+async function lockOutEarlyVersions({ disk, dataFolder }: Volume, folders: readonly string[]): Promise<void> {
+  const leases = [`${dataFolder}/__cluster/controller.lease`];
+  for (const folder of folders) {
+    const entries = await listIfExists(disk, folder);
+    leases.push(...entries.filter(({ name }) => name.endsWith(".json")).map(({ name }) => `${folder}/${name}`));
+  }
+  for (const lease of leases) await new LeaseMarks(disk, lease).claimLockOutEpoch();
+  for (const folder of new Set(leases.map(folderOf))) await disk.syncFolder(folder);
+}
+
+function formatOf({ formatVersion = 1 }: LeaseRecord): number {
+  return formatVersion;
+}
