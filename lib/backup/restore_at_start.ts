@@ -76,6 +76,5 @@ async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "us
 }
 
 async function hasBrokers({ disk, dataFolder }: DataFolder): Promise<boolean> {
-  const startsWithNodeId = /^\d/;
-  return (await listIfExists(disk, brokersFolder(dataFolder))).some(({ name }) => startsWithNodeId.test(name));
+  return (await listIfExists(disk, brokersFolder(dataFolder))).length > 0;
 }

@@ -212,7 +212,7 @@ export class Backups {
     return { ...report, problems: lossProblems(this.#keeper.state!, sees) };
   }
 
-  async #backUp(params: BackupParams, progress?: Progress): Promise<BackupReport> {
+  async #backUp(params: BackupParams, progress?: Progress): Promise<Omit<BackupReport, "problems">> {
     const backUp = async (shared: SharedProgress) => {
       const backup = await this.#keeper.backUp(shared, params).finally(() =>
         this.#counts.uploadedBytes += shared.uploadedBytes

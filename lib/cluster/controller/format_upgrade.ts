@@ -57,7 +57,7 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   if (leases.some(({ record }) => formatOf(record) < FIRST_ANNOUNCED_FORMAT)) {
     await lockOutEarlyVersions(volume, folders);
   }
-  await disk.syncFolder(brokersFolder(dataFolder));
+  await disk.syncFolder(`${dataFolder}/__cluster`);
   await awaitOlderSessions(volume, watches, format);
 
   const file = new JsonFile(disk, `${dataFolder}/__cluster/cluster.json`, (json) => json);

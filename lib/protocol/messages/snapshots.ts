@@ -76,7 +76,7 @@ export const listDeletedTopicsResponse = response(914, "ListDeletedTopics", {
 });
 
 /** Settings for a topic that comes back, over its former settings. */
-const configs = array(struct({ name: string(), value: string() }));
+const configs = array(struct({ name: string(), value: string() })).default([]);
 
 /** Without an id, the request means every deleted topic of that name. */
 const deletedTopic = { topic: string(), topicId: uuid().default(ZERO_UUID) };
@@ -227,13 +227,13 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   running: array(string()),
   problems: array(string()),
   /** The other repositories that the cluster still needs. */
-  neededUrls: array(string()),
+  neededUrls: array(string()).default([]),
   /** The URLs of other clusters' pins in the repository. */
-  pins: array(string()),
+  pins: array(string()).default([]),
   /** How long deleted records stay in the store after the next backup, at most. */
   erasureMs: int64().default(-1),
   /** The repositories that the cluster has come from. It deletes nothing there. */
-  formerUrls: array(string()),
+  formerUrls: array(string()).default([]),
 });
 
 export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool() });
@@ -252,7 +252,7 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   topic: string(),
   newName: string(),
   configs,
-  allowsIncomplete: bool(),
+  allowsIncomplete: bool().default(false),
   /** -1 for the last moment at which the topic existed. */
   timeMs: int64().default(-1),
 });

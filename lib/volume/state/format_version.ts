@@ -22,7 +22,7 @@ export class UnknownFormatError extends Error {
 
 /** Returns the path of the empty file that announces a format, before `cluster.json` has that format. */
 export function announcementPath(dataFolder: string, format: number): string {
-  return `${dataFolder}/__cluster/brokers/format-${format}`;
+  return `${dataFolder}/__cluster/format-${format}`;
 }
 
 /**
@@ -49,7 +49,7 @@ export async function requireKnownFormat(
   const format = z.int().min(1).max(known).optional().safeParse(found?.formatVersion);
   if (!format.success) throw refusal(`${path} has formatVersion ${JSON.stringify(found?.formatVersion)}`);
 
-  for (const { name } of await listIfExists(disk, `${dataFolder}/__cluster/brokers`)) {
+  for (const { name } of await listIfExists(disk, `${dataFolder}/__cluster`)) {
     const announced = Number(/^format-(\d+)$/.exec(name)?.[1]);
     if (announced > known) throw refusal(`${dataFolder} is being upgraded to formatVersion ${announced}`);
   }
