@@ -2,6 +2,7 @@
 
 import { TLSSocket } from "node:tls";
 import { limitReached } from "../base/client.ts";
+import { peerCertificates } from "../deno_internals/tls_socket.ts";
 
 /** False on Deno 2.6, whose `node:tls` cannot serve, nor check that an unvalidated server has its private key. */
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
@@ -17,12 +18,11 @@ const MAX_CHAIN_LENGTH = 8;
 const MAX_CHAIN_BYTES = 16 * 1024;
 
 /**
- * Returns the peer's certificates in DER, its own first. Unlike `getPeerCertificate`, this parses none of them.
+ * Returns the peer's certificates in DER, its own first.
  * @throws {Error} if they are too large
  */
 export function peerChain(socket: TLSSocket, maxBytes = MAX_CHAIN_BYTES): Uint8Array[] {
-  const all: Uint8Array[] = Reflect.get(socket, "_handle").getPeerCertificateChain()?.certificates ?? [];
-  const chain = all.slice(0, MAX_CHAIN_LENGTH);
+  const chain = peerCertificates(socket).slice(0, MAX_CHAIN_LENGTH);
   const bytes = chain.reduce((sum, { length }) => sum + length, 0);
   if (bytes > maxBytes) {
     limitReached("the bound on certificate chains");

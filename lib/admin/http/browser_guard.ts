@@ -1,6 +1,7 @@
 /** Keeps other web pages away from the console and the registry, including pages that are open in the user's own browser. */
 
 import { isForeignHost } from "../../base/ip_address.ts";
+import type { HttpRequest } from "../../base/observability/http_handler.ts";
 
 /** Sent with every response of the console. Trusted Types make the browser refuse to turn any text into markup. */
 export const protectiveHeaders = {
@@ -15,7 +16,7 @@ export const protectiveHeaders = {
 };
 
 /** Returns why a request is refused, or null. `names` are the console's own host names, in lower case. */
-export function crossOriginProblem(request: Request, names: readonly string[]): string | null {
+export function crossOriginProblem(request: HttpRequest, names: readonly string[]): string | null {
   const { method, headers, url } = request;
   const path = URL.parse(url)?.pathname;
   if (isForeignHost(url, names)) {
@@ -30,7 +31,7 @@ export function crossOriginProblem(request: Request, names: readonly string[]): 
 }
 
 /** Returns whether a browser has sent a request for a page of another origin. */
-export function isFromOtherSite({ headers, url }: Request): boolean {
+export function isFromOtherSite({ headers, url }: HttpRequest): boolean {
   const site = headers.get("sec-fetch-site") ?? "none";
   if (site !== "none") return site !== "same-origin";
   const origin = headers.get("origin");

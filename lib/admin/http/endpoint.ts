@@ -2,7 +2,8 @@
 
 import { systemClock } from "../../base/clock.ts";
 import { formatAddress, isLoopback } from "../../base/ip_address.ts";
-import { type HttpOptions, HttpServer } from "../../base/observability/http_server.ts";
+import type { HttpRequest } from "../../base/observability/http_handler.ts";
+import { type HttpOptions, type HttpServer, serveHttp } from "../../base/observability/http_server.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { RunningBroker } from "../../broker/start_broker.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -12,7 +13,7 @@ import type { HttpAddress } from "./address.ts";
 /** A browser opens up to six. Beyond the limit, idle connections give way. */
 export const FEW_CONNECTIONS = 256;
 /** Longer than a large registry takes to load, and shorter than clients wait for a response. */
-const PATIENCE_MS = 5000;
+const MAX_WAIT_MS = 5000;
 
 interface Answerer extends Pick<HttpOptions, "answer"> {
   close?(): void;
@@ -67,11 +68,11 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
     logger.error(`${name} failed`, { error });
     return Response.json(options.failureOf(`${name} failed; see the broker's log`), { status: 500 });
   };
-  const answer = async (request: Request, clientHost: string) =>
+  const answer = async (request: HttpRequest, clientHost: string) =>
     await (await (answerer ??= options.load(loginListeners))).answer(request, clientHost);
-  const limits = { maxConnections, patienceMs: PATIENCE_MS, reportLimit: broker.reportLimit };
+  const limits = { maxConnections, maxWaitMs: MAX_WAIT_MS, reportLimit: broker.reportLimit };
   const serve = (port: number) =>
-    new HttpServer({ name, clock: systemClock, hostname, port, tls, ...limits, answer, onError });
+    serveHttp({ name, clock: systemClock, hostname, port, tls, ...limits, answer, onError });
   let server: HttpServer;
   try {
     server = serve(wantedPort);

@@ -1,10 +1,11 @@
 import { Buffer } from "node:buffer";
+import type { HttpRequest } from "../../base/observability/http_handler.ts";
 
 const BODY_MS = 30_000;
 
 /** Reads a body. Resolves to null if it is too slow, or `admits` refuses the bytes so far. */
 export async function bodyOf(
-  request: Request,
+  request: HttpRequest,
   admits: (size: number) => boolean,
   onTooSlow: () => void,
 ): Promise<string | null> {

@@ -3,7 +3,7 @@
 import { clientOf } from "../../base/client.ts";
 import { isForeignHost } from "../../base/ip_address.ts";
 import { MemoryReservation } from "../../base/memory_budget.ts";
-import { SMALL_TEXT_LENGTH, type TextResponse } from "../../base/observability/http_server.ts";
+import type { HttpRequest, TextResponse } from "../../base/observability/http_handler.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../base/principal.ts";
 import type { SchemaService } from "../../broker/schemas/schema_service.ts";
 import type { RunningBroker } from "../../broker/start_broker.ts";
@@ -21,6 +21,8 @@ const CHALLENGE = { ...HEADERS, "www-authenticate": 'Basic realm="kaas"' };
 const BODY_TYPE = /^application\/((vnd\.schemaregistry(\.v1)?\+)?json|octet-stream) *(;[^,]*)?$/i;
 /** The names of containers and Services. Public DNS has none of them, so no foreign page can be served under them. */
 const PRIVATE_NAME = /^[^.]+$|\.(svc|local|internal|localhost)\.?$/;
+/** A response up to this length fits the socket's buffer, so it is not charged to its client. */
+const SMALL_TEXT_LENGTH = 4096;
 const ANONYMOUS: LoginProof = { principal: ANONYMOUS_PRINCIPAL };
 
 export class RegistryGateway {
@@ -38,7 +40,7 @@ export class RegistryGateway {
     this.#hosts = [...hosts, ...own, address?.hostname ?? "localhost"].map((name) => name.toLowerCase());
   }
 
-  async answer(request: Request, clientHost: string): Promise<TextResponse> {
+  async answer(request: HttpRequest, clientHost: string): Promise<TextResponse> {
     const { authentication: { isSecured }, memory: { console: pool } } = this.broker;
     const { method, url } = request;
     const pathStart = url.indexOf("/", "https://".length);
@@ -71,14 +73,14 @@ export class RegistryGateway {
     this.#lastOwnOrigin = origin;
   }
 
-  async #logIn({ headers }: Request, clientHost: string): Promise<LoginProof> {
+  async #logIn({ headers }: HttpRequest, clientHost: string): Promise<LoginProof> {
     const authorization = headers.get("authorization");
     const proof = authorization &&
       await this.broker.authentication.httpLogin(authorization, clientHost, this.loginListeners);
     return proof || refuseCall("UNAUTHENTICATED", "Unauthorized");
   }
 
-  async #bodyOf(request: Request, client: string): Promise<string> {
+  async #bodyOf(request: HttpRequest, client: string): Promise<string> {
     if (!BODY_TYPE.test(request.headers.get("content-type") ?? "")) {
       refuseCall("WRONG_CONTENT_TYPE", `expected the Content-Type ${CONTENT_TYPE} or application/json`);
     }

@@ -6,7 +6,8 @@
 import { systemClock } from "../clock.ts";
 import { isForeignHost, isLoopback } from "../ip_address.ts";
 import { metricsResponse, type WorkerMetrics } from "./exposition.ts";
-import { type HttpOptions, HttpServer } from "./http_server.ts";
+import type { HttpRequest } from "./http_handler.ts";
+import { type HttpOptions, type HttpServer, serveHttp } from "./http_server.ts";
 import type { ReportLimit } from "./limit_hits.ts";
 import type { MetricSource } from "./metric.ts";
 
@@ -42,7 +43,7 @@ export type HealthAccess = (
 const CLOSE_MS = 2000;
 const MAX_CONNECTIONS = 64;
 /** Well below the timeout of the probes in the chart and the manifests. */
-const PATIENCE_MS = 1000;
+const MAX_WAIT_MS = 1000;
 
 /** Serves health checks until the server is closed. @throws {Error} when the address cannot be listened on */
 export function serveHealth(
@@ -57,14 +58,14 @@ export function serveHealth(
 ) {
   let server: HttpServer;
   try {
-    server = new HttpServer({
+    server = serveHttp({
       name: "the health port",
       clock: systemClock,
       hostname,
       port,
       tls,
       maxConnections: () => MAX_CONNECTIONS,
-      patienceMs: PATIENCE_MS,
+      maxWaitMs: MAX_WAIT_MS,
       reportLimit,
       answer,
       onError: () => text(500, "failed"),
@@ -73,7 +74,7 @@ export function serveHealth(
     throw new Error(`health checks cannot listen on ${hostname}:${port}`, { cause: error });
   }
 
-  async function answer(request: Request, clientHost: string): Promise<Response> {
+  async function answer(request: HttpRequest, clientHost: string): Promise<Response> {
     // On other addresses, monitoring uses names that this process cannot know.
     if (isLoopback(hostname) && isForeignHost(request.url)) return text(403, "unknown host name; use localhost");
     const { pathname, searchParams } = new URL(request.url);

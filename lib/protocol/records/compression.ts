@@ -11,6 +11,7 @@ import { Buffer } from "node:buffer";
 import { constants, createGunzip, createZstdDecompress, gzipSync, zstdCompressSync } from "node:zlib";
 import { limitReached } from "../../base/client.ts";
 import { ErrorCode, unreachable } from "../../base/errors.ts";
+import { decodeSync } from "../../deno_internals/zlib.ts";
 import { Compression } from "./batch.ts";
 import { lz4Compress, lz4Decompress } from "./codecs/lz4.ts";
 import { snappyCompress, snappyDecompress } from "./codecs/snappy.ts";
@@ -103,31 +104,15 @@ const CHUNK_BYTES = 64 * 1024;
 /** Scratch memory that a decoder starts with: enough for a typical batch. */
 const SCRATCH_CHUNK_BYTES = 1152 * 1024;
 
-/** The undocumented members of a zlib stream that `gunzipSync` and its siblings are built on. */
-interface ZlibEngine {
-  _outBuffer: Uint8Array;
-  _chunkSize: number;
-  readonly _finishFlushFlag: number;
-  _processChunk(input: Uint8Array, flushFlag: number): Uint8Array;
-}
-
-/**
- * Like `gunzipSync`, but decodes into scratch memory, which the documented functions cannot. Allocating the output of
- * every produced batch makes V8 collect the whole heap many times a second.
- */
+/** Allocating the output of every produced batch would make V8 collect the whole heap many times a second. */
 function decodeAll(
   create: (options: object) => unknown,
   bytes: Uint8Array,
   limits: object,
   scratch?: ScratchBuffer,
 ): Uint8Array {
-  const engine = create({ ...limits, chunkSize: scratch ? constants.Z_MIN_CHUNK : CHUNK_BYTES }) as ZlibEngine;
-  if (scratch !== undefined) {
-    const { buffer, byteOffset, length } = scratch.take(SCRATCH_CHUNK_BYTES);
-    engine._outBuffer = Buffer.from(buffer, byteOffset, length);
-    engine._chunkSize = length;
-  }
-  return engine._processChunk(bytes, engine._finishFlushFlag);
+  const decoder = create({ ...limits, chunkSize: scratch ? constants.Z_MIN_CHUNK : CHUNK_BYTES });
+  return decodeSync(decoder, bytes, scratch?.take(SCRATCH_CHUNK_BYTES));
 }
 
 function gzipDecompress(bytes: Uint8Array, maxBytes: number, options: CompressionOptions): Uint8Array | RecordsFault {

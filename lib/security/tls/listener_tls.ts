@@ -11,7 +11,6 @@ import type { ListenerSecurity } from "../../config/listener_security.ts";
 import { hasFullTls, REISSUE_ADVICE } from "../../network/tls_support.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { Certificate, isStillTrusted, revokedIds, trustedPart, verifiedPath } from "./certificates.ts";
-import { decrypted } from "./https_bridge.ts";
 import { certificatesIn, type Identity, identityIn, storeAsPem } from "./key_stores.ts";
 import { type PrincipalMapper, principalMapper } from "./principal_names.ts";
 import { TlsPolicy } from "./tls_policy.ts";
@@ -92,12 +91,6 @@ export class ListenerTls {
       });
     }
     return tls;
-  }
-
-  /** See `HttpOptions.tls`. Undefined if the runtime's HTTPS server can do all that the settings ask. */
-  get decrypt(): ((socket: Parameters<typeof decrypted>[0]) => ReturnType<typeof decrypted>) | undefined {
-    if (this.identity.certificate.isVersion3 && !this.policy.isRestricted) return undefined;
-    return (socket) => decrypted(socket, this.identity, this.policy);
   }
 
   /** The certificates of both stores, in PEM. */

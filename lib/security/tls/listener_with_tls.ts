@@ -7,6 +7,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer, type Socket as TcpSocket } from "node:net";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
 import { FairCache } from "../../base/client.ts";
+import { flowControlOf, HandshakeRecorder, takeOverReads } from "../../deno_internals/tls_socket.ts";
 import { isVersion3, Transcript } from "../../network/key_proof.ts";
 import type { AcceptedSocket, Acceptor, ListenerAddress } from "../../network/server/listener.ts";
 import { listenOn } from "../../network/server/listener_sockets.ts";
@@ -18,11 +19,6 @@ import type { ListenerTls } from "./listener_tls.ts";
 /** Sockets that may wait for the broker to start. */
 const MAX_WAITING = 4096;
 const MAX_ADDRESSES = 10_000;
-/** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
-const ENCRYPTED = new Uint8Array(64 * 1024);
-const DECRYPTED = new Uint8Array(128 * 1024);
-/** The runtime keeps, for each connection, a buffer as large as the most that it has decrypted at once. */
-const DECRYPT_BYTES = 16 * 1024;
 
 /**
  * Binds an address.
@@ -115,8 +111,13 @@ class Handshakes {
           // Only so that a client without a certificate gets an alert that says so.
           rejectUnauthorized: clientAuth === "required" && !this.admitsBrokers,
         });
-        const watch = clientAuth === "none" ? null : new KeyWatch(socket, tcp);
-        stream = streamOf(socket, tcp, turn, watch);
+        const keyCheck = clientAuth === "none" ? null : new KeyCheck(socket, tcp);
+        stream = new StreamSocket(socket, flowControlOf(tcp));
+        takeOverReads(socket, tcp, {
+          onData: (bytes) => stream!.receive(bytes),
+          turn,
+          recorder: keyCheck?.recorder ?? null,
+        });
         await new Promise((resolve, reject) => {
           const closed = () => reject(new Error("the connection is closed"));
           socket.once("secure", resolve).once("error", reject).once("end", closed).once("close", closed);
@@ -125,8 +126,8 @@ class Handshakes {
           throw error;
         });
         // A session resumed from another listener can bring certificates that this listener has not asked for.
-        const clientChain = watch === null ? [] : peerChain(socket);
-        if (watch?.release(clientChain[0]) === false) throw this.#unproved(socket, host, clientChain);
+        const clientChain = keyCheck === null ? [] : peerChain(socket);
+        if (keyCheck?.passes(clientChain[0]) === false) throw this.#unproved(socket, host, clientChain);
         this.tls.policy.check(socket.getCipher().standardName);
         return { serverCertificate, clientChain, serverName: socket.servername || null };
       },
@@ -162,120 +163,27 @@ class Handshakes {
 }
 
 /**
- * Passes on the broker's side of a handshake, and records both sides; see `key_proof.ts`. The last flight has the
- * session ticket, and is held back until the client's key is proved. So a resumed session of TLS 1.2 needs no new proof.
+ * Checks that a client has the key of its certificate; see `key_proof.ts`. The client gets its session ticket only after
+ * that, so a resumed session of TLS 1.2 needs no new proof.
  */
-class KeyWatch {
-  /** Null until {@link begin}, which needs the runtime's internals to be the known ones, and after the handshake. */
-  #transcript: Transcript | null = null;
-  readonly #inner: Handle;
+class KeyCheck {
+  readonly recorder: HandshakeRecorder;
+  #transcript: Transcript | null = new Transcript();
 
-  constructor(private readonly socket: TLSSocket, private readonly tcp: TcpSocket) {
-    this.#inner = Reflect.get(socket, "_handle");
+  constructor(private readonly socket: TLSSocket, tcp: TcpSocket) {
+    this.recorder = new HandshakeRecorder(socket, tcp, (sender, bytes) => this.#transcript?.record(sender, bytes));
   }
 
-  begin(): void {
-    if (this.#inner.attachJsStream?.() !== 0) return;
-    this.#transcript = new Transcript();
-    const { onerror } = this.#inner;
-    this.#inner.onerror = (...args) => {
-      // The alert tells the client what is wrong.
-      this.#send();
-      onerror.apply(this.#inner, args);
-    };
-  }
-
-  /** Called when the runtime has processed bytes of the handshake. */
-  received(bytes: Uint8Array): void {
-    this.#transcript?.record("client", bytes);
-    this.#send();
-  }
-
-  /** After the handshake: returns whether the client has the key of its certificate, and if so ends the watch. */
-  release(certificate: Uint8Array | undefined): boolean {
-    const { socket } = this;
-    const transcript = this.#transcript;
+  /** After the handshake: returns whether the client has the key, and if so lets the connection go on. */
+  passes(certificate: Uint8Array | undefined): boolean {
+    const { socket, recorder } = this;
     const isProved = certificate === undefined || isVersion3(certificate) ||
-      (transcript !== null && socket.getProtocol() === "TLSv1.2" &&
-        (this.#inner.isSessionReused() || transcript.proves("client", certificate)));
-    if (!isProved || transcript === null) return isProved;
+      (recorder.isRecording && socket.getProtocol() === "TLSv1.2" &&
+        (recorder.isSessionReused || this.#transcript!.proves("client", certificate)));
     this.#transcript = null;
-    this.#inner.attach(Reflect.get(this.tcp, "_handle"));
-    this.#inner.readBuffer(new Uint8Array());
-    return true;
+    if (isProved) recorder.release();
+    return isProved;
   }
-
-  #send(): void {
-    if (this.#transcript === null || this.socket.destroyed) return;
-    // A failure right after the client's last message must not let the ticket out either.
-    if (this.#inner.getPeerCertificateChain() != null && !this.#inner.isSessionReused()) return;
-    const bytes = this.#inner.drainEncOut();
-    this.#transcript.record("server", bytes);
-    if (bytes.length > 0) this.tcp.write(bytes);
-  }
-}
-
-/** The runtime's internal side of a TCP or TLS socket. */
-interface Handle {
-  onread?(data: unknown): void;
-  receive?(encrypted: Uint8Array): void;
-  useUserBuffer(buffer: Uint8Array): void;
-  readStop(): void;
-  readStart(): void;
-  onerror(...args: unknown[]): void;
-  /** Sends the encrypted output to a TCP handle, or keeps it for `drainEncOut`. */
-  attach(tcp: Handle): number;
-  attachJsStream?(): number;
-  drainEncOut(): Uint8Array;
-  readBuffer(encrypted: Uint8Array): void;
-  isSessionReused(): boolean;
-  getPeerCertificateChain(): unknown;
-}
-
-/**
- * Works around two traits of the runtime. A paused TLS socket keeps reading into memory, without limit, unless its TCP
- * handle is stopped. And each read allocates and fills two buffers, since the option `onread` is ignored for a wrapped
- * socket. This function does what that option would, if the runtime's internals are the known ones.
- *
- * During the handshake, all input waits for a `turn`. The client decides which of its bytes sets off the expensive part.
- */
-function streamOf(socket: TLSSocket, tcp: TcpSocket, turn: () => Promise<void>, watch: KeyWatch | null): StreamSocket {
-  const [outer, inner]: Handle[] = [tcp, socket].map((one) => Reflect.get(one, "_handle"));
-  const stream = new StreamSocket(socket, { pause: () => outer.readStop(), resume: () => outer.readStart() });
-  const symbols = Object.getOwnPropertySymbols(socket);
-  const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) => symbols.find((one) => one.description === name));
-  const { onread } = outer;
-  const { receive } = inner;
-  if (!buffer || !callback || !onread || !receive) return stream;
-  watch?.begin();
-  outer.useUserBuffer(ENCRYPTED);
-  outer.onread = (data) => onread.call(outer, data ?? ENCRYPTED);
-  const decrypt = (bytes: Uint8Array) => {
-    for (let at = 0; at < bytes.length && !socket.destroyed; at += DECRYPT_BYTES) {
-      receive.call(inner, bytes.subarray(at, at + DECRYPT_BYTES));
-    }
-  };
-  const held: Uint8Array[] = [];
-  const release = () => {
-    if (!socket.destroyed) outer.readStart();
-    for (const bytes of held.splice(0)) {
-      decrypt(bytes);
-      watch?.received(bytes);
-    }
-  };
-  let isSecure = false;
-  socket.once("secure", () => isSecure = true);
-  inner.receive = (bytes) => {
-    if (isSecure && held.length === 0) return decrypt(bytes);
-    outer.readStop();
-    if (held.push(new Uint8Array(bytes)) === 1) turn().then(release).catch((error) => socket.destroy(error));
-  };
-  inner.useUserBuffer(DECRYPTED);
-  Object.assign(socket, {
-    [buffer]: DECRYPTED,
-    [callback]: (count: number) => stream.receive(DECRYPTED.subarray(0, count)),
-  });
-  return stream;
 }
 
 /** For runtimes whose `node:tls` cannot serve, such as Deno 2.6. Only encrypts, and binds again for a new key. */

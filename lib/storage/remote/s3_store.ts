@@ -7,6 +7,7 @@ import { createHash } from "node:crypto";
 import process from "node:process";
 import { AwsV4Signer } from "aws4fetch";
 import { retry } from "../../base/async/retry.ts";
+import { uncopiedBody } from "../../deno_internals/fetch_body.ts";
 import { type Deadline, ignoreLost, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
 type Environment = Readonly<Record<string, string>>;
@@ -40,7 +41,12 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
       const signed = await signer.sign();
-      const response = await fetch(signed.url, { ...signed, body: body && lent(body), signal, redirect: "manual" });
+      const response = await fetch(signed.url, {
+        ...signed,
+        body: body && uncopiedBody(body),
+        signal,
+        redirect: "manual",
+      });
       const bytes = await response.bytes();
       if (response.ok) return bytes;
       const { status } = response;
@@ -120,17 +126,6 @@ interface RequestParts {
   readonly target?: string;
   readonly headers?: Record<string, string>;
   readonly body?: Uint8Array;
-}
-
-/**
- * Returns a view whose whole `slice` is `bytes` itself. Deno's `fetch` slices each body, and those copies took 170 MB
- * until they were collected. A stream would lose its Content-Length, and `node:https` needs more permissions.
- */
-function lent(bytes: Uint8Array): BodyInit {
-  function sameBytes(length: number) {
-    return length === bytes.length ? bytes : new Uint8Array(length);
-  }
-  return Object.assign(bytes.subarray() as Uint8Array<ArrayBuffer>, { constructor: { [Symbol.species]: sameBytes } });
 }
 
 function bucketAddress(bucket: string, region: string, endpoint: string | undefined): string {

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import http2 from "node:http2";
 import type { Message, OffsetRange, Search } from "../../../lib/admin/console/api.ts";
 import { produceLine } from "../../../lib/admin/console/web/kcat.ts";
 import { until } from "../../support/processes/broker_process.ts";
@@ -122,17 +121,6 @@ Deno.test("The console's server", async (t) => {
   await t.step("reports only the first invalid item of a list", async () => {
     const { error } = await broker.search({ rest: Array(5000).fill({}) });
     assert.match(error!, /^.*\n.*at rest\[0\]\.partition$/);
-  });
-  await t.step("closes connections that ask for many responses and read none", async () => {
-    const sessions = Array.from({ length: 4 }, () => http2.connect(broker.url, { settings: { initialWindowSize: 1 } }));
-    let closed = 0;
-    for (const session of sessions) {
-      session.on("error", () => {}).on("close", () => closed++);
-      for (let count = 0; count < 190; count++) session.request({ ":path": "/" }).on("error", () => {}).pause();
-    }
-    await until(() => closed > 0, "a closed connection").finally(() => sessions.forEach((one) => one.destroy()));
-    await until(() => /unfinished responses of the console.*127.0.0.1/.test(broker.logs()), "the report");
-    assert.equal((await broker.call("topics")).status, 200);
   });
   await t.step("searches many partitions in steps", async () => {
     await broker.admin("topics create wide --partitions 101");

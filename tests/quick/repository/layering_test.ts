@@ -14,7 +14,7 @@ import { codeOnly, importsOf, readSource, sourceFiles } from "../../support/sour
 const layers: Record<string, readonly string[]> = {
   "": ["deno.json", "lib", "cli", "main.ts"],
   "lib": [
-    "partition_state.ts base",
+    "partition_state.ts base deno_internals",
     "protocol config",
     "volume",
     "storage network",
@@ -114,13 +114,14 @@ const packages: Record<string, readonly string[]> = {
   "node:events": ["lib/network", "lib/security/tls"],
   "node:fs": ["cli"],
   "node:fs/promises": ["lib/volume/disk"],
+  "node:http": ["lib/base/observability"],
   "node:https": ["lib/kubernetes"],
-  "node:net": ["lib/network", "lib/security/tls"],
+  "node:net": ["lib/deno_internals", "lib/network", "lib/security/tls"],
   "node:os": ["lib/volume/disk"],
   "node:path": ["lib", "cli"],
   "node:process": ["lib/storage/remote", "lib/base/observability", "lib/kubernetes", "lib/volume/disk"],
-  "node:stream": ["lib/network", "lib/security/tls"],
-  "node:tls": ["lib/network", "lib/security/tls"],
+  "node:stream": ["lib/base/observability", "lib/network", "lib/security/tls"],
+  "node:tls": ["lib/base/observability", "lib/deno_internals", "lib/network", "lib/security/tls"],
   "node:url": ["lib", "cli"],
   "node:vm": ["lib/registry"],
   "node:zlib": ["lib/backup", "lib/volume/disk", "lib/protocol/records"],
@@ -134,7 +135,7 @@ const machineFiles = [
   /^lib\/base\/(clock\.ts|observability\/)/,
   /^lib\/volume\/disk\//,
   /^lib\/network\/(server|client)\/(connection|listener|transport)\w*\.ts$/,
-  /^lib\/security\/tls\/(listener_with_tls|https_bridge|client_tls)\.ts$/,
+  /^lib\/security\/tls\/(listener_with_tls|client_tls)\.ts$/,
   /^lib\/kubernetes\//,
   /^lib\/admin\/(operations|console)\//,
   /^cli\//,
@@ -231,6 +232,14 @@ Deno.test("Only the edges touch the machine, the time and chance", () => {
     });
   }
   assert.deepEqual(wrong, []);
+});
+
+Deno.test("Only lib/deno_internals uses Deno's private parts, and each of its files has a test", () => {
+  const privateUse = /"_handle"|"internal"\)|Deno\.internal|\._[a-z]|Symbol\.species|getOwnPropertySymbols/;
+  const users = code.filter((path) => privateUse.test(readSource(path)));
+  assert.deepEqual(users, sourceFiles("lib/deno_internals"));
+  const tests = users.map((path) => path.replace("lib/", "tests/quick/").replace(".ts", "_test.ts"));
+  assert.deepEqual(sourceFiles("tests/quick/deno_internals"), tests);
 });
 
 Deno.test("Every exported value is used by the product and imported somewhere", () => {

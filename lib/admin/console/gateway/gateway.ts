@@ -10,6 +10,7 @@ import { clientOf } from "../../../base/client.ts";
 import { systemClock, type Timer } from "../../../base/clock.ts";
 import { formatAddress } from "../../../base/ip_address.ts";
 import { MemoryReservation } from "../../../base/memory_budget.ts";
+import type { HttpRequest } from "../../../base/observability/http_handler.ts";
 import { ANONYMOUS_PRINCIPAL, type Principal } from "../../../base/principal.ts";
 import type { RunningBroker } from "../../../broker/start_broker.ts";
 import { interBrokerListener, type ListenerSecurity } from "../../../config/listener_security.ts";
@@ -66,7 +67,7 @@ export class Gateway {
     this.#schemes = [...new Set(mechanisms.map((name) => name === "OAUTHBEARER" ? "Bearer" : "Basic"))];
   }
 
-  async answer(request: Request, clientHost: string): Promise<Response> {
+  async answer(request: HttpRequest, clientHost: string): Promise<Response> {
     const token = request.headers.get("kaas-token") ?? "";
     const error = crossOriginProblem(request, this.#hosts);
     const { status, type, body, stream } = error === null
@@ -81,7 +82,7 @@ export class Gateway {
     this.#thread.end();
   }
 
-  #reply(request: Request, token: string, clientHost: string): Promise<Reply> | Reply {
+  #reply(request: HttpRequest, token: string, clientHost: string): Promise<Reply> | Reply {
     const path = new URL(request.url).pathname;
     if (request.method === "GET") return this.#call({ kind: "file", path });
     const name = path.replace(/^\/api\//, "");
@@ -129,7 +130,7 @@ export class Gateway {
     });
   }
 
-  async #logIn({ headers }: Request, clientHost: string): Promise<Reply> {
+  async #logIn({ headers }: HttpRequest, clientHost: string): Promise<Reply> {
     const { authentication, authorizer } = this.broker;
     const authorization = headers.get("authorization") ?? "";
     const isOffered = this.#schemes.includes(authorization.split(" ")[0]);

@@ -4,11 +4,11 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import net from "node:net";
 import { systemClock } from "../../../../lib/base/clock.ts";
-import { HttpServer } from "../../../../lib/base/observability/http_server.ts";
+import { serveHttp } from "../../../../lib/base/observability/http_server.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 
 const LIMIT = 8;
-const PATIENCE_MS = 5000;
+const MAX_WAIT_MS = 5000;
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nHost: kaas\r\n\r\n`;
 
 class Port {
@@ -18,19 +18,19 @@ class Port {
   /** Requests for `/held` wait for this. */
   held = Promise.withResolvers<void>();
   readonly #sockets: net.Socket[] = [];
-  readonly server = new HttpServer({
+  readonly server = serveHttp({
     name: "the port",
     clock: { ...systemClock, monotonicMs: () => this.nowMs },
     hostname: "127.0.0.1",
     port: 0,
     maxConnections: () => LIMIT,
-    patienceMs: PATIENCE_MS,
+    maxWaitMs: MAX_WAIT_MS,
     reportLimit: (setting, client) => this.reports.push(`${setting}: ${client}`),
     onError: () => new Response(null, { status: 500 }),
     answer: async (request) => {
       const { pathname } = new URL(request.url);
       this.requests++;
-      await request.text();
+      await new Response(request.body).text();
       if (pathname === "/held") await this.held.promise;
       if (pathname !== "/endless") return { status: 200, headers: {}, text: "ok" };
       return new Response(new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1 << 16)) }));
@@ -86,7 +86,7 @@ Deno.test("Above the limit, newcomers wait for requests in flight, and all are a
 Deno.test("Connections that are slow to send their first request stay open", async () => {
   await using port = new Port();
   const sockets = await port.crowd("");
-  port.nowMs += PATIENCE_MS / 2;
+  port.nowMs += MAX_WAIT_MS / 2;
   await Promise.all(sockets.map((one) => assertAnswered([one], get("/")).then(() => one.destroy())));
 });
 
@@ -97,21 +97,21 @@ Deno.test("An idle connection gives way, and older ones with a request in flight
   const idle = await port.connect(get("/"));
   await assertAnswered([idle]);
   const newcomers = await port.crowd(get("/"), 1);
-  port.nowMs += PATIENCE_MS / 2;
+  port.nowMs += MAX_WAIT_MS / 2;
   await assertAnswered(newcomers);
   assert.equal(await responseOf(idle), "");
   port.held.resolve();
   await assertAnswered(busy);
 });
 
-Deno.test("A queue that moves may stand for longer than the server's patience", async () => {
+Deno.test("A queue that moves may stand for longer than the bound on the wait", async () => {
   await using port = new Port();
   let busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
   for (let round = 1; round <= 16; round++) {
     await until(() => port.requests === round * LIMIT, "the requests");
     port.reports.length = 0;
     const waiting = await port.crowd(get("/held"), LIMIT);
-    port.nowMs += PATIENCE_MS / 12;
+    port.nowMs += MAX_WAIT_MS / 12;
     port.held.resolve();
     port.held = Promise.withResolvers();
     await assertAnswered(busy);
@@ -142,7 +142,7 @@ const attacks = {
   "never finish their body": "POST / HTTP/1.1\r\nHost: kaas\r\nContent-Length: 9\r\n\r\n1",
   "read no response": get("/endless"),
   "keep the server busy": get("/held"),
-  "only begin HTTP/2": "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n",
+  "pipeline their requests": get("/held").repeat(100),
 };
 for (const [what, sent] of Object.entries(attacks)) {
   // Only Linux has further loopback addresses by default.
@@ -156,7 +156,7 @@ for (const [what, sent] of Object.entries(attacks)) {
     const probe = await port.connect(get("/"));
     assert.doesNotMatch(await responseOf(neighbour, get("/")), /connection: close/i);
     using stack = new DisposableStack();
-    stack.adopt(setInterval(() => port.nowMs += PATIENCE_MS / 2, 20), clearInterval);
+    stack.adopt(setInterval(() => port.nowMs += MAX_WAIT_MS / 2, 20), clearInterval);
     await assertAnswered([probe]);
     await assertAnswered([neighbour], get("/"));
     const displaced = hostile.slice(0, -LIMIT).map((one) => one.resume());
@@ -168,9 +168,9 @@ for (const [what, sent] of Object.entries(attacks)) {
 Deno.test("A flood that goes on holds newcomers up only once", async () => {
   await using port = new Port();
   await port.crowd(get("/held"));
-  port.nowMs += PATIENCE_MS;
+  port.nowMs += MAX_WAIT_MS;
   for (let round = 0; round < 4; round++) {
-    port.nowMs += PATIENCE_MS / 2;
+    port.nowMs += MAX_WAIT_MS / 2;
     await port.crowd(get("/held"));
     await assertAnswered([await port.connect(get("/"))]);
   }

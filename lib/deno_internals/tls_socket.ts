@@ -1,0 +1,149 @@
+/** What the listeners need of a `TLSSocket` beyond its documented interface. Written for Deno 2.9. */
+
+import type { Socket as TcpSocket } from "node:net";
+import type { TLSSocket } from "node:tls";
+
+/** All sockets of this thread read into these. Each chunk is passed on before the next is read. */
+const ENCRYPTED = new Uint8Array(64 * 1024);
+const DECRYPTED = new Uint8Array(128 * 1024);
+/** The runtime keeps, for each connection, a buffer as large as the most that it has decrypted at once. */
+const DECRYPT_BYTES = 16 * 1024;
+
+/** The runtime's internal side of a TCP or TLS socket. */
+interface Handle {
+  onread?(data: unknown): void;
+  receive?(encrypted: Uint8Array): void;
+  useUserBuffer(buffer: Uint8Array): void;
+  readStop(): void;
+  readStart(): void;
+  onerror(...args: unknown[]): void;
+  /** Sends the encrypted output to a TCP handle, or keeps it for `drainEncOut`. */
+  attach(tcp: Handle): number;
+  attachJsStream?(): number;
+  drainEncOut(): Uint8Array;
+  readBuffer(encrypted: Uint8Array): void;
+  isSessionReused(): boolean;
+  getPeerCertificateChain(): { readonly certificates: Uint8Array[] } | null | undefined;
+}
+
+function handleOf(socket: TcpSocket): Handle {
+  return Reflect.get(socket, "_handle");
+}
+
+/** Returns the peer's certificates in DER, its own first. Unlike `getPeerCertificate`, this parses none of them. */
+export function peerCertificates(socket: TLSSocket): Uint8Array[] {
+  return handleOf(socket).getPeerCertificateChain()?.certificates ?? [];
+}
+
+/** Returns the means to stop reading under a TLS socket. A paused TLS socket keeps reading into memory, without limit. */
+export function flowControlOf(tcp: TcpSocket): { pause(): void; resume(): void } {
+  const handle = handleOf(tcp);
+  return { pause: () => handle.readStop(), resume: () => handle.readStart() };
+}
+
+export interface ReadOptions {
+  /** Gets decrypted bytes, which are valid only during the call. */
+  onData(bytes: Uint8Array): void;
+  /** During the handshake, all input waits for this. The client decides which of its bytes sets off the expensive part. */
+  turn(): Promise<void>;
+  readonly recorder: HandshakeRecorder | null;
+}
+
+/**
+ * Does what the option `onread` would, which the runtime ignores for a wrapped socket. Without it, each read allocates and
+ * fills two buffers. If the runtime's internals are not the known ones, does nothing, and the socket emits `data` as usual.
+ */
+export function takeOverReads(socket: TLSSocket, tcp: TcpSocket, { onData, turn, recorder }: ReadOptions): void {
+  const outer = handleOf(tcp);
+  const inner = handleOf(socket);
+  const symbols = Object.getOwnPropertySymbols(socket);
+  const [buffer, callback] = ["kBuffer", "kBufferCb"].map((name) => symbols.find((one) => one.description === name));
+  const { onread } = outer;
+  const { receive } = inner;
+  if (!buffer || !callback || !onread || !receive) return;
+  recorder?.begin();
+  outer.useUserBuffer(ENCRYPTED);
+  outer.onread = (data) => onread.call(outer, data ?? ENCRYPTED);
+  const decrypt = (bytes: Uint8Array) => {
+    for (let at = 0; at < bytes.length && !socket.destroyed; at += DECRYPT_BYTES) {
+      receive.call(inner, bytes.subarray(at, at + DECRYPT_BYTES));
+    }
+  };
+  const held: Uint8Array[] = [];
+  const release = () => {
+    if (!socket.destroyed) outer.readStart();
+    for (const bytes of held.splice(0)) {
+      decrypt(bytes);
+      recorder?.received(bytes);
+    }
+  };
+  let isSecure = false;
+  socket.once("secure", () => isSecure = true);
+  inner.receive = (bytes) => {
+    if (isSecure && held.length === 0) return decrypt(bytes);
+    outer.readStop();
+    if (held.push(new Uint8Array(bytes)) === 1) turn().then(release).catch((error) => socket.destroy(error));
+  };
+  inner.useUserBuffer(DECRYPTED);
+  Object.assign(socket, { [buffer]: DECRYPTED, [callback]: (count: number) => onData(DECRYPTED.subarray(0, count)) });
+}
+
+/**
+ * Passes on the server's side of a handshake, and records both sides. Once the client has sent a certificate, the server's
+ * last flight, which has the session ticket, is held back until {@link release}. Works only with {@link takeOverReads}.
+ */
+export class HandshakeRecorder {
+  #isRecording = false;
+  readonly #inner: Handle;
+
+  constructor(
+    private readonly socket: TLSSocket,
+    private readonly tcp: TcpSocket,
+    private readonly record: (sender: "client" | "server", bytes: Uint8Array) => void,
+  ) {
+    this.#inner = handleOf(socket);
+  }
+
+  /** False if the runtime's internals are not the known ones, and after {@link release}. */
+  get isRecording(): boolean {
+    return this.#isRecording;
+  }
+
+  get isSessionReused(): boolean {
+    return this.#inner.isSessionReused();
+  }
+
+  begin(): void {
+    if (this.#inner.attachJsStream?.() !== 0) return;
+    this.#isRecording = true;
+    const { onerror } = this.#inner;
+    this.#inner.onerror = (...args) => {
+      // The alert tells the client what is wrong.
+      this.#send();
+      onerror.apply(this.#inner, args);
+    };
+  }
+
+  /** Called when the runtime has processed bytes of the handshake. */
+  received(bytes: Uint8Array): void {
+    if (this.#isRecording) this.record("client", bytes);
+    this.#send();
+  }
+
+  /** Ends the recording, and sends what was held back. */
+  release(): void {
+    if (!this.#isRecording) return;
+    this.#isRecording = false;
+    this.#inner.attach(handleOf(this.tcp));
+    this.#inner.readBuffer(new Uint8Array());
+  }
+
+  #send(): void {
+    if (!this.#isRecording || this.socket.destroyed) return;
+    // A failure right after the client's last message must not let the ticket out either.
+    if (this.#inner.getPeerCertificateChain() != null && !this.isSessionReused) return;
+    const bytes = this.#inner.drainEncOut();
+    this.record("server", bytes);
+    if (bytes.length > 0) this.tcp.write(bytes);
+  }
+}
