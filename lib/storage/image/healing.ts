@@ -160,8 +160,8 @@ class Healing {
   /** Only reads. */
   async plan(suspects: ReadonlySet<Segment>): Promise<this> {
     const { segments, logStartOffset } = this.#state;
-    const sealed = segments.filter((segment) => this.parts.sync.isFinished(segment));
-    const front = { firstOffset: 0, endOffset: segments[0].baseOffset };
+    const sealed = segments.all.filter((segment) => this.parts.sync.isFinished(segment));
+    const front = { firstOffset: 0, endOffset: segments.first.baseOffset };
     if (logStartOffset < front.endOffset) await this.#planRegion({ ...front, ...NO_FILE, gaps: [front] });
     for (const segment of sealed) {
       if (suspects.has(segment) || this.#mustUndoCompaction(segment)) {
@@ -174,8 +174,8 @@ class Healing {
   /** Plans to close the gaps instead. Missing first segments are given up at once, by raising the log start offset. */
   async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
-    await exclusively((rolling) => deleteRecords(state, sync, state.segments[0].baseOffset, rolling));
-    for (const segment of state.segments.filter((one) => suspects.has(one) && sync.isFinished(one))) {
+    await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
+    for (const segment of state.segments.all.filter((one) => suspects.has(one) && sync.isFinished(one))) {
       const { gaps, file, fileBytes } = await this.#examine(segment);
       if (gaps.length === 0) continue;
       for (const gap of gaps) state.logger.warn("giving up damaged records", { folder: state.folder, ...gap });
@@ -276,7 +276,7 @@ class Healing {
 
   /** Returns the backup's segments that would be live inside a region. */
   #copiesIn({ segment, firstOffset, endOffset }: Region): BoundedSegment[] {
-    const next = this.#state.segmentAt(endOffset);
+    const next = this.#state.segments.floor(endOffset);
     return this.#copies.filter((copy) =>
       copy.baseOffset >= firstOffset && copy.endOffset <= endOffset &&
       copy.epoch >= (segment?.epoch ?? 0) && copy.epoch <= next.epoch
@@ -359,7 +359,7 @@ class Healing {
 
   async #install(temporaries: ReadonlyMap<HealedSegment, TemporaryPath>, flush: () => Promise<ErrorCode>) {
     const { state, sync, indexing } = this.parts;
-    if (state.refusal() !== null || !this.#replaced.every((segment) => state.segments.includes(segment))) {
+    if (state.refusal() !== null || !this.#replaced.every((segment) => state.segments.has(segment))) {
       throw new DiskError("closed", "heal", state.folder);
     }
     state.isHealing = true;
@@ -388,7 +388,7 @@ class Healing {
     const { value: checkpoint } = await readCheckpoint(disk, folder);
     if (checkpoint) {
       const stillDamaged = this.#healed.filter(({ gaps }) => gaps.length > 0).map(({ stemPath }) => `${stemPath}.log`);
-      const others = segments.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
+      const others = segments.all.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
       const damaged = [...stillDamaged, ...others].map((path) => basename(path));
       files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged }));
     }
@@ -405,7 +405,7 @@ class Healing {
     const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
       damage.beyondRepair.every(({ endOffset }) => endOffset <= offset);
     if (isReplayable) {
-      const abortedIn = segments.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
+      const abortedIn = segments.all.filter(({ mayHaveAborted }) => mayHaveAborted).map(({ baseOffset }) => baseOffset);
       files.push(snapshotFile(folder, { entries: () => producers, undecided }, { offset, abortedIn }));
     }
     return files;

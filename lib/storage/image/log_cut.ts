@@ -37,8 +37,8 @@ export class LogCut implements Disposable {
   readonly #disposed = Promise.withResolvers<void>();
 
   constructor(private readonly parts: CutParts, released: Promise<void>) {
-    const { leaderEpoch: epoch, logStartOffset, logEndOffset, segmentChanges, producers, active } = parts.state;
-    this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segmentChanges} ${parts.shares.version}`;
+    const { leaderEpoch: epoch, logStartOffset, logEndOffset, segments, producers, active } = parts.state;
+    this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segments.changes} ${parts.shares.version}`;
     this.#shares = parts.shares.cut(released).catch(() => null);
     this.#end = {
       epoch,
@@ -66,7 +66,7 @@ export class LogCut implements Disposable {
     if (shares === null) throw new DiskError("io", "read the share state of", folder);
     const { logEndOffset } = this.#end;
     const logStartOffset = Math.min(state.logStartOffset, logEndOffset);
-    const live = state.segments.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
+    const live = state.segments.all.filter((one) => one.baseOffset < logEndOffset && one.endOffset > logStartOffset);
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });

@@ -171,7 +171,7 @@ export class ShareStore {
     if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
     for (const { key, value } of decodeAll(journal.entries())) {
       // If a takeover has found the writer's last records lost, other records have their offsets now.
-      const next = this.log.segments.find(({ epoch }) => epoch > value.leaderEpoch);
+      const next = this.log.segments.all.find(({ epoch }) => epoch > value.leaderEpoch);
       if (next === undefined || endOf(value) <= next.baseOffset) continue;
       this.#overrides.set(key.groupId, below(next.baseOffset, { ...key, ...value }));
     }

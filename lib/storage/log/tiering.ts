@@ -56,7 +56,7 @@ export interface SegmentChangeParts {
 /** Runs one pass over a log. Passes of the same log must not overlap. @throws {DiskError} */
 export async function tier(parts: SegmentChangeParts, options: TieringOptions): Promise<void> {
   const { state } = parts;
-  for (const segment of state.segments.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
+  for (const segment of state.segments.all.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
     await changing(parts, segment, () => removeStub(state, segment));
   }
   if (state.config.tiering === "discard") await discardTiered(parts, options);
@@ -64,7 +64,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   const { copies } = options;
   if (copies !== null) {
     // Restored segments that are not tiered are about to be downloaded.
-    const strays = state.segments.filter(({ stub, remoteFailure }) =>
+    const strays = state.segments.all.filter(({ stub, remoteFailure }) =>
       stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );
     for (const segment of strays) await adoptCopy(parts, segment, copies).catch(ignoreLost);
@@ -75,7 +75,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
 
 /** Finds out whether the store works again, even if the consumer has given up. */
 async function retryFailedReads({ segments }: LogState): Promise<void> {
-  for (const { remoteFailure, file } of segments) {
+  for (const { remoteFailure, file } of segments.all) {
     if (remoteFailure === null) continue;
     await file.read(remoteFailure.position, new Uint8Array(remoteFailure.length)).catch(ignoreDiskError);
   }
@@ -88,17 +88,17 @@ function changing(
   change: (rolling: TrimOperations) => Promise<void>,
 ) {
   return exclusively(async (rolling) => {
-    if (state.refusal() === null && state.segments.includes(segment)) await change(rolling);
+    if (state.refusal() === null && state.segments.has(segment)) await change(rolling);
   });
 }
 
 async function offloadDue(parts: SegmentChangeParts, copies: SegmentCopies): Promise<void> {
   const { state, sync } = parts;
-  const sizes = state.segments.length > 1 ? await copies.sizes() : new Map();
+  const sizes = state.segments.all.length > 1 ? await copies.sizes() : new Map();
   const isCopied = (segment: Segment) =>
     sync.isFinished(segment) && segment.endOffset <= state.lastStableOffset &&
     (sizes.get(basename(segment.stubPath)) ?? 0) >= segment.sizeBytes;
-  const local = state.segments.filter(({ isRemote, sizeBytes }) => !isRemote && sizeBytes > 0);
+  const local = state.segments.all.filter(({ isRemote, sizeBytes }) => !isRemote && sizeBytes > 0);
   state.copiedOffset = (local.find((segment) => !isCopied(segment)) ?? state.active).baseOffset;
   let localBytes = local.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
   for (const segment of local) {
@@ -159,7 +159,7 @@ async function adoptCopy(parts: SegmentChangeParts, segment: Segment, copies: Se
 async function downloadAll(parts: SegmentChangeParts, { hasFreeSpace }: TieringOptions): Promise<void> {
   const { state } = parts;
   let loss: unknown;
-  for (const segment of state.segments.filter(({ isRemote }) => isRemote).reverse()) {
+  for (const segment of state.segments.all.filter(({ isRemote }) => isRemote).reverse()) {
     if (segment.isEnding || (isTiered(state.config) && segment.stub?.tiered)) continue;
     if (!await hasFreeSpace(segment.sizeBytes)) throw new DiskError("no-space", "download", segment.logPath);
     if (state.refusal() !== null) return;
@@ -194,14 +194,14 @@ async function removeStub({ fence }: LogState, segment: Segment): Promise<void> 
 
 /** Deletes the oldest segments as far as they were tiered. Those that only wait for their download after a restore stay. */
 async function discardTiered({ state, sync, exclusively }: SegmentChangeParts, options: TieringOptions): Promise<void> {
-  if (!state.segments[0].stub?.tiered) return;
+  if (!state.segments.first.stub?.tiered) return;
   await options.confirmSettings();
   await exclusively(async (rolling) => {
     if (state.config.tiering !== "discard") return;
     const { errorCode } = await deleteRecords(
       state,
       sync,
-      state.segments.find(({ stub }) => !stub?.tiered)!.baseOffset,
+      state.segments.all.find(({ stub }) => !stub?.tiered)!.baseOffset,
       rolling,
     );
     if (errorCode !== ErrorCode.NONE) throw new DiskError("io", "discard the tiered segments of", state.folder);
@@ -210,6 +210,5 @@ async function discardTiered({ state, sync, exclusively }: SegmentChangeParts, o
 
 function switchTo(state: LogState, segment: Segment, stub: Stub | null): Promise<void> {
   if (state.phase !== "leading") throw new DiskError("closed", "move", segment.logPath);
-  state.segmentChanges++;
-  return segment.switchTo(stub, state.fence, state.resources);
+  return state.segments.move(segment, stub, state.fence, state.resources);
 }

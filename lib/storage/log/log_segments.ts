@@ -1,0 +1,102 @@
+/**
+ * The live segments of a log, like Kafka's `LogSegments`. All changes of the list go through this class, which counts
+ * those that can make a read in flight fail.
+ *
+ * Invariant: there is at least one segment. Segments are ordered, and only the last (active) one is appended to.
+ */
+
+import type { Segment } from "../segment/segment.ts";
+
+export class LogSegments {
+  #all: readonly Segment[];
+  #changes = 0;
+  #swap: Promise<void> | null = null;
+
+  constructor(segments: readonly Segment[]) {
+    this.#all = segments;
+  }
+
+  /** Oldest first. A change makes a new array, so this one can be walked across an `await`. */
+  get all(): readonly Segment[] {
+    return this.#all;
+  }
+
+  get first(): Segment {
+    return this.#all[0];
+  }
+
+  /** The segment that is appended to. */
+  get active(): Segment {
+    return this.#all[this.#all.length - 1];
+  }
+
+  /** Rises whenever sealed segments are replaced, moved or removed. */
+  get changes(): number {
+    return this.#changes;
+  }
+
+  /** Resolves when the running {@link swap} ends; null if there is none. */
+  get runningSwap(): Promise<void> | null {
+    return this.#swap;
+  }
+
+  /** Returns whether sealed segments are changing, or have changed since an earlier value of {@link changes}. */
+  hasChangedSince(changes: number): boolean {
+    return this.#swap !== null || this.#changes !== changes;
+  }
+
+  has(segment: Segment): boolean {
+    return this.#all.includes(segment);
+  }
+
+  /** Returns the last segment that starts at or before `offset`, or else the first. */
+  floor(offset: number): Segment {
+    return this.#all[this.floorIndex(offset)];
+  }
+
+  /** Returns the index of {@link floor} in {@link all}. */
+  floorIndex(offset: number): number {
+    const segments = this.#all;
+    const last = segments.length - 1;
+    if (offset >= segments[last].baseOffset) return last;
+    let low = 0;
+    let high = last;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (segments[middle].baseOffset <= offset) low = middle + 1;
+      else high = middle;
+    }
+    return Math.max(0, low - 1);
+  }
+
+  /** Makes `segment` the active one. */
+  append(segment: Segment): void {
+    this.#all = [...this.#all, segment];
+  }
+
+  /** Takes the sealed segments `old` out, and puts `replacements` in the place of the first of them. */
+  replace(old: readonly Segment[], replacements: readonly Segment[]): void {
+    const gone = new Set(old);
+    this.#all = this.#all.flatMap((segment) => segment === old[0] ? replacements : gone.has(segment) ? [] : segment);
+    this.#changes++;
+  }
+
+  /** Has a sealed segment read from another place; see {@link Segment.switchTo}. */
+  move(segment: Segment, ...place: Parameters<Segment["switchTo"]>): Promise<void> {
+    this.#changes++;
+    return segment.switchTo(...place);
+  }
+
+  /** Runs `work`, which replaces the files of sealed segments. Only one swap may run at a time. */
+  async swap(work: () => Promise<void>): Promise<void> {
+    const done = Promise.withResolvers<void>();
+    this.#swap = done.promise;
+    try {
+      await work();
+    } finally {
+      this.#swap = null;
+      this.#changes++;
+      done.resolve();
+    }
+  }
+}
