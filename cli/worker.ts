@@ -1,5 +1,5 @@
 /** The thread of a worker other than the first; see `lib/broker/workers/other_workers.ts`. */
-import type { FromThread } from "../lib/base/async/thread.ts";
+import { serveCalls } from "../lib/base/async/thread.ts";
 import { systemClock } from "../lib/base/clock.ts";
 import { metricTexts } from "../lib/base/observability/exposition.ts";
 import { createLogger, errorText, silentLogger } from "../lib/base/observability/logger.ts";
@@ -12,23 +12,13 @@ import { BrokerConfig } from "../lib/config/broker_config.ts";
 import { reportUnhandled } from "./exit.ts";
 import { processTerminal } from "./terminal.ts";
 
-/** The thread's global scope. */
-declare const self: {
-  onmessage: (event: MessageEvent<WorkerCall>) => void;
-  postMessage(message: FromThread<string>): void;
-};
-
 /** Serves the calls of the first worker until the process ends. */
 export function serveAsWorker(): void {
   const calls = workerCalls();
-  self.onmessage = async ({ data: { id, method, args } }) => {
-    try {
-      self.postMessage({ id, value: await Reflect.apply(calls[method], calls, args) });
-    } catch (error) {
-      self.postMessage({ id, failure: errorText(error, { forPeople: true }) });
-    }
-  };
-  self.postMessage("ready");
+  serveCalls({
+    answer: ({ method, args }: WorkerCall) => Reflect.apply(calls[method], calls, args),
+    failureOf: (error) => errorText(error, { forPeople: true }),
+  });
 }
 
 function workerCalls(): WorkerCalls {

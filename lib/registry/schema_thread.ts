@@ -10,7 +10,7 @@ import { type Clock, finishesWithin, type Timer } from "../base/clock.ts";
 import { requireDescriptors } from "../volume/disk/machine.ts";
 import { refuseAtBound, refuseCall, RegistryCode, RegistryError } from "./api.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
-import { runSchemaTask, type SchemaFailure, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
+import { runSchemaTask, type SchemaFailure, schemaFailureOf, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
 
 const MAX_PARTS = 100_000;
 /** Even the smallest broker takes a schema of a few thousand fields. */
@@ -84,8 +84,7 @@ export class SchemaThread {
 
   async #call(task: SchemaTask): Promise<unknown> {
     if (this.#thread === null) {
-      const outcome = await runSchemaTask(task);
-      return "value" in outcome ? outcome.value : Promise.reject(refusalOf(outcome.failure));
+      return await runSchemaTask(task).catch((error) => Promise.reject(refusalOf(schemaFailureOf(error))));
     }
     if (this.#isClosed) refuseCall("NO_OWNER", "the broker is stopping");
     this.#idle?.cancel();

@@ -1,7 +1,8 @@
 /** All work on the texts of schemas, and the helper thread that does it. See `schema_thread.ts`. */
 
+import { nextTurn } from "../base/clock.ts";
 import { createContext, runInContext } from "node:vm";
-import type { FromThread } from "../base/async/thread.ts";
+import { serveCalls } from "../base/async/thread.ts";
 import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
 import { parserOf, type SchemaParser } from "./formats/parse_schema.ts";
@@ -68,30 +69,25 @@ export interface SchemaFailure {
   readonly isAtLimit: boolean;
 }
 
-/**
- * Resolves to the value null if the task was interrupted after {@link TASK_MS}. Any error is blamed on the schema:
- * libraries throw plain errors, and a long chain of types overflows the stack.
- */
+/** Resolves to null if the task was interrupted after {@link TASK_MS}. @throws {Error} for {@link schemaFailureOf} */
 export async function runSchemaTask(
   { type, kind, parameters }: SchemaTask,
   run = (work: () => unknown) => work(),
-): Promise<{ value: unknown } | { failure: SchemaFailure }> {
+): Promise<unknown> {
   const work = schemaWork(await parserOf(type))[kind];
   try {
-    return { value: run(() => Reflect.apply(work, null, parameters)) };
+    return run(() => Reflect.apply(work, null, parameters));
   } catch (error) {
-    const { code, message } = error as Error & { code?: string };
-    return code === "ERR_SCRIPT_EXECUTION_TIMEOUT"
-      ? { value: null }
-      : { failure: { message: message.slice(0, 2 * MAX_NAME_LENGTH), isAtLimit: error instanceof SchemaLimitError } };
+    if ((error as { code?: string }).code === "ERR_SCRIPT_EXECUTION_TIMEOUT") return null;
+    throw error;
   }
 }
 
-/** The thread's global scope. */
-declare const self: {
-  onmessage: (event: MessageEvent<SchemaTask & { id: number }>) => void;
-  postMessage(message: FromThread<SchemaFailure>): void;
-};
+/** Any error is blamed on the schema: libraries throw plain errors, and a long chain of types overflows the stack. */
+export function schemaFailureOf(error: unknown): SchemaFailure {
+  const message = (error as Error).message.slice(0, 2 * MAX_NAME_LENGTH);
+  return { message, isAtLimit: error instanceof SchemaLimitError };
+}
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveSchemaWork(): void {
@@ -99,9 +95,13 @@ export function serveSchemaWork(): void {
   const context = createContext();
   const runInTime = (work: () => unknown) =>
     runInContext("work()", Object.assign(context, { work }), { timeout: TASK_MS });
-  self.onmessage = async ({ data }) => {
-    self.postMessage({ id: data.id, ...await runSchemaTask(data, runInTime) });
-    collectGarbageIfGrown(data.maxGarbageBytes);
+  const answer = async (task: SchemaTask) => {
+    try {
+      return await runSchemaTask(task, runInTime);
+    } finally {
+      // The result leaves first.
+      void nextTurn().then(() => collectGarbageIfGrown(task.maxGarbageBytes));
+    }
   };
-  self.postMessage("ready");
+  serveCalls({ answer, failureOf: schemaFailureOf });
 }

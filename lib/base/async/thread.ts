@@ -1,6 +1,6 @@
 /**
  * A helper thread that serves calls. A message starts the thread if it is not running, and is queued until the thread
- * is ready. The thread runs `thread_entry.ts`.
+ * is ready. The thread runs `thread_entry.ts`, which ends in {@link serveCalls}.
  */
 
 import { nextTurn } from "../clock.ts";
@@ -12,7 +12,7 @@ const START_DESCRIPTORS = 48;
 export type ThreadName = "cleaner" | "batches" | "disk" | "store" | "schemas";
 
 /** Messages from a thread: first "ready", then the results of calls. */
-export type FromThread<Failure> =
+type FromThread<Failure> =
   | "ready"
   | { readonly id: number; readonly value: unknown }
   | { readonly id: number; readonly failure: Failure };
@@ -23,7 +23,7 @@ export function textOfFailure(error: unknown): string {
 }
 
 /** Returns a function that collects messages, and posts those of one event loop turn together. Each post wakes a thread. */
-export function batchingSender<T>(post: (messages: T[]) => void): (message: T) => void {
+function batchingSender<T>(post: (messages: T[]) => void): (message: T) => void {
   const waiting: T[] = [];
   return (message) => {
     if (waiting.push(message) === 1) void nextTurn().then(() => post(waiting.splice(0)));
@@ -125,4 +125,38 @@ export class Thread<Message, Failure> {
     };
     return worker;
   }
+}
+
+export interface ServeOptions<Message, Failure> {
+  /** Returns or resolves to the result of a call. The result of a message without an `id` is dropped. */
+  answer(message: Message): unknown;
+  /** Serializes what `answer` throws, for {@link ThreadOptions.errorOf}. */
+  failureOf(error: unknown, message: Message): Failure;
+  /** As in {@link ThreadOptions}. */
+  readonly isBatched?: boolean;
+}
+
+/** The global scope of a thread. */
+declare const self: {
+  onmessage(event: MessageEvent): void;
+  postMessage(data: unknown): void;
+};
+
+/** Answers the messages of this thread's {@link Thread} until it is terminated. Answers begin in order, and may overlap. */
+export function serveCalls<Message extends object, Failure>(
+  { answer, failureOf, isBatched }: ServeOptions<Message, Failure>,
+): void {
+  const post = (data: unknown) => self.postMessage(data);
+  const reply: (data: FromThread<Failure>) => void = isBatched ? batchingSender(post) : post;
+  const serveCall = async (id: number, message: Message) => {
+    try {
+      reply({ id, value: await answer(message) });
+    } catch (error) {
+      reply({ id, failure: failureOf(error, message) });
+    }
+  };
+  // An error in a message that is no call is left uncaught, and ends the thread.
+  const serve = (message: Message) => "id" in message ? serveCall(message.id as number, message) : answer(message);
+  self.onmessage = ({ data }) => isBatched ? data.forEach(serve) : serve(data);
+  reply("ready");
 }

@@ -1,12 +1,12 @@
 /** The cleaner thread: executes the calls of `cleaner_thread.ts` on the real disk. */
 
-import type { FromThread } from "../../base/async/thread.ts";
+import { serveCalls } from "../../base/async/thread.ts";
 import { systemClock } from "../../base/clock.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import { lowerThreadPriority, sleepThread } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { CleaningInterrupted } from "./cleaner_pace.ts";
-import { type CleanerMessage, type Failure, failureOf } from "./cleaner_thread.ts";
+import { type CleanerMessage, failureOf } from "./cleaner_thread.ts";
 import { CleanerPace } from "./cleaner_thread_pace.ts";
 import { CleanerThrottle } from "./cleaner_throttle.ts";
 import { type CleaningTask, InlineCleaningTask } from "./cleaning_task.ts";
@@ -20,12 +20,6 @@ const RUN_MS = { whileServing: 0.2, otherwise: 0.5 };
 /** Sleep between runs while clients are being served. */
 const PAUSE_MS = 0.6;
 
-/** The thread's global scope. */
-declare const self: {
-  onmessage: (event: MessageEvent<CleanerMessage>) => void;
-  postMessage(message: FromThread<Failure>): void;
-};
-
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveAsCleaner(): void {
   lowerThreadPriority();
@@ -33,27 +27,19 @@ export function serveAsCleaner(): void {
   let work: CleaningTask | null = null;
   // An interrupted pass may still have a file to finish.
   const unfinished = new Map<string, FileHandle>();
-  self.onmessage = ({ data }) => {
-    if (data.kind === "begin") {
-      const throttle = new CleanerThrottle(data.throttle);
-      const throwIfAborted = () => {
-        if (throttle.isEnding) throw new CleaningInterrupted("compaction was cancelled");
-      };
-      const pace = new CleanerPace({
-        clock: systemClock,
-        bytesPerSecond: () => throttle.bytesPerSecond,
-        runMs: () => throttle.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
-        yieldFor: (owedMs) => sleepThread(Math.max(owedMs, throttle.isServing ? PAUSE_MS : 0)),
-      });
-      work = new InlineCleaningTask(data.plan, { disk: realDisk, throwIfAborted, pace }, unfinished);
-    } else {
-      const { id, method, parameters } = data;
-      const run = work![method] as (...parameters: unknown[]) => Promise<unknown>;
-      run.apply(work, parameters).then(
-        (value) => self.postMessage({ id, value }),
-        (error) => self.postMessage({ id, failure: failureOf(error) }),
-      );
-    }
+  const answer = (message: CleanerMessage) => {
+    if (message.kind === "call") return Reflect.apply(work![message.method], work, message.parameters);
+    const throttle = new CleanerThrottle(message.throttle);
+    const throwIfAborted = () => {
+      if (throttle.isEnding) throw new CleaningInterrupted("compaction was cancelled");
+    };
+    const pace = new CleanerPace({
+      clock: systemClock,
+      bytesPerSecond: () => throttle.bytesPerSecond,
+      runMs: () => throttle.isServing ? RUN_MS.whileServing : RUN_MS.otherwise,
+      yieldFor: (owedMs) => sleepThread(Math.max(owedMs, throttle.isServing ? PAUSE_MS : 0)),
+    });
+    work = new InlineCleaningTask(message.plan, { disk: realDisk, throwIfAborted, pace }, unfinished);
   };
-  self.postMessage("ready");
+  serveCalls({ answer, failureOf });
 }

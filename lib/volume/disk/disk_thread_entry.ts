@@ -1,18 +1,12 @@
 /** The thread of `disk_thread.ts`. */
 
-import { batchingSender, type FromThread } from "../../base/async/thread.ts";
+import { serveCalls } from "../../base/async/thread.ts";
 import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { fileSystemOf } from "./file_system.ts";
 import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
-
-/** The thread's global scope. */
-declare const self: {
-  onmessage: (event: MessageEvent<DiskCall[]>) => void;
-  postMessage(messages: FromThread<DiskFailure>[]): void;
-};
 
 const volume = { ...realDisk, ...machineLocks };
 const files = new Map<number, FileHandle>();
@@ -23,24 +17,26 @@ let taken: BigInt64Array;
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveDisk(): void {
-  const reply = batchingSender<FromThread<DiskFailure>>((messages) => self.postMessage(messages));
-  const serve = async (data: DiskCall) => {
-    const id = BigInt(data.id);
-    if (data.method === "start") Atomics.store(taken = data.args[0] as BigInt64Array, 0, id);
-    else if (Atomics.compareExchange(taken, 0, id - 1n, id) !== id - 1n) return;
-    try {
-      reply({ id: data.id, value: await answer(data) });
-    } catch (error) {
-      const { kind, operation, path, cause } = asDiskError(data.method, "", error);
-      reply({ id: data.id, failure: { kind, operation, path, cause: String(cause) } });
-    }
-  };
-  self.onmessage = ({ data }) => data.forEach(serve);
-  reply("ready");
+  serveCalls({ answer, failureOf, isBatched: true });
 }
 
-async function answer({ id, handle, method, args }: DiskCall): Promise<unknown> {
-  if (method === "start") return;
+function failureOf(error: unknown, { method }: DiskCall): DiskFailure {
+  const { kind, operation, path, cause } = asDiskError(method, "", error);
+  return { kind, operation, path, cause: String(cause) };
+}
+
+/** Returns false if the main thread has withdrawn the call, and so drops its result. */
+function take({ id, method, args }: DiskCall): boolean {
+  const own = BigInt(id);
+  if (method !== "start") return Atomics.compareExchange(taken, 0, own - 1n, own) === own - 1n;
+  taken = args[0] as BigInt64Array;
+  Atomics.store(taken, 0, own);
+  return true;
+}
+
+async function answer(call: DiskCall): Promise<unknown> {
+  const { id, handle, method, args } = call;
+  if (!take(call) || method === "start") return;
   if (method === "open") return await open(id, ...args as [string, OpenMode, boolean]);
   const target = handle === undefined ? volume : files.get(handle);
   if (target === undefined) throw new DiskError("closed", method, "a file");

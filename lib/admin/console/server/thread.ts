@@ -1,7 +1,7 @@
 /** The console's thread. `lib/admin/console/gateway/gateway.ts` has already found out who is asking. */
 
 import * as z from "zod";
-import { type FromThread, textOfFailure } from "../../../base/async/thread.ts";
+import { serveCalls, textOfFailure } from "../../../base/async/thread.ts";
 import { CommandFailure, UsageError } from "../../../base/command_errors.ts";
 import { KafkaError } from "../../../base/errors.ts";
 import { collectGarbageIfGrown } from "../../../base/observability/garbage.ts";
@@ -20,11 +20,6 @@ import { snapshots } from "./operations/snapshots.ts";
 import { topics } from "./operations/topics.ts";
 import { transactions } from "./operations/transactions.ts";
 import { Streams } from "./streams.ts";
-
-declare const self: {
-  onmessage(event: MessageEvent<Task & { id: number }>): void;
-  postMessage(message: FromThread<string>): void;
-};
 
 const operations = new Map<string, Operation<never, unknown>>(
   Object.entries(
@@ -99,10 +94,5 @@ async function answer(task: Task & { id: number }): Promise<Reply> {
 
 /** Serves calls from the main thread until this thread is terminated. */
 export function serveConsole(): void {
-  self.onmessage = ({ data: task }) =>
-    void answer(task).then(
-      (value) => self.postMessage({ id: task.id, value }),
-      (error) => self.postMessage({ id: task.id, failure: textOfFailure(error) }),
-    );
-  self.postMessage("ready");
+  serveCalls({ answer, failureOf: textOfFailure });
 }
