@@ -5,6 +5,7 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import type { Clock, Random } from "../base/clock.ts";
 import { collectGarbageIfGrown, limitGarbage } from "../base/observability/garbage.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import type { BufferSizes } from "../config/memory_plan.ts";
 import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
@@ -49,16 +50,13 @@ import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs
 
 const TRIMMED_AT_ONCE = 4;
 const READ_BACK_AT_ONCE = 2;
-/** Shrinks with the buffers. At their full size, collecting is left to V8. */
-const FULL_GARBAGE_BYTES = 256 << 20;
 
 /** How stores are reached. */
 export interface StoreAccess {
   /** The variables of AWS's tools. */
   readonly environment: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** See `bufferScale`. Default: 1. */
-  readonly scale?: number;
+  readonly sizes: BufferSizes["stores"];
 }
 
 interface Machine {
@@ -350,15 +348,17 @@ export class StoreWork {
   }
 
   #open(url: string): Promise<Repository> {
-    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror, this.access.scale);
+    const { objectsAtOnce } = this.access.sizes;
+    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror, objectsAtOnce);
     if (!this.#repositories.has(url)) this.#repositories.set(url, open());
     return this.#repositories.get(url)!;
   }
 
   /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
   async #openForWalk(url: string): Promise<Repository> {
-    const { scale } = this.access;
-    return new Repository(withObjectCache(withTrimmedPacks(await this.#store(url)), scale), undefined, scale);
+    const { cacheBytes, objectsAtOnce } = this.access.sizes;
+    const store = withObjectCache(withTrimmedPacks(await this.#store(url)), cacheBytes);
+    return new Repository(store, undefined, objectsAtOnce);
   }
 
   #store(url: string): Promise<ObjectStore> {
@@ -368,10 +368,9 @@ export class StoreWork {
 }
 
 /** Each object that passes leaves a buffer behind. Collects those of earlier work now, and further ones until disposed. */
-export function limitStoreGarbage(clock: Clock, { scale = 1 }: StoreAccess): Disposable {
-  const maxBytes = scale < 1 ? scale * FULL_GARBAGE_BYTES : Infinity;
-  if (scale < 1) collectGarbageIfGrown(maxBytes);
-  const limit = limitGarbage(clock, maxBytes);
+export function limitStoreGarbage(clock: Clock, { sizes: { maxGarbageBytes } }: StoreAccess): Disposable {
+  if (maxGarbageBytes < Infinity) collectGarbageIfGrown(maxGarbageBytes);
+  const limit = limitGarbage(clock, maxGarbageBytes);
   return { [Symbol.dispose]: () => void limit.stop?.() };
 }
 

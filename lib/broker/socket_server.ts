@@ -3,7 +3,7 @@
 import type { ReportLimit } from "../base/observability/limit_hits.ts";
 import type { MetricExport } from "../base/observability/metric_export.ts";
 import type { Membership } from "../cluster/membership/membership.ts";
-import { bufferScale } from "../config/memory_plan.ts";
+import { bufferSizes } from "../config/memory_plan.ts";
 import { connectionServices, type NetworkCounters } from "../network/server/connection.ts";
 import {
   type ConnectionLimits,
@@ -56,7 +56,7 @@ export function createSocketServer(
   const registry = new ConnectionRegistry(
     connectionServices({
       dispatcher,
-      buffers: new FrameBuffers(bufferScale(config)),
+      buffers: new FrameBuffers(bufferSizes(config).frameBytes),
       clock,
       logger,
       counters,

@@ -57,15 +57,66 @@ export function fitToMemory(config: BrokerConfig, limitBytes: number, diskThread
   });
 }
 
-/** Returns the part of its full size that each cache and buffer gets, if there are so many `copies`; 1 at most. */
-export function bufferScale(config: BrokerConfig, copies = 1): number {
-  return Math.min(bufferBytes(config) / copies / FULL_BUFFER_BYTES, 1);
+/** The sizes of a worker's caches and buffers. */
+export type BufferSizes = ReturnType<typeof sizesAt>;
+
+/** The sizes without a memory limit. They are the defaults of the components. */
+export const FULL_SIZES = sizesAt(1);
+
+/** Returns the sizes that fit `buffer.memory.max.bytes`, if each cache and buffer has so many `copies`. */
+export function bufferSizes(config: BrokerConfig, copies = 1): BufferSizes {
+  return sizesAt(Math.min(bufferBytes(config) / copies / FULL_BUFFER_BYTES, 1));
 }
 
-/** Like {@link bufferScale}, for a command that works on backups in a broker's container. */
-export function commandScale(limitBytes: number): number {
+/** Like {@link bufferSizes}, for a command that works on backups in a broker's container. */
+export function commandSizes(limitBytes: number): BufferSizes {
   const budgetsBytes = Math.max(limitBytes - PROCESS_BYTES - WORKER_BYTES - BACKUP_BYTES, MIN_BUDGETS_BYTES);
-  return Math.min(budgetsBytes / (DEFAULT_BUDGET_BYTES + FULL_BUFFER_BYTES), 1);
+  return sizesAt(Math.min(budgetsBytes / (DEFAULT_BUDGET_BYTES + FULL_BUFFER_BYTES), 1));
+}
+
+/** @param scale the part of their full size that the buffers get; 1 at most */
+function sizesAt(scale: number) {
+  const wholeMib = (full: number) => Math.ceil(scale * full) * MIB;
+  const cacheBytes = Math.max(scale * 64, 8) * MIB;
+  // Transfers become fewer only below a quarter of the full size.
+  const transfers = (full: number) => Math.ceil(Math.min(4 * scale, 1) * full);
+  // Even the smallest broker takes a schema of a few thousand fields.
+  const schemaScale = Math.max(scale, 0.1);
+  return {
+    /** The buffers for large requests that are kept for reuse. */
+    frameBytes: scale * 64 * MIB,
+    /** The size to which a new batch may decompress. */
+    producedBatchBytes: Math.floor(scale * 128 * MIB),
+    /** The largest file of a write-ahead log. Its batches stay in memory until their write-back. */
+    walFileBytes: scale * 128 * MIB,
+    /** The blocks of remote segments that are kept for readers. */
+    remoteCacheBytes: cacheBytes,
+    /** The parts of an increment that are uploaded at a time. Each is in memory on two threads. */
+    partsAtOnce: transfers(4),
+    logs: {
+      /** Read buffers that are lent at a time, and kept for reuse. Read-ahead may use half. */
+      readBufferBytes: wholeMib(64),
+      /** Recent appends that are kept for readers. */
+      tailBytes: wholeMib(32),
+      /** With so much unwritten, all produce requests wait; see `PartitionLog.whenRoom`. */
+      unwrittenBytes: wholeMib(256),
+    },
+    stores: {
+      /** How many whole objects a reader or writer may hold. */
+      objectsAtOnce: transfers(8),
+      /** The objects that a walk through a backup keeps. */
+      cacheBytes,
+      /** By how much the thread's memory may grow between garbage collections; Infinity leaves that to V8. */
+      maxGarbageBytes: scale < 1 ? scale * 256 * MIB : Infinity,
+    },
+    schemas: {
+      /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
+      maxParts: Math.floor(schemaScale * 100_000),
+      maxGarbageBytes: schemaScale * 64 * MIB,
+      /** The thread ends when it has been idle this long, since it takes memory that clients may need. */
+      idleMs: Math.ceil(scale * 60_000),
+    },
+  };
 }
 
 /** Returns by how much a worker's memory may grow between garbage collections; Infinity leaves that to V8. */

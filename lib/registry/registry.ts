@@ -317,7 +317,7 @@ export class Registry {
     const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references }, requireVisible);
     const { value: { text, hashes, recordNames } } = await this.thread.run(schemaType, "examine", source, {
       normalizes,
-      maxParts: this.thread.maxParts,
+      maxParts: this.thread.sizes.maxParts,
     });
     const content = { schemaType, ...references.length > 0 && { references }, schema: text };
     // The reprinted text must be within the limits too.

@@ -7,19 +7,21 @@ import { FairMutex } from "../base/async/mutex.ts";
 import { Thread } from "../base/async/thread.ts";
 import { currentClient, limitReached } from "../base/client.ts";
 import { type Clock, finishesWithin, type Timer } from "../base/clock.ts";
+import { FULL_SIZES } from "../config/memory_plan.ts";
 import { requireDescriptors } from "../volume/disk/machine.ts";
 import { refuseAtBound, refuseCall, RegistryCode, RegistryError } from "./api.ts";
 import type { SchemaType } from "./formats/parsed_schema.ts";
-import { runSchemaTask, type SchemaFailure, schemaFailureOf, type SchemaTask, type SchemaWork, TASK_MS } from "./schema_work.ts";
+import {
+  runSchemaTask,
+  type SchemaFailure,
+  schemaFailureOf,
+  type SchemaTask,
+  type SchemaWork,
+  TASK_MS,
+} from "./schema_work.ts";
 
-const MAX_PARTS = 100_000;
-/** Even the smallest broker takes a schema of a few thousand fields. */
-const MIN_SCALE = 0.1;
 /** Time is counted in ticks, so that a pause of the whole process is not blamed on a schema. */
 const TICK_MS = 250;
-/** Both shrink with the broker's buffers: in a small container, the thread takes memory that clients may need. */
-const IDLE_MS = 60_000;
-const MAX_GARBAGE_BYTES = 64 << 20;
 
 /** A task's result, and the time that it took once it had its turn. */
 interface Timed<T> {
@@ -28,19 +30,13 @@ interface Timed<T> {
 }
 
 export class SchemaThread {
-  /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
-  readonly maxParts: number;
   readonly #thread: Thread<SchemaTask & { id: number }, SchemaFailure> | null;
   readonly #turns = new FairMutex();
   #idle: Timer | undefined;
   #isClosed = false;
 
-  /**
-   * @param module the program's main module. If null, tasks run on the calling thread, without a time limit.
-   * @param scale the part of their full size that the broker's buffers have
-   */
-  constructor(private readonly clock: Clock, module: string | null, private readonly scale = 1) {
-    this.maxParts = Math.floor(Math.max(scale, MIN_SCALE) * MAX_PARTS);
+  /** @param module the program's main module. If null, tasks run on the calling thread, without a time limit. */
+  constructor(private readonly clock: Clock, module: string | null, readonly sizes = FULL_SIZES.schemas) {
     this.#thread = module === null
       ? null
       : new Thread({ name: "schemas", module, requireDescriptors, errorOf: refusalOf });
@@ -48,12 +44,12 @@ export class SchemaThread {
 
   /** Runs a task on schemas of `type`. @throws {RegistryError} @throws {DiskError} without descriptors for the thread */
   run<Kind extends keyof SchemaWork>(type: SchemaType, kind: Kind, ...parameters: Parameters<SchemaWork[Kind]>) {
-    const task = { type, kind, parameters, maxGarbageBytes: Math.max(this.scale, MIN_SCALE) * MAX_GARBAGE_BYTES };
+    const task = { type, kind, parameters, maxGarbageBytes: this.sizes.maxGarbageBytes };
     const running = this.#turns.run(currentClient(), () => this.#run(task)).catch((error) => {
       // Only a new schema is measured against the parts that this broker can afford.
-      const isScaled = kind === "examine" && this.maxParts < MAX_PARTS;
+      const isReduced = kind === "examine" && this.sizes.maxParts < FULL_SIZES.schemas.maxParts;
       if (error instanceof OverLimit) {
-        limitReached(isScaled ? "buffer.memory.max.bytes" : "the bound on the size of a schema");
+        limitReached(isReduced ? "buffer.memory.max.bytes" : "the bound on the size of a schema");
       }
       throw error;
     });
@@ -91,7 +87,7 @@ export class SchemaThread {
     try {
       return await this.#thread.call((id) => ({ id, ...task }));
     } finally {
-      this.#idle = this.clock.schedule(Math.ceil(this.scale * IDLE_MS), () => this.#end());
+      this.#idle = this.clock.schedule(this.sizes.idleMs, () => this.#end());
     }
   }
 

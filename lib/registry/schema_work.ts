@@ -1,8 +1,8 @@
 /** All work on the texts of schemas, and the helper thread that does it. See `schema_thread.ts`. */
 
-import { nextTurn } from "../base/clock.ts";
 import { createContext, runInContext } from "node:vm";
 import { serveCalls } from "../base/async/thread.ts";
+import { nextTurn } from "../base/clock.ts";
 import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
 import { parserOf, type SchemaParser } from "./formats/parse_schema.ts";

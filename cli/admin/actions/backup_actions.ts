@@ -28,7 +28,7 @@ import { counted } from "../../../lib/base/counted.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
-import { commandScale } from "../../../lib/config/memory_plan.ts";
+import { commandSizes } from "../../../lib/config/memory_plan.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -223,7 +223,7 @@ export async function withStores<T>(
     shown = fraction;
   });
   try {
-    const access = { environment, timeoutMs: timeout * 1000, scale: commandScale(memoryLimit()) };
+    const access = { environment, timeoutMs: timeout * 1000, sizes: commandSizes(memoryLimit()).stores };
     using _ = limitStoreGarbage(systemClock, access);
     return await keepAlive(work(new StoreWork(machine, access), progress, access));
   } catch (error) {

@@ -2,12 +2,8 @@
 
 import type { ObjectStore } from "../../storage/remote/object_store.ts";
 
-const CACHED_BYTES = 64 << 20;
-const MIN_CACHED_BYTES = 8 << 20;
-
 /** Returns a view of `store` that answers the read of a range from the whole object, and keeps the latest such objects. */
-export function withObjectCache(store: ObjectStore, scale = 1): ObjectStore {
-  const maxBytes = Math.max(scale * CACHED_BYTES, MIN_CACHED_BYTES);
+export function withObjectCache(store: ObjectStore, maxBytes: number): ObjectStore {
   /** Least recently used first. */
   const cache = new Map<string, { readonly bytes: Promise<Uint8Array>; length: number }>();
   let cachedBytes = 0;

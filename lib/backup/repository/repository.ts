@@ -28,8 +28,6 @@ import { type Promotion, readPromotion, timelineOf } from "./promotions.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
-/** Fewer if the broker's buffers have less than a quarter of their full size. */
-const OBJECTS_AT_ONCE = 8;
 
 export const PINS_ALL = ".all";
 
@@ -101,8 +99,6 @@ export function hashOf(bytes: Uint8Array): string {
 
 /** Reads and verifies. Every method throws {@link StoreError}. */
 export class Repository {
-  /** How many whole objects a reader or writer may hold. */
-  readonly objectsAtOnce: number;
   /** Contents by location: those used since the last {@link age}, and those of the period before. */
   #recent = new Map<string, Uint8Array>();
   #older = new Map<string, Uint8Array>();
@@ -110,10 +106,8 @@ export class Repository {
 
   readonly #promotions = new Map<string, Promotion>();
 
-  /** @param scale see `bufferScale` */
-  constructor(readonly store: ObjectStore, readonly mirror?: Mirror, scale = 1) {
-    this.objectsAtOnce = Math.min(Math.ceil(4 * scale * OBJECTS_AT_ONCE), OBJECTS_AT_ONCE);
-  }
+  /** @param objectsAtOnce how many whole objects a reader or writer may hold */
+  constructor(readonly store: ObjectStore, readonly mirror: Mirror | undefined, readonly objectsAtOnce: number) {}
 
   /** Returns the IDs of the backups, oldest first. Leaves out those that a site has made after its successor took over. */
   async ids(): Promise<string[]> {

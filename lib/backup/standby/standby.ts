@@ -57,7 +57,7 @@ export class Standby {
   static async open(volume: StandbyVolume, url: string): Promise<Standby> {
     const mirror = new Mirror(volume, mirrorFolder(volume));
     const store = withTrimmedPacks(await connectStore(url, volume, volume.access));
-    return new Standby(volume, new Repository(store, mirror, volume.access.scale), mirror);
+    return new Standby(volume, new Repository(store, mirror, volume.access.sizes.objectsAtOnce), mirror);
   }
 
   /** Runs one round. Resolves to false once the folder has been promoted. Never rejects. */

@@ -4,7 +4,7 @@ import { connectStores } from "../../backup/store_thread.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { type Component, inOrder } from "../../base/lifecycle.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { bufferScale } from "../../config/memory_plan.ts";
+import { bufferSizes } from "../../config/memory_plan.ts";
 import { withDeadline } from "../../storage/remote/object_store.ts";
 import { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -23,14 +23,15 @@ export function connectObjectStores(
 ): ObjectStores {
   const environment = Object.fromEntries(Object.entries(variables).filter(([name]) => /^(AWS_|HOME$)/.test(name)));
   const timeoutMs = config.get("backup.request.timeout.ms");
-  const scale = bufferScale(config);
-  const { stores, close } = connectStores(module, { disk, clock, random }, { environment, timeoutMs, scale });
+  const sizes = bufferSizes(config);
+  const access = { environment, timeoutMs, sizes: sizes.stores };
+  const { stores, close } = connectStores(module, { disk, clock, random }, access);
   // The thread itself may be blocked by a volume that hangs. Its own attempts take up to twice the timeout.
   const deadline = { clock, timeoutMs: 3 * timeoutMs };
   const reader = new RemoteReader(
     clock,
     (url, extent) => withDeadline(deadline, url, () => stores.extent(url, extent)),
-    scale,
+    sizes.remoteCacheBytes,
   );
   return { stores, reader, ...inOrder({ stop: close }, { stop: () => reader.clear() }) };
 }

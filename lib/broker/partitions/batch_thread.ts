@@ -65,8 +65,8 @@ export interface BatchThreadOptions {
   readonly module: string | null;
   readonly clock: Clock;
   readonly memory?: MemoryPool;
-  /** The part of its full size that {@link BatchThread.maxProducedBytes} has. */
-  readonly scale?: number;
+  /** See {@link BatchThread.maxProducedBytes}. At most {@link MAX_UNPACKED_BYTES}. */
+  readonly maxProducedBytes?: number;
 }
 
 /** The client has no room for another waiting batch. */
@@ -98,10 +98,11 @@ export class BatchThread {
   #idle: Timer | null = null;
 
   constructor(
-    { module, clock, memory = memoryBudget().decompression, scale = 1 }: BatchThreadOptions,
+    { module, clock, memory = memoryBudget().decompression, maxProducedBytes = MAX_UNPACKED_BYTES }: BatchThreadOptions,
   ) {
-    this.maxProducedBytes = Math.floor(scale * MAX_UNPACKED_BYTES);
-    this.limitName = scale < 1 ? "buffer.memory.max.bytes" : "the bound on decompressed batches";
+    this.maxProducedBytes = maxProducedBytes;
+    const isReduced = maxProducedBytes < MAX_UNPACKED_BYTES;
+    this.limitName = isReduced ? "buffer.memory.max.bytes" : "the bound on decompressed batches";
     this.#inlineBytes = this.maxProducedBytes <= THREADLESS_BYTES ? this.maxProducedBytes : USUAL_BYTES;
     const errorOf = (message: string) => new Error(`on the batches thread: ${message}`);
     this.#thread = module === null ? null : new Thread({ name: "batches", module, requireDescriptors, errorOf });

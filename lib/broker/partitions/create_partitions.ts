@@ -83,7 +83,7 @@ export function storageResources(
   clock: Clock,
   batchThread: BatchThread,
   yielder: Yielder,
-  { remote, scale }: Pick<ResourceLimits, "remote" | "scale">,
+  limits: ResourceLimits,
 ): FolderResources {
   const exclusively = async <T>(work: () => T | Promise<T>): Promise<T> => {
     const turn = yielder.beforeNext();
@@ -94,8 +94,7 @@ export function storageResources(
     return await outcome;
   };
   return new FolderResources({
-    remote,
-    scale,
+    ...limits,
     findByTime: (batch, query) => exclusively(() => batchThread.run("findByTime", [batch, query])),
     summarize: (batch) =>
       exclusively(() => batchThread.run("summarize", [batch])).catch((cause) => {

@@ -10,8 +10,7 @@ export interface WriteAheadLogsOptions {
   readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
   readonly resources: FolderResources;
-  /** The part of their full size that files may reach. A file's batches stay in memory until their write-back. */
-  readonly scale: number;
+  readonly maxFileBytes: number;
 }
 
 /** The write-back counts as behind for this long after commits have waited for it. */
@@ -37,7 +36,7 @@ export class WriteAheadLogs implements MembershipListener {
       nodeId,
       brokerEpoch: record.epoch,
       handles,
-      limits: { ...WAL_LIMITS, maxFileBytes: this.options.scale * WAL_LIMITS.maxFileBytes },
+      limits: { ...WAL_LIMITS, maxFileBytes: this.options.maxFileBytes },
       counters: this.#countersOf(dataFolder),
       roomBytes: () => space?.roomBytes ?? Infinity,
     });

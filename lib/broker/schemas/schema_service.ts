@@ -18,6 +18,7 @@ import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
 import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import type { BufferSizes } from "../../config/memory_plan.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../protocol/messages/schema_registry.ts";
 import {
@@ -57,8 +58,7 @@ export interface SchemaServiceOptions extends Platform {
   readonly memory: MemoryBudget;
   readonly reportLimit?: ReportLimit;
   readonly threadModule: string | null;
-  /** See `bufferScale`. */
-  readonly scale?: number;
+  readonly sizes?: BufferSizes["schemas"];
   /** Returns a new set of connections to the other brokers. */
   connect(): BrokerLinks;
 }
@@ -72,7 +72,7 @@ export class SchemaService {
   constructor(private readonly options: SchemaServiceOptions) {
     const lane = () => ({ links: options.connect(), queues: new KeyedMutex() });
     this.#lanes = { quick: lane(), slow: lane() };
-    this.#thread = new SchemaThread(options.clock, options.threadModule, options.scale);
+    this.#thread = new SchemaThread(options.clock, options.threadModule, options.sizes);
   }
 
   /** Has the owner answer a call, and waits for a failover if necessary. A change is durable when it is answered. */

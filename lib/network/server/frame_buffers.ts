@@ -2,15 +2,15 @@
  * A pool of buffers for frames too large for a connection's read buffer. Buffers are reused because a newly allocated
  * megabyte costs 256 page faults.
  *
- * Invariant: the pool never holds on to more than {@link KEPT_BYTES}, whatever clients send. Further buffers can be reused
+ * Invariant: the pool never holds on to more than `maxKeptBytes`, whatever clients send. Further buffers can be reused
  * only until the next garbage collection. Sizes are powers of two.
  */
+
+import { FULL_SIZES } from "../../config/memory_plan.ts";
 
 const SMALLEST_BYTES = 128 * 1024;
 /** Larger buffers are not pooled. */
 export const LARGEST_KEPT_BYTES = 16 << 20;
-/** Maximum bytes in the pool. */
-export const KEPT_BYTES = 64 << 20;
 
 /** The buffer pool, shared by all connections of a process. */
 export class FrameBuffers {
@@ -18,8 +18,7 @@ export class FrameBuffers {
   readonly #surplus = new Map<number, WeakRef<Uint8Array>[]>();
   #keptBytes = 0;
 
-  /** @param scale the part of {@link KEPT_BYTES} to use */
-  constructor(private readonly scale = 1) {}
+  constructor(private readonly maxKeptBytes = FULL_SIZES.frameBytes) {}
 
   /** Bytes in the pool. */
   get keptBytes(): number {
@@ -39,10 +38,10 @@ export class FrameBuffers {
   give(buffer: Uint8Array): void {
     const { length } = buffer;
     // The budget counts the buffer as free from now on, so it cannot wait for the garbage collector.
-    if (length > Math.min(LARGEST_KEPT_BYTES, this.scale * KEPT_BYTES)) {
+    if (length > Math.min(LARGEST_KEPT_BYTES, this.maxKeptBytes)) {
       return void (buffer.buffer as ArrayBuffer).transfer(0);
     }
-    if (this.#keptBytes + length > this.scale * KEPT_BYTES) return add(this.#surplus, length, new WeakRef(buffer));
+    if (this.#keptBytes + length > this.maxKeptBytes) return add(this.#surplus, length, new WeakRef(buffer));
     this.#keptBytes += length;
     add(this.#free, length, buffer);
   }

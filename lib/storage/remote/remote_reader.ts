@@ -1,12 +1,11 @@
 /** Reads remote segments as if they were files, through one cache of verified blocks for all logs of a worker. */
 
 import { type Clock, type Timer, whenSettled } from "../../base/clock.ts";
+import { FULL_SIZES } from "../../config/memory_plan.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import { type Block, blocksOf, type Extent, lengthOf } from "./extent.ts";
 import type { Stub } from "./stub.ts";
 
-const CACHE_BYTES = 64 << 20;
-const MIN_CACHE_BYTES = 8 << 20;
 /** Small blocks count as this much, which bounds their number. */
 const MIN_CACHED_BYTES = 64 << 10;
 const BLOCKS_AHEAD = 8;
@@ -32,14 +31,14 @@ export class RemoteReader {
   readonly counts = { bytes: 0, failures: 0 };
   /** Oldest first. */
   readonly #cache = new Map<string, Cached>();
-  readonly #maxCachedBytes: number;
   #cachedBytes = 0;
   #aheadBytes = 0;
 
-  /** @param scale the part of its full size that the cache gets */
-  constructor(private readonly clock: Clock, private readonly source: ExtentSource, scale = 1) {
-    this.#maxCachedBytes = Math.max(scale * CACHE_BYTES, MIN_CACHE_BYTES);
-  }
+  constructor(
+    private readonly clock: Clock,
+    private readonly source: ExtentSource,
+    private readonly maxCachedBytes = FULL_SIZES.remoteCacheBytes,
+  ) {}
 
   /** Returns a read-only handle. Closing it fails the reads in flight at once, so nothing waits for a slow store. */
   open(path: string, { url, extents }: Stub): FileHandle {
@@ -64,7 +63,7 @@ export class RemoteReader {
         const wanted = blocks.slice(first, end).map((block) => ({ block, loading: this.#load(url, block) }));
         if (first > previous && first - previous <= BLOCKS_AHEAD) {
           for (const block of blocks.slice(end, end + BLOCKS_AHEAD)) {
-            if (this.#aheadBytes < this.#maxCachedBytes / 2) void this.#load(url, block, true);
+            if (this.#aheadBytes < this.maxCachedBytes / 2) void this.#load(url, block, true);
           }
         }
         previous = first;
@@ -104,7 +103,7 @@ export class RemoteReader {
     this.#cachedBytes += cached.weight;
     if (isAhead) this.#aheadBytes += cached.weight;
     for (const [old, { expiry, isAhead }] of this.#cache) {
-      if (this.#cachedBytes <= this.#maxCachedBytes) break;
+      if (this.#cachedBytes <= this.maxCachedBytes) break;
       if (expiry !== undefined && !isAhead) this.#drop(old);
     }
     const settled = (count: keyof RemoteReader["counts"], amount: number, keptMs: number) => () => {

@@ -17,6 +17,7 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { finishesWithin, whenSettled } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import { FULL_SIZES } from "../../config/memory_plan.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
@@ -34,7 +35,7 @@ export const WAL_LIMITS = {
   /** Up to this many logs with small commits sync their own segments. */
   fewLogs: 8,
   minFileBytes: 32 * MIB,
-  maxFileBytes: 128 * MIB,
+  maxFileBytes: FULL_SIZES.walFileBytes,
 };
 
 /** The logs with small commits are counted in periods of this length. */

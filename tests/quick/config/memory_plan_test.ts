@@ -4,11 +4,13 @@ import assert from "node:assert/strict";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import {
   affordableSpareThreads,
-  bufferScale,
-  commandScale,
+  bufferSizes,
+  commandSizes,
   fitToMemory,
+  FULL_SIZES,
   maxGarbageBytes,
 } from "../../../lib/config/memory_plan.ts";
+import { MAX_UNPACKED_BYTES } from "../../../lib/protocol/records/compression.ts";
 import { FolderResources } from "../../../lib/storage/log/resources.ts";
 
 const MIB = 1 << 20;
@@ -36,15 +38,29 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
   assert.equal(small.get("socket.request.max.bytes"), 36 * MIB);
   assert.equal(small.get("max.connections"), 1024);
   assert.equal(maxGarbageBytes(small), 16 * MIB);
-  assert.equal(new FolderResources({ scale: bufferScale(small) }).at("data/t/0").tails.maxPendingBytes, 8 * MIB);
+  assert.equal(new FolderResources(bufferSizes(small).logs).at("data/t/0").tails.maxPendingBytes, 8 * MIB);
   assert.equal(affordableSpareThreads(small), 0);
   const large = fitToMemory(config, 16_384 * MIB, 0);
   for (const name of ["client.memory.max.bytes", "socket.request.max.bytes"] as const) {
     assert.equal(large.get(name), config.get(name));
   }
-  assert.deepEqual([bufferScale(large), bufferScale(config), maxGarbageBytes(config)], [1, 1, Infinity]);
+  assert.deepEqual([bufferSizes(large), bufferSizes(config), maxGarbageBytes(config)], [
+    FULL_SIZES,
+    FULL_SIZES,
+    Infinity,
+  ]);
 });
 
 Deno.test("A restore or standby in a broker's container has buffers that fit there", () => {
-  assert.deepEqual([128 * MIB, 384 * MIB, 1824 * MIB, Infinity].map(commandScale), [1 / 32, 1 / 32, 1 / 2, 1]);
+  assert.deepEqual([128, 384, 1824, Infinity].map((mib) => commandSizes(mib * MIB).stores), [
+    { objectsAtOnce: 1, cacheBytes: 8 * MIB, maxGarbageBytes: 8 * MIB },
+    { objectsAtOnce: 1, cacheBytes: 8 * MIB, maxGarbageBytes: 8 * MIB },
+    { objectsAtOnce: 8, cacheBytes: 32 * MIB, maxGarbageBytes: 128 * MIB },
+    { objectsAtOnce: 8, cacheBytes: 64 * MIB, maxGarbageBytes: Infinity },
+  ]);
+});
+
+Deno.test("A new batch may decompress to the protocol's limit, and to 4 MiB in the smallest broker", () => {
+  assert.equal(FULL_SIZES.producedBatchBytes, MAX_UNPACKED_BYTES);
+  assert.equal(bufferSizes(fitToMemory(BrokerConfig.of({}), 256 * MIB, 0)).producedBatchBytes, 4 * MIB);
 });

@@ -7,6 +7,7 @@ import { StoreWork } from "../../../lib/backup/store_work.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { groupParticipant } from "../../../lib/cluster/membership/shard_layout.ts";
+import { FULL_SIZES } from "../../../lib/config/memory_plan.ts";
 import type { TransactionProtocol } from "../../../lib/coordinator/transactions/transaction.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -61,7 +62,7 @@ class Site extends AsyncDisposableStack {
 
   async restore(url: string, { wallMs = Date.now(), isReadOnly = false } = {}): Promise<void> {
     const machine = { disk: realDisk, clock: { ...steadyClock, wallMs: () => wallMs }, random: systemRandom };
-    const stores = new StoreWork(machine, { environment: {}, timeoutMs: 60_000 });
+    const stores = new StoreWork(machine, { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores });
     if (isReadOnly) stores.touch = stores.publish = () => Promise.reject(new DiskError("permission", "write", url));
     const dataFolder = this.use(temporaryFolder()).path;
     const report = await restoreCluster({ ...machine, stores, url, dataFolder, progress: new SharedProgress() });

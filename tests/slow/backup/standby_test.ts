@@ -6,6 +6,7 @@ import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { promote } from "../../../lib/backup/standby/promotion.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { FULL_SIZES } from "../../../lib/config/memory_plan.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { sweeping } from "../../support/backup/backup_case.ts";
@@ -202,7 +203,11 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
     progress: new SharedProgress(),
   };
   await assert.rejects(
-    promote({ ...machine, dataFolder: folder, access: { environment: {}, timeoutMs: 60_000 } }),
+    promote({
+      ...machine,
+      dataFolder: folder,
+      access: { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores },
+    }),
     /no conditional writes/,
   );
   for (const letter of "de") await write(site, "t", letter).then(() => archived(site));

@@ -8,6 +8,7 @@ import { backupKey, type FoundBackup, hashOf } from "../../../lib/backup/reposit
 import { type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
 import { systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { PartWriter } from "../../../lib/broker/backup/increments/part_writer.ts";
+import { commandSizes, FULL_SIZES } from "../../../lib/config/memory_plan.ts";
 import { segmentStem } from "../../../lib/partition_state.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
@@ -15,8 +16,9 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { temporaryFolder } from "../../support/backup/support.ts";
 
 const STEM = segmentStem(0, 0);
+const SMALLEST_SIZES = commandSizes(0);
 
-function setUp(folder: { path: string; url: string }, bytes: number, scale = 1) {
+function setUp(folder: { path: string; url: string }, bytes: number, sizes = FULL_SIZES) {
   const path = `${folder.path}/${STEM}.log`;
   const url = `${folder.url}/repository`;
   // Objects get the keys data/1, data/2 and so on.
@@ -26,7 +28,11 @@ function setUp(folder: { path: string; url: string }, bytes: number, scale = 1) 
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
   Deno.writeFileSync(`${folder.path}/segment`, content);
   const clusterFolder = Deno.makeTempDirSync({ dir: folder.path });
-  const stores = new StoreWork({ disk, clock: systemClock, random }, { environment: {}, timeoutMs: 60_000, scale });
+  const stores = new StoreWork({ disk, clock: systemClock, random }, {
+    environment: {},
+    timeoutMs: 60_000,
+    sizes: sizes.stores,
+  });
   async function upload(
     logBytes: number,
     { previous, sweptMs = 0 }: { previous?: FoundBackup; sweptMs?: number } = {},
@@ -96,7 +102,7 @@ Deno.test("A segment that grows in small steps keeps few extents", async () => {
 
 Deno.test("The smallest broker verifies one object at a time", async () => {
   using folder = temporaryFolder();
-  const { disk, stores, upload } = setUp(folder, 3 * OBJECT_BYTES, 1 / 32);
+  const { disk, stores, upload } = setUp(folder, 3 * OBJECT_BYTES, SMALLEST_SIZES);
   const { url, ...backup } = (await upload(3 * OBJECT_BYTES)).backup;
   await stores.publish(url, backupKey("b"), { ...backup, id: "b" });
   let reading = 0;
@@ -112,8 +118,8 @@ Deno.test("The smallest broker verifies one object at a time", async () => {
 
 Deno.test("The smallest broker uploads one part of an increment at a time", () => {
   const stores = { create: () => new Promise(() => {}) } as unknown as Stores;
-  for (const [scale, atOnce] of [[1 / 32, 1], [1, 4]]) {
-    const writer = new PartWriter({ stores, random: systemRandom, url: () => "", key: "k", scale });
+  for (const [{ partsAtOnce }, atOnce] of [[SMALLEST_SIZES, 1], [FULL_SIZES, 4]] as const) {
+    const writer = new PartWriter({ stores, random: systemRandom, url: () => "", key: "k", partsAtOnce });
     let uploads = 0;
     while (!writer.add(EntryKind.records, 0, new Uint8Array(OBJECT_BYTES))) uploads++;
     assert.equal(uploads, atOnce);

@@ -19,7 +19,7 @@ import { yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import { SCHEMA_SHARDS } from "../../../cluster/membership/shard_layout.ts";
-import { bufferScale } from "../../../config/memory_plan.ts";
+import { bufferSizes } from "../../../config/memory_plan.ts";
 import {
   EMPTY_INCREMENT_REPLY,
   incrementStepRequest,
@@ -181,7 +181,7 @@ export class IncrementMember {
       if (repositoryUrl(config, { name }) === repository) return repository;
       throw new KafkaError(ErrorCode.INVALID_CONFIG, "its backup.url differs from the controller's");
     };
-    const writer = new PartWriter({ stores, random, url, key, scale: bufferScale(config) });
+    const writer = new PartWriter({ stores, random, url, key, partsAtOnce: bufferSizes(config).partsAtOnce });
     const notes: Pick<IncrementReply, "gaps" | "laterStarts"> = { gaps: [], laterStarts: [] };
     for (let at = 0; at < logs.length; at += LOGS_PER_TURN) {
       if (at > 0) await yieldToEventLoop();

@@ -5,9 +5,7 @@ import { OBJECT_BYTES } from "../../../backup/repository/object_writer.ts";
 import type { Stores } from "../../../backup/store_work.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Random } from "../../../base/clock.ts";
-
-/** Fewer if the broker's buffers have less than a quarter of their full size: a part is in memory on both threads. */
-const UPLOADS_AT_ONCE = 4;
+import { FULL_SIZES } from "../../../config/memory_plan.ts";
 
 interface PartWriterOptions {
   readonly stores: Stores;
@@ -16,8 +14,8 @@ interface PartWriterOptions {
   url(): string;
   /** Of the increment. */
   readonly key: string;
-  /** See `bufferScale`. Default: 1. */
-  readonly scale?: number;
+  /** How many uploads may be in flight. */
+  readonly partsAtOnce?: number;
 }
 
 /** Methods throw the `StoreError` of any upload so far. */
@@ -32,8 +30,8 @@ export class PartWriter {
   add(kind: EntryKind, index: number, bytes: Uint8Array): Promise<unknown> | undefined {
     if (this.#buffer.length > 0 && this.#buffer.length + bytes.length > OBJECT_BYTES) this.#upload();
     this.#buffer.add(kind, index, bytes);
-    const { scale = 1 } = this.options;
-    return this.#uploads.at(-Math.ceil(Math.min(4 * scale, 1) * UPLOADS_AT_ONCE));
+    const { partsAtOnce = FULL_SIZES.partsAtOnce } = this.options;
+    return this.#uploads.at(-partsAtOnce);
   }
 
   /** Resolves when the parts are durable. A small rest goes into the increment's own object, which saves a request. */

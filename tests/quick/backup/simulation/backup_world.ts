@@ -22,6 +22,7 @@ import { PartitionChanges } from "../../../../lib/broker/partitions/partition_ch
 import { Partition } from "../../../../lib/broker/partitions/partitions.ts";
 import { backedUpOffsetsReader } from "../../../../lib/cluster/topics/backed_up_offsets.ts";
 import type { FolderTopicStore } from "../../../../lib/cluster/topics/topic_store.ts";
+import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import type { LogBackup } from "../../../../lib/storage/log/log_damage.ts";
 import { FolderResources } from "../../../../lib/storage/log/resources.ts";
@@ -207,7 +208,14 @@ export class BackupWorld {
 
   #volume(dataFolder: string): StandbyVolume {
     const { disk, clock, random, logger } = this.broker;
-    return { disk, clock, random, logger, dataFolder, access: { environment: {}, timeoutMs: 1e9 } };
+    return {
+      disk,
+      clock,
+      random,
+      logger,
+      dataFolder,
+      access: { environment: {}, timeoutMs: 1e9, sizes: FULL_SIZES.stores },
+    };
   }
 
   takeOver(folder: string, leaderEpoch: number, disk = this.broker.disk, backup?: LogBackup): Promise<PartitionLog> {
@@ -240,5 +248,5 @@ export class BackupWorld {
 }
 
 function storesOn(machine: { disk: Disk; clock: Clock; random: Random }): Stores {
-  return new StoreWork(machine, { environment: {}, timeoutMs: 1e9 });
+  return new StoreWork(machine, { environment: {}, timeoutMs: 1e9, sizes: FULL_SIZES.stores });
 }

@@ -133,8 +133,8 @@ Deno.test("Batches wait for the thread in turn; what nobody waits for any more i
 });
 
 Deno.test("Less memory lowers the limit of new batches, and not that of stored batches", async () => {
-  for (const [scale, maxBytes, hasThread] of [[1 / 32, 4 << 20, false], [1 / 16, 8 << 20, true]] as const) {
-    const work = new BatchThread({ module: MODULE, clock: systemClock, scale });
+  for (const [maxBytes, hasThread] of [[4 << 20, false], [8 << 20, true]] as const) {
+    const work = new BatchThread({ module: MODULE, clock: systemClock, maxProducedBytes: maxBytes });
     using _ = { [Symbol.dispose]: () => work.close() };
     const [fitting, excessive] = [maxBytes - 100, maxBytes].map((bytes) =>
       buildBatch({

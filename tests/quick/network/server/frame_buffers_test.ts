@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
-import { FrameBuffers, KEPT_BYTES, LARGEST_KEPT_BYTES } from "../../../../lib/network/server/frame_buffers.ts";
+import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
+import { FrameBuffers, LARGEST_KEPT_BYTES } from "../../../../lib/network/server/frame_buffers.ts";
 
 Deno.test("A buffer that was given back is taken again by a frame of its size", () => {
   const buffers = new FrameBuffers();
@@ -27,7 +28,7 @@ Deno.test("A smaller buffer that was given back is taken again where room for no
 Deno.test("Bytes that wait for reuse are bounded", () => {
   const buffers = new FrameBuffers();
   for (let count = 0; count < 100; count++) buffers.give(new Uint8Array(1 << 20));
-  assert.equal(buffers.keptBytes, KEPT_BYTES);
+  assert.equal(buffers.keptBytes, FULL_SIZES.frameBytes);
   const empty = new FrameBuffers();
   empty.give(new Uint8Array(2 * LARGEST_KEPT_BYTES));
   assert.equal(empty.keptBytes, 0);
