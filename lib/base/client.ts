@@ -20,8 +20,11 @@ export function clientOf(
   return principal === undefined || principal.id === ANONYMOUS_PRINCIPAL.id ? clientHost : principal.id;
 }
 
-/** Runs `work` for a client. All that `work` starts, also asynchronously, has this {@link currentClient}. */
-export function runAsClient<T>(client: string, work: () => T, reportLimit?: ReportLimit): T {
+/**
+ * Runs `work` for a client. All that `work` starts, also asynchronously, has this {@link currentClient}.
+ * @param reportLimit gets the reports of {@link limitReached}. Given where a request enters, and inherited from there on.
+ */
+export function runAsClient<T>(client: string, work: () => T, reportLimit = acting.getStore()?.reportLimit): T {
   return acting.run({ client, reportLimit }, work);
 }
 
@@ -31,7 +34,8 @@ export function currentClient(): string {
 }
 
 /**
- * Reports to the broker of the present request that a limit has acted. Does nothing outside a request.
+ * Reports to the broker of the present request that a limit has acted. Does nothing outside a request, so code that also
+ * runs there (to accept, read or time out a connection) is given the broker's `ReportLimit` instead.
  * @param setting or, for a fixed bound, "the bound on …"
  */
 export function limitReached(setting: string, client = currentClient()): void {

@@ -1,6 +1,6 @@
 /** The schema registry over HTTP: finds out who is asking, keeps web pages away, and charges for bodies. */
 
-import { clientOf } from "../../base/client.ts";
+import { clientOf, limitReached, runAsClient } from "../../base/client.ts";
 import { isForeignHost } from "../../base/ip_address.ts";
 import { MemoryReservation } from "../../base/memory_budget.ts";
 import type { HttpRequest, TextResponse } from "../../base/observability/http_handler.ts";
@@ -24,6 +24,7 @@ const PRIVATE_NAME = /^[^.]+$|\.(svc|local|internal|localhost)\.?$/;
 /** A response up to this length fits the socket's buffer, so it is not charged to its client. */
 const SMALL_TEXT_LENGTH = 4096;
 const ANONYMOUS: LoginProof = { principal: ANONYMOUS_PRINCIPAL };
+const BOUND = "the bound on registry requests";
 
 export class RegistryGateway {
   readonly #hosts: readonly string[];
@@ -40,7 +41,11 @@ export class RegistryGateway {
     this.#hosts = [...hosts, ...own, address?.hostname ?? "localhost"].map((name) => name.toLowerCase());
   }
 
-  async answer(request: HttpRequest, clientHost: string): Promise<TextResponse> {
+  answer(request: HttpRequest, clientHost: string): Promise<TextResponse> {
+    return runAsClient(clientHost, () => this.#answer(request, clientHost), this.broker.reportLimit);
+  }
+
+  async #answer(request: HttpRequest, clientHost: string): Promise<TextResponse> {
     const { authentication: { isSecured }, memory: { console: pool } } = this.broker;
     const { method, url } = request;
     const pathStart = url.indexOf("/", "https://".length);
@@ -51,7 +56,8 @@ export class RegistryGateway {
       const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
       const caller = { principal: proof.principal, clientHost };
       const client = clientOf(caller);
-      const body = method === "POST" || method === "PUT" ? await this.#bodyOf(request, client) : "";
+      const hasBody = method === "POST" || method === "PUT";
+      const body = hasBody ? await runAsClient(client, () => this.#bodyOf(request, client)) : "";
       if (proof.isValid?.() === false) refuseCall("UNAUTHENTICATED", "Unauthorized");
       const call = { method: method === "HEAD" ? "GET" : method, path: url.slice(pathStart), body };
       const { status, body: text } = await this.service.call(call, caller);
@@ -88,16 +94,15 @@ export class RegistryGateway {
     const memory = new MemoryReservation(pool);
     let hasRoom = true;
     let isTooLarge = false;
-    const report = () => this.broker.reportLimit("the bound on registry requests", client);
     const body = await bodyOf(request, (size) => {
       hasRoom = pool.admits(client, size - memory.bytes);
       memory.resize(size, client);
       isTooLarge = size > MAX_REQUEST_BYTES;
       return hasRoom && !isTooLarge;
-    }, report);
+    }, BOUND);
     memory.release();
     if (!hasRoom) refuseCall("BUSY", "too many requests are being received");
-    if (isTooLarge) report();
+    if (isTooLarge) limitReached(BOUND);
     return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
   }
 }

@@ -10,11 +10,10 @@ import { Buffer } from "node:buffer";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
-import { clientOf, runAsClient } from "../../base/client.ts";
+import { clientOf, limitReached, runAsClient } from "../../base/client.ts";
 import { sleep } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
-import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
 import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
@@ -56,7 +55,6 @@ export interface SchemaServiceOptions extends Platform {
   readonly shards: SchemaShards;
   readonly authorizer: Authorizer;
   readonly memory: MemoryBudget;
-  readonly reportLimit?: ReportLimit;
   readonly threadModule: string | null;
   readonly sizes?: BufferSizes["schemas"];
   /** Returns a new set of connections to the other brokers. */
@@ -83,7 +81,7 @@ export class SchemaService {
     const bytes = CALL_BYTES + call.path.length + 2 * call.body.length;
     const deadlineMs = clock.monotonicMs() + FAILOVER_SESSIONS * sessionMs;
     if (call.path.length > MAX_PATH_LENGTH) {
-      this.options.reportLimit?.("the bound on registry requests", client);
+      limitReached("the bound on registry requests", client);
       return new RegistryError(RegistryCode.TOO_LARGE, "the path is too long").reply;
     }
     if (!pool.admitsBriefly(client, bytes)) {
@@ -101,7 +99,7 @@ export class SchemaService {
 
   /** Answers a call. Resolves to null if this broker is not the owner. */
   async answerAsOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
-    const { shards, authorizer, reportLimit, logger } = this.options;
+    const { shards, authorizer, logger } = this.options;
     const shard = shards.ofShard(0);
     try {
       if (shard.journal === null) await shard.open({ creates: call.method !== "GET" });
@@ -110,7 +108,7 @@ export class SchemaService {
       const access = authorizer.accessOf(caller, "SchemaRegistry");
       return {
         status: 200,
-        body: await runAsClient(clientOf(caller), () => answerCall(registry, access, call), reportLimit),
+        body: await runAsClient(clientOf(caller), () => answerCall(registry, access, call)),
       };
     } catch (error) {
       if (!(error instanceof KafkaError || error instanceof DiskError)) return replyOfRefusal(error);

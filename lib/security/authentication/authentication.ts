@@ -1,5 +1,6 @@
 /** Finds out who the clients of a process are, on its Kafka listeners and its HTTP endpoints. */
 
+import { runAsClient } from "../../base/client.ts";
 import { type Clock, repeat, sleep, type Timer } from "../../base/clock.ts";
 import type { Audit } from "../../base/observability/audit.ts";
 import type { ReportLimit } from "../../base/observability/limit_hits.ts";
@@ -69,7 +70,7 @@ export class Authentication {
     const secretKey = config.get("delegation.token.secret.key");
     this.users = new UserStore(stateFiles);
     this.tokens = secretKey ? new TokenStore(stateFiles, secretKey, (user) => this.#secretsOf(user)) : null;
-    this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"), options.reportLimit);
+    this.#failures = new FailedLogins(clock, config.get("max.failed.authentication.rate"));
     this.accounts = new Accounts({ clock, users: this.users, tokens: this.tokens });
     this.#securities = listenerSecurities(config);
     this.#listeners = new Map(this.#securities.map((security) => [security.name, this.#loginsOf(security)]));
@@ -139,9 +140,9 @@ export class Authentication {
 
   /** Like {@link httpPrincipal}. The proof also says how long a session may last. Only these listeners count. */
   async httpLogin(authorization: string, clientHost: string, listeners = this.#securities): Promise<LoginProof | null> {
-    const { audit, clock, config } = this.options;
+    const { audit, clock, config, reportLimit } = this.options;
     try {
-      return await this.#httpProof(authorization, clientHost, listeners);
+      return await runAsClient(clientHost, () => this.#httpProof(authorization, clientHost, listeners), reportLimit);
     } catch (error) {
       if (!(error instanceof LoginFailure)) throw error;
       audit.denied("authentication failed", { clientHost }, {

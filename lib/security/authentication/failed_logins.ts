@@ -11,9 +11,8 @@
  *   the address pays for the failure, so the rate of guesses stays the same.
  */
 
-import { FairCache } from "../../base/client.ts";
+import { FairCache, limitReached } from "../../base/client.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
-import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import { hmac, randomText } from "../sasl/scram.ts";
 import { LoginFailure } from "../sasl/server.ts";
 
@@ -52,11 +51,7 @@ export class FailedLogins {
   readonly #paidMs = new FairCache<number>(MAX_ADDRESSES);
 
   /** @param rate failures per second */
-  constructor(
-    private readonly clock: Clock,
-    private readonly rate: number,
-    private readonly reportLimit?: ReportLimit,
-  ) {}
+  constructor(private readonly clock: Clock, private readonly rate: number) {}
 
   /**
    * Runs a step of a log-in, and settles like the step once its outcome may be told.
@@ -100,7 +95,7 @@ export class FailedLogins {
   /** Returns and reports the delay of a verdict. */
   #delayMs(clientHost: string, keys: Keys): number {
     const delayMs = this.#debtMs(clientHost) - this.#allowedDebtMs(keys);
-    if (delayMs > 0) this.reportLimit?.("max.failed.authentication.rate", clientHost);
+    if (delayMs > 0) limitReached("max.failed.authentication.rate", clientHost);
     return delayMs;
   }
 

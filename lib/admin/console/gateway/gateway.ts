@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { KeyedMutex } from "../../../base/async/mutex.ts";
 import { Thread } from "../../../base/async/thread.ts";
-import { clientOf } from "../../../base/client.ts";
+import { clientOf, limitReached, runAsClient } from "../../../base/client.ts";
 import { systemClock, type Timer } from "../../../base/clock.ts";
 import { formatAddress } from "../../../base/ip_address.ts";
 import { MemoryReservation } from "../../../base/memory_budget.ts";
@@ -24,6 +24,7 @@ import type { ConsoleSettings, HostSettings } from "./settings.ts";
 
 const IDLE_MS = 300_000;
 const MAX_BODY_BYTES = 4 << 20;
+const BOUND = "the bound on console requests";
 const MAX_AT_ONCE = 64;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
@@ -71,7 +72,7 @@ export class Gateway {
     const token = request.headers.get("kaas-token") ?? "";
     const error = crossOriginProblem(request, this.#hosts);
     const { status, type, body, stream } = error === null
-      ? await this.#reply(request, token, clientHost)
+      ? await runAsClient(clientHost, () => this.#reply(request, token, clientHost), this.broker.reportLimit)
       : jsonReply({ error }, 403);
     const headers = { ...protectiveHeaders, "content-type": `${type}; charset=utf-8` };
     return new Response(stream === undefined ? body : this.#pieces(stream, token), { status, headers });
@@ -94,15 +95,16 @@ export class Gateway {
     return this.#limited("operations", client, async () => {
       const pool = this.broker.memory.console;
       const memory = new MemoryReservation(pool);
-      const report = () => this.broker.reportLimit("the bound on console requests", client);
+      let isTooLarge = false;
       const admits = (size: number) => {
         if (size <= SMALL_BODY_BYTES) return true;
-        if (size > MAX_BODY_BYTES) report();
-        const fits = size <= MAX_BODY_BYTES && pool.admits(client, size * BODY_FACTOR - memory.bytes);
+        isTooLarge = size > MAX_BODY_BYTES;
+        const fits = !isTooLarge && pool.admits(client, size * BODY_FACTOR - memory.bytes);
         if (fits) memory.resize(size * BODY_FACTOR, client);
         return fits;
       };
-      const body = await bodyOf(request, admits, report);
+      const body = await bodyOf(request, admits, BOUND);
+      if (isTooLarge) limitReached(BOUND);
       return await this.#operate(name, body, token, clientHost).finally(() => memory.release());
     });
   }
@@ -119,11 +121,11 @@ export class Gateway {
     const kind = `${what} ${client}`;
     const count = this.#running.get(kind) ?? 0;
     if (count >= MAX_AT_ONCE) {
-      this.broker.reportLimit(`the bound on simultaneous console ${what}`, client);
+      limitReached(`the bound on simultaneous console ${what}`, client);
       return jsonReply({ error: "the console is busy; try again" }, 503);
     }
     this.#running.set(kind, count + 1);
-    return await run().finally(() => {
+    return await runAsClient(client, run).finally(() => {
       const left = this.#running.get(kind)! - 1;
       if (left > 0) this.#running.set(kind, left);
       else this.#running.delete(kind);
@@ -137,8 +139,7 @@ export class Gateway {
     const proof = isOffered ? await authentication.httpLogin(authorization, clientHost, this.loginListeners) : null;
     if (proof === null) return jsonReply({ error: "these credentials are not valid" }, 401);
     authorizer.audit.loggedIn({ principal: proof.principal, clientHost }, { mechanism: "console" });
-    const report = () => this.broker.reportLimit("the bound on console sessions", proof.principal.id);
-    return jsonReply(this.#sessions.open(proof, report));
+    return jsonReply(this.#sessions.open(proof));
   }
 
   async #operate(name: string, body: string | null, token: string, clientHost: string): Promise<Reply> {

@@ -1,5 +1,6 @@
 /** The console's logins. No password is kept. A session ends with the credential that it was opened with. */
 
+import { limitReached } from "../../../base/client.ts";
 import type { Principal } from "../../../base/principal.ts";
 import type { LoginProof } from "../../../security/authentication/accounts.ts";
 import { randomText } from "../../../security/sasl/scram.ts";
@@ -11,11 +12,11 @@ export class Sessions {
   readonly #byToken = new Map<string, LoginProof & { readonly expiresMs: number }>();
 
   /** Returns the token of a new session. At the limit, the user's oldest session ends. */
-  open(proof: LoginProof, onLimit?: () => void): string {
+  open(proof: LoginProof): string {
     const own = [...this.#byToken.keys()].filter((token) => this.principalOf(token)?.id === proof.principal.id);
     if (own.length >= MAX_PER_USER) {
       this.close(own[0]);
-      onLimit?.();
+      limitReached("the bound on console sessions", proof.principal.id);
     }
     const token = randomText();
     this.#byToken.set(token, { ...proof, expiresMs: Math.min(proof.expiresMs ?? Infinity, Date.now() + LIFETIME_MS) });
