@@ -16,7 +16,7 @@
  * restored from. Where a store is read-only, the clock keeps leader epochs apart, and chance keeps producer IDs apart.
  *
  * A single topic that comes back gets a new topic ID and the epochs of {@link topicEpochs}. Its coordinators live on, and
- * end its transactions: see `lib/broker/backup/snapshots/topic_transactions.ts`.
+ * end its transactions: see `lib/broker/backup/snapshots/coordinator_calls.ts`.
  */
 
 import type { Clock, Random } from "../base/clock.ts";

@@ -1,4 +1,4 @@
-/** How a broker reaches the others: their addresses, TLS, and the log-in with the cluster's secret. */
+/** How a broker reaches the others: the table of its connections, their addresses, TLS, and the log-in with the cluster's secret. */
 
 import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import { type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
@@ -8,6 +8,32 @@ import type { ClusterSecret } from "../security/authentication/cluster_secret.ts
 import type { ListenerTls } from "../security/tls/listener_tls.ts";
 import type { Platform } from "../volume/platform.ts";
 import type { Cluster } from "./partitions/cluster_view.ts";
+
+/** A broker's connections by their use. */
+export type LinkTable = ReturnType<typeof linkTable>;
+
+/**
+ * Returns a set of connections for each use. Responses on a connection keep their order, so requests that must not wait
+ * for one another have separate sets. Whoever uses a set closes it.
+ */
+export function linkTable(connect: () => BrokerLinks) {
+  return {
+    /** Transaction markers, and all else that handlers ask of other brokers. */
+    requests: connect(),
+    /** A heartbeat must not wait for a marker's sync. */
+    heartbeats: connect(),
+    /** A marker must not wait behind a dead-letter topic. */
+    shares: connect(),
+    /** For measuring consumer lag. */
+    metrics: connect(),
+    /** The steps of a snapshot must not wait for a marker that the snapshot holds. */
+    snapshots: connect(),
+    /** The steps of increments go on while a snapshot is saved. */
+    increments: connect(),
+    /** Calls to the owner of the schema registry. Those that are quick must not wait for the others. */
+    schemas: { quick: connect(), slow: connect() },
+  };
+}
 
 export class InterBrokerNetwork {
   #secret: ClusterSecret | null = null;

@@ -5,10 +5,13 @@ import { finishesWithin, onTicks, repeat, type Timer } from "../../base/clock.ts
 import type { Component } from "../../base/lifecycle.ts";
 import { counter, gauge } from "../../base/observability/metric.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import type { BackupContext, Backups } from "./backups.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { Partitions } from "../partitions/partitions.ts";
+import type { Backups } from "./backups.ts";
 import type { Healer } from "./healer.ts";
 import type { SegmentMover } from "./segment_mover.ts";
 
@@ -16,31 +19,39 @@ const TICK_MS = 500;
 /** How long a shutdown waits for its last increment, and for a cancelled backup to remove its snapshot. */
 const STOP_MS = 4000;
 
+interface Loaded {
+  readonly backups: Backups;
+  readonly mover: SegmentMover;
+}
+
+export interface BackupSchedulerOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly partitions: Partitions;
+  readonly remote: RemoteReader;
+  readonly healer: Healer;
+  readonly exported: MetricExport;
+  /** Imports and creates what only backups and tiering need. */
+  create(): Promise<Loaded>;
+}
+
 export interface BackupScheduler extends Component {
   /** Returns null without `backup.url`. */
   backups(): Backups | null;
 }
 
 /** Creates the scheduler, and adds its metrics to `exported`. */
-export function backupScheduler(
-  context: BackupContext,
-  reader: RemoteReader,
-  healer: Healer,
-  exported: MetricExport,
-): BackupScheduler {
-  const { disk, clock, config, dataFolder, partitions } = context;
+export function backupScheduler(options: BackupSchedulerOptions): BackupScheduler {
+  const { disk, clock, config, dataFolder, partitions, remote, healer, exported, create } = options;
   const hasUrl = config.get("backup.url") !== null;
   const timers: Timer[] = [];
   let isStopped = false;
-  let loaded: { readonly backups: Backups; readonly mover: SegmentMover } | null = null;
+  let loaded: Loaded | null = null;
 
   async function load(): Promise<void> {
-    const [{ Backups }, { SegmentMover }] = await Promise.all([
-      import("./backups.ts"),
-      import("./segment_mover.ts"),
-    ]);
+    const created = await create();
     if (isStopped) return;
-    const { backups } = loaded = { backups: new Backups(context), mover: new SegmentMover(context) };
+    const { backups } = loaded = created;
     backups.start();
     timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
   }
@@ -49,8 +60,8 @@ export function backupScheduler(
     if (loaded === null) return;
     const remoteBytes = [...partitions.all()].reduce((sum, { openLog }) => sum + (openLog?.remoteBytes ?? 0), 0);
     yield gauge("kaas_remote_bytes", "Size of the led segments that are only in an object store.", remoteBytes);
-    yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", reader.counts.bytes);
-    yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", reader.counts.failures);
+    yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", remote.counts.bytes);
+    yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", remote.counts.failures);
     yield* healer.metrics();
     yield* loaded.backups.metrics();
   });

@@ -1,39 +1,52 @@
 /** Connects snapshots, backups, healing and the recovery of topics to each other. */
 
+import type { SavedSettings } from "../../backup/settings/saved_settings.ts";
+import { SnapshotStore } from "../../backup/snapshots/snapshot_store.ts";
 import type { Stores } from "../../backup/store_work.ts";
 import { inOrder } from "../../base/lifecycle.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
-import { PartitionChanges } from "../partitions/partition_changes.ts";
-import type { Partition } from "../partitions/partitions.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { PartitionStorage } from "../partitions/create_storage.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
-import type { BackupContext } from "./backups.ts";
 import { Demotion } from "./demotion.ts";
 import { Healer } from "./healer.ts";
+import { CoordinatorCalls } from "./snapshots/coordinator_calls.ts";
 import { Jobs } from "./snapshots/jobs.ts";
-import type { SnapshotContext } from "./snapshots/snapshot_context.ts";
+import type { JournalOwners } from "./snapshots/members.ts";
 import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
+import { SnapshotMember } from "./snapshots/snapshot_member.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import { TopicHistory } from "./snapshots/topic_history.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
 export interface BackupServicesOptions {
+  readonly config: BrokerConfig;
+  readonly savedSettings?: SavedSettings;
+  readonly nodeId: number;
   readonly clusterId: string;
-  readonly stores: Stores;
-  readonly remote: RemoteReader;
-  /** The partitions that wait to be healed. */
-  readonly suspects: Set<Partition>;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
   /** Snapshots and deleted topics give way when one of these folders runs short. */
   readonly spaces: readonly FolderSpace[];
-  /**
-   * Connections for the steps of snapshots, which `stop` closes. Responses keep their order, so on shared connections a
-   * step would wait for a marker that the snapshot holds.
-   */
-  readonly snapshotLinks: BrokerLinks;
-  /** The same for the steps of increments, which go on while a snapshot is saved. */
-  readonly incrementLinks: BrokerLinks;
-  readonly changes: PartitionChanges<Partition>;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly storage: PartitionStorage;
+  readonly coordinators: JournalOwners;
+  readonly stores: Stores;
+  readonly remote: RemoteReader;
+  /** `stop` closes those of snapshots and increments. */
+  readonly links: Record<"requests" | "snapshots" | "increments", BrokerLinks>;
   readonly exported: MetricExport;
 }
 
@@ -46,34 +59,118 @@ export interface BackupServices extends BackupScheduler {
 }
 
 /** Creates the services, and adds their metrics to `exported`. */
-export function createBackupServices(
-  context: SnapshotContext,
-  { clusterId, stores, remote, suspects, spaces, snapshotLinks, incrementLinks, changes, exported }:
-    BackupServicesOptions,
-): BackupServices {
-  const { disk, clock, random, logger, config, dataFolder } = context;
+export function createBackupServices(platform: Platform, options: BackupServicesOptions): BackupServices {
+  const { disk, clock, logger } = platform;
+  const { config, savedSettings, nodeId, clusterId, dataFolder, folders, spaces, session, cluster } = options;
+  const { topics, topicStore, storage, coordinators, stores, remote, links, exported } = options;
+  const { partitions, resources, suspects, changes } = storage;
+  const { cutGate } = changes;
+  const { groups, transactions } = coordinators;
+  const clusterFiles = { disk, dataFolder, nodeId, config, savedSettings };
   const healer = new Healer({ disk, clock, logger, config, dataFolder, stores, suspects });
-  const snapshots = new Snapshots(context, snapshotLinks, healer);
-  const recovery = new TopicRecovery(context, snapshots);
-  const backupContext: BackupContext = { ...context, clusterId, stores, changes, incrementLinks, snapshots, recovery };
-  const scheduler = backupScheduler(backupContext, remote, healer, exported);
-  const maintenance = new SnapshotMaintenance(context, snapshots);
+
+  // Snapshots.
+  const snapshotStore = new SnapshotStore({ disk, clock, dataFolder, folders });
+  const member = new SnapshotMember({
+    ...platform,
+    nodeId,
+    dataFolder,
+    folders,
+    session,
+    topics,
+    partitions,
+    coordinators,
+    cutGate,
+    snapshotStore,
+    healer,
+  });
+  const snapshots = new Snapshots({
+    ...platform,
+    config,
+    nodeId,
+    dataFolder,
+    session,
+    cluster,
+    topics,
+    clusterFiles,
+    snapshotStore,
+    member,
+    links: links.snapshots,
+  });
+  const maintenance = new SnapshotMaintenance({
+    ...platform,
+    config,
+    nodeId,
+    dataFolder,
+    session,
+    cluster,
+    topics,
+    topicStore,
+    snapshotStore,
+    snapshots,
+  });
   for (const space of spaces) space.makeRoom = (isShort) => maintenance.makeRoom(space.folder, isShort);
-  exported.add(() => maintenance.metrics());
-  const drain = async () => await scheduler.backups()?.drain();
-  const demotion = new Demotion({
-    disk,
+
+  // Topics that come back.
+  const history = new TopicHistory({ ...platform, topics, resources, snapshotStore });
+  const coordinatorCalls = new CoordinatorCalls({
     clock,
-    random,
-    logger,
+    config,
+    nodeId,
+    session,
+    cluster,
+    topics,
+    groups,
+    transactions,
+    links: links.requests,
+  });
+  const recovery = new TopicRecovery({
+    ...platform,
     config,
     dataFolder,
-    stores,
-    cutGate: changes.cutGate,
-    drain,
+    folders,
+    cluster,
+    topics,
+    topicStore,
+    resources,
+    snapshotStore,
+    snapshots,
+    history,
+    coordinatorCalls,
   });
-  const links = { stop: () => [snapshotLinks, incrementLinks].forEach((one) => one.close()) };
-  const { start, stop } = inOrder(maintenance, links, scheduler, demotion);
+
+  // Backups, tiering, and the demotion of this site.
+  async function create() {
+    const [{ Backups }, { SegmentMover }] = await Promise.all([import("./backups.ts"), import("./segment_mover.ts")]);
+    const backups = new Backups({
+      ...platform,
+      config,
+      nodeId,
+      clusterId,
+      dataFolder,
+      folders,
+      session,
+      cluster,
+      topics,
+      topicStore,
+      clusterFiles,
+      coordinators,
+      changes,
+      stores,
+      snapshots,
+      recovery,
+      links: links.increments,
+    });
+    const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
+    return { backups, mover };
+  }
+  const scheduler = backupScheduler({ ...platform, config, dataFolder, partitions, remote, healer, exported, create });
+  const drain = async () => await scheduler.backups()?.drain();
+  const demotion = new Demotion({ ...platform, config, dataFolder, stores, cutGate, drain });
+
+  exported.add(() => maintenance.metrics());
+  const closeLinks = () => [links.snapshots, links.increments].forEach((one) => one.close());
+  const { start, stop } = inOrder(maintenance, { stop: closeLinks }, scheduler, demotion);
   return {
     snapshots,
     recovery,

@@ -9,25 +9,39 @@ import type { Verification } from "../../backup/repository/verification.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
 import { findTopicPoint } from "../../backup/restore_point.ts";
 import { RestoreSource } from "../../backup/restore_source.ts";
+import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
+import type { Stores } from "../../backup/store_work.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin, repeat } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
+import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Platform } from "../../volume/platform.ts";
+import type { Cluster } from "../partitions/cluster_view.ts";
+import type { PartitionChanges } from "../partitions/partition_changes.ts";
+import type { Partition } from "../partitions/partitions.ts";
 import { lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import { Archiver } from "./increments/archiver.ts";
-import { type IncrementContext, IncrementMember } from "./increments/increment_member.ts";
+import { IncrementMember } from "./increments/increment_member.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
+import { MetadataChanges } from "./increments/metadata_changes.ts";
 import type { Progress } from "./snapshots/jobs.ts";
+import type { JournalOwners } from "./snapshots/members.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
@@ -44,11 +58,24 @@ const PROGRESS_MS = 250;
 const MAX_TICK_MS = 5000;
 const OWNERSHIP_CHECK_MS = 10 * 60_000;
 
-export interface BackupContext extends IncrementContext {
+export interface BackupsOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly nodeId: number;
   readonly clusterId: string;
-  readonly incrementLinks: IncrementContext["links"];
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly clusterFiles: ClusterFileSource;
+  readonly coordinators: JournalOwners;
+  readonly changes: PartitionChanges<Partition>;
+  readonly stores: Stores;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
+  /** The connections for the steps of increments. */
+  readonly links: Pick<BrokerLinks, "call">;
 }
 
 type Status = InputOf<typeof describeBackupResponse>;
@@ -87,15 +114,25 @@ export class Backups {
   #isLoaded = false;
   #isStopped = false;
 
-  constructor(private readonly context: BackupContext) {
-    const { disk, clock, random, logger, config, clusterId, stores, snapshots } = context;
-    const dataFolders = context.folders?.paths ?? [context.dataFolder];
+  constructor(private readonly options: BackupsOptions) {
+    const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
+    const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, links } = options;
     const isKeeper = () => this.#isKeeper;
-    const member = this.member = new IncrementMember(context);
-    const archiver = this.#archiver = new Archiver(context, {
-      member,
+    this.member = new IncrementMember({ clock, random, config, session, coordinators, changes, stores });
+    const archiver = this.#archiver = new Archiver({
+      disk,
+      clock,
+      random,
+      logger,
+      config,
+      nodeId,
+      dataFolder,
+      cluster,
+      stores,
+      links,
       isKeeper,
-      links: context.incrementLinks,
+      member: this.member,
+      metadata: new MetadataChanges({ clock, topics, topicStore, clusterFiles }),
       state: () => this.#keeper.state!,
     });
     this.#increments = new IncrementSchedule({ clock, config, logger, archiver, mayRun: () => this.#mayArchive });
@@ -113,15 +150,15 @@ export class Backups {
         heal: (suspects, acceptsLosses) => snapshots.heal(suspects, acceptsLosses),
       },
       chain: archiver,
-      dataFolders,
-      folders: context.folders,
-      topicStore: context.store,
+      dataFolders: folders?.paths ?? [dataFolder],
+      folders,
+      topicStore,
       isKeeper,
     });
   }
 
   get #isKeeper(): boolean {
-    const { cluster, nodeId, session } = this.context;
+    const { cluster, nodeId, session } = this.options;
     return !this.#isStopped && cluster.controllerId === nodeId && session.isValid();
   }
 
@@ -137,37 +174,37 @@ export class Backups {
   async drain(): Promise<number | undefined> {
     if (!this.#mayArchive) return undefined;
     // Another broker may have answered a change that has not arrived here yet.
-    await this.context.topics.reloadAll();
+    await this.options.topics.reloadAll();
     const { number, isFinal } = await this.#reporting("backup", this.#archiver.archive());
     return isFinal ? number : undefined;
   }
 
   /** Starts the work that is due. */
   tick(): void {
-    const nowMs = this.context.clock.monotonicMs();
+    const nowMs = this.options.clock.monotonicMs();
     if (this.#isKeeper) this.#keeper.unsavedUptimeMs += Math.min(Math.max(nowMs - this.#tickedMs, 0), MAX_TICK_MS);
     this.#tickedMs = nowMs;
-    if (this.context.cluster.controllerId !== this.context.nodeId) this.#isLoaded = false;
+    if (this.options.cluster.controllerId !== this.options.nodeId) this.#isLoaded = false;
     else if (this.#isKeeper && this.#scheduled.isIdle) void this.#scheduled.run(() => this.#runDue());
   }
 
   /** Cancels all work. Resolves when the volume is left alone. */
   async stop(): Promise<void> {
-    await finishesWithin(this.context.clock, LAST_INCREMENT_MS, this.#increments.stop());
+    await finishesWithin(this.options.clock, LAST_INCREMENT_MS, this.#increments.stop());
     this.#isStopped = true;
     for (const progress of this.#running.keys()) progress.cancel();
     await Promise.all([this.#keeper.settled, this.#archiver.close()]);
   }
 
   async #runDue(): Promise<void> {
-    const { clock, config } = this.context;
+    const { clock, config } = this.options;
     const intervalMs = config.get("backup.url") === null ? 0 : baseIntervalMs(config);
     // A time in the future comes from a clock that was wrong.
     const hasPassed = (ms: number, sinceMs: number) => Math.abs(clock.wallMs() - sinceMs) >= ms;
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
     // Increments wait for the state, so no failure postpones the next try.
     await this.#load().catch(() => {});
-    if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.context.changes.cutGate.isClosed) return;
+    if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.cutGate.isClosed) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) {
       this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
       // The next backup or sweep reports a failure.
@@ -188,7 +225,7 @@ export class Backups {
 
   /** The cluster's repository, once the state is loaded. */
   get #url(): string | null {
-    return repositoryUrl(this.context.config, this.#keeper.state!);
+    return repositoryUrl(this.options.config, this.#keeper.state!);
   }
 
   async #load(): Promise<void> {
@@ -202,7 +239,7 @@ export class Backups {
       this.#tracked("sweeping", (shared) => this.#keeper.sweep(shared)),
     );
     this.#counts.deletedObjects += objects;
-    if (objects > 0) this.context.logger.info("unused objects deleted", { objects });
+    if (objects > 0) this.options.logger.info("unused objects deleted", { objects });
   }
 
   /** Makes a backup of all that has been acknowledged. */
@@ -224,7 +261,7 @@ export class Backups {
 
   /** Verifies a backup, by default the latest. The next backup replaces what is lost, as far as the volume has that. */
   verify(id: string | null, progress?: Progress): Promise<ClusterVerification> {
-    const { stores, logger } = this.context;
+    const { stores, logger } = this.options;
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
       const wanted = backups.findLast((one) => one.id === (id ?? one.id));
@@ -242,14 +279,15 @@ export class Backups {
       progress?.("verifying the remote segments that the backup does not have");
       const backup = await stores.backup(url, backupKey(wanted.id)).catch(ignoreLost);
       const coverage = backup && await stores.coverage(backup).catch(ignoreLost);
-      const newTopics = [...this.context.topics.all()].filter(({ topicId }) => !coverage?.offsets[topicId]);
+      const newTopics = [...this.options.topics.all()].filter(({ topicId }) => !coverage?.offsets[topicId]);
       return { ...found, unreadableStubs: await this.#keeper.verifyStubs(newTopics) };
     });
   }
 
   /** Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort. */
   restoreTopic(params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
-    const { context, context: { disk, clock, random, stores, recovery, clusterId, snapshots: { store } } } = this;
+    const { disk, clock, random, clusterId, folders, topicStore, stores, recovery } = this.options;
+    const snapshotStore = this.options.snapshots.store;
     return this.#reading.run(async () => {
       const { url: own } = await this.status();
       const { url, id, point, topic } = await this.#findTopic(own, params);
@@ -273,9 +311,9 @@ export class Backups {
       }
       // After a crash, this folder is swept like an unfinished snapshot.
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
-      await using _ = { [Symbol.asyncDispose]: () => store.remove(scratch).catch(ignoreDiskError) };
-      await source.writeClusterFiles(store.folderOf(scratch));
-      const { committing, offsets: stored } = await readCoordinators(disk, store.folderOf(scratch), topic);
+      await using _ = { [Symbol.asyncDispose]: () => snapshotStore.remove(scratch).catch(ignoreDiskError) };
+      await source.writeClusterFiles(snapshotStore.folderOf(scratch));
+      const { committing, offsets: stored } = await readCoordinators(disk, snapshotStore.folderOf(scratch), topic);
       const offsets = stored.map((one) => {
         const endOffset = source.endOfOlder(topic.name, one.partition);
         return one.offset > endOffset ? { ...one, offset: endOffset } : one;
@@ -287,12 +325,12 @@ export class Backups {
         configs: params.configs,
         progress,
         offsets: params.newName === topic.name ? offsets : [],
-        folders: await context.folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
+        folders: await folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),
       });
       // The backups have kept a vanished topic only for this.
-      if (source.lacks.gaps.some(({ cause }) => cause === "vanished")) await context.store.recordDeletion(topic);
+      if (source.lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
       return {
         url,
         id,
@@ -307,7 +345,7 @@ export class Backups {
 
   /** Finds the last point that has the topic, or the point of the wanted time. */
   async #findTopic(own: string, params: RestoreOrder) {
-    const { stores } = this.context;
+    const { stores } = this.options;
     const given = params.url?.replace(/\/$/, "") ?? own;
     for (const { url, ids } of await this.#findRepositories(own, given, params.backup ?? undefined)) {
       const found = await findTopicPoint(stores, { url, ids }, params.topic, {
@@ -326,7 +364,7 @@ export class Backups {
 
   /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
   async #findRepositories(own: string, given: string, id: string | undefined): Promise<FoundRepository[]> {
-    const { stores, config } = this.context;
+    const { stores, config } = this.options;
     const isAllowed = (url: string) => [given, folderOf(given)].includes(url.replace(/\/$/, ""));
     const family = [own, ...this.#keeper.state!.ancestors.toReversed()].filter((url) =>
       [url, folderOf(url)].includes(given)
@@ -343,7 +381,7 @@ export class Backups {
   async status(sees: TopicVisibility = () => false): Promise<Status & { url: string; backups: BackupSummary[] }> {
     if (!this.#isKeeper) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
     await this.#load();
-    const { config } = this.context;
+    const { config } = this.options;
     const state = this.#keeper.state!;
     const url = this.#url!;
     const backups = url === state.url ? state.backups : [];
@@ -372,16 +410,16 @@ export class Backups {
   }
 
   get #ageMs(): number {
-    return Math.max(0, this.context.clock.wallMs() - this.#keeper.state!.currentMs);
+    return Math.max(0, this.options.clock.wallMs() - this.#keeper.state!.currentMs);
   }
 
   /** No record that the store lacks is older. */
   get #lagMs(): number {
-    return Math.min(this.#ageMs, Math.max(0, this.context.clock.wallMs() - this.#archiver.currentMs));
+    return Math.min(this.#ageMs, Math.max(0, this.options.clock.wallMs() - this.#archiver.currentMs));
   }
 
   *metrics(): Iterable<Metric> {
-    const { config } = this.context;
+    const { config } = this.options;
     const { failures, uploadedBytes, deletedObjects } = this.#counts;
     yield counter(
       "kaas_backup_failures_total",
@@ -422,7 +460,7 @@ export class Backups {
 
   async #tracked<T>(what: string, work: (shared: SharedProgress) => Promise<T>, progress?: Progress): Promise<T> {
     const shared = new SharedProgress();
-    const reports = repeat(this.context.clock, PROGRESS_MS, () => progress?.(progressText(what, shared)));
+    const reports = repeat(this.options.clock, PROGRESS_MS, () => progress?.(progressText(what, shared)));
     this.#running.set(shared, what);
     return await work(shared).finally(() => {
       reports.cancel();
@@ -432,7 +470,7 @@ export class Backups {
 
   /** Counts a failure of `work`, and logs the first of a series. */
   async #reporting<T>(task: "backup" | "backup sweep", work: Promise<T>): Promise<T> {
-    const { logger } = this.context;
+    const { logger } = this.options;
     try {
       const result = await work;
       if (this.#problems.delete(task)) logger.info(`${task} works again`);

@@ -1,16 +1,29 @@
 /** Has the partitions that this broker leads move their segments to and from the store; see `lib/storage/log/tiering.ts`. */
 
 import { latestCopies } from "../../backup/segment_copies.ts";
+import type { Stores } from "../../backup/store_work.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import type { Session } from "../../cluster/membership/session.ts";
+import type { Topics } from "../../cluster/topics/topic_registry.ts";
+import type { BrokerConfig } from "../../config/broker_config.ts";
 import { DueTimes } from "../../storage/due_times.ts";
 import { logConfigOf } from "../../storage/log/log_config.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { Partition } from "../partitions/partitions.ts";
-import type { BackupContext } from "./backups.ts";
+import type { Platform } from "../../volume/platform.ts";
+import { Partition, type Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
 
 const PARTITIONS_AT_ONCE = 2;
+
+export interface SegmentMoverOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly session: Session;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly stores: Stores;
+}
 
 export class SegmentMover {
   readonly #dueTimes: DueTimes;
@@ -19,8 +32,8 @@ export class SegmentMover {
   readonly #moving = new WeakSet<Partition>();
   #isStopped = false;
 
-  constructor(private readonly context: BackupContext) {
-    this.#dueTimes = new DueTimes(context.disk, context.clock);
+  constructor(private readonly options: SegmentMoverOptions) {
+    this.#dueTimes = new DueTimes(options.disk, options.clock);
   }
 
   /** A move that has begun ends when its log is closed. */
@@ -30,8 +43,8 @@ export class SegmentMover {
 
   /** Runs one round. A failure is logged once, and tried again in the next round. */
   async run(): Promise<void> {
-    const { partitions, session, logger } = this.context;
-    const copiesOf = await latestCopies(this.context).catch(ignoreDiskError);
+    const { disk, logger, config, dataFolder, session, partitions, stores } = this.options;
+    const copiesOf = await latestCopies({ disk, config, stores, dataFolder }).catch(ignoreDiskError);
     await mapLimited([...partitions.all()], PARTITIONS_AT_ONCE, async (partition) => {
       if (this.#isStopped || !session.isValid() || this.#moving.has(partition)) return;
       this.#moving.add(partition);
@@ -50,7 +63,7 @@ export class SegmentMover {
   }
 
   async #move(partition: Partition, copiesOf: Awaited<ReturnType<typeof latestCopies>>): Promise<void> {
-    const { disk, config, topics } = this.context;
+    const { disk, config, topics } = this.options;
     const topic = topics.get(partition.topic);
     if (topic === undefined || partition.isLeaving) return;
     if (partition.openLog === null) {

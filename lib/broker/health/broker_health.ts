@@ -13,14 +13,12 @@ import type { LimitHits } from "../../base/observability/limit_hits.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { Connection } from "../../network/server/connection.ts";
-import type { FolderResources } from "../../storage/log/resources.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { folderStatus } from "../metrics/folder_metrics.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
+import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { Leadership } from "../partitions/leadership.ts";
-import type { PartitionStates, RecordedState } from "../partitions/partition_states.ts";
-import type { Partitions } from "../partitions/partitions.ts";
-import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
+import type { RecordedState } from "../partitions/partition_states.ts";
 
 /** A partition as `/partitions` shows it. */
 export interface PartitionHealth {
@@ -40,10 +38,7 @@ export interface MonitoredNode {
   readonly assignment: AssignmentView;
   readonly leadership: Leadership;
   readonly topics: Topics;
-  readonly partitions: Partitions;
-  readonly states: PartitionStates;
-  readonly resources: FolderResources;
-  readonly wals: WriteAheadLogs;
+  readonly storage: PartitionStorage;
   readonly lostFiles: Set<string>;
 }
 
@@ -122,7 +117,7 @@ export class BrokerHealth implements HealthSource {
 
   /** For the verdict on the cluster. Only the details name topics and clients. */
   summary(withDetails: boolean) {
-    const { membership, lostFiles, topics, partitions, resources, wals } = this.#node!;
+    const { membership, lostFiles, topics, storage: { partitions, resources, wals } } = this.#node!;
     const nowMs = this.clock.monotonicMs();
     const problems = brokerProblems({
       ...this.#healthState(),
@@ -160,7 +155,7 @@ export class BrokerHealth implements HealthSource {
 
   #stalled(): string[] {
     if (this.#node === null) return [];
-    const { partitions, states } = this.#node;
+    const { partitions, states } = this.#node.storage;
     for (const partition of partitions.all()) partition.recordStall();
     return states.stalls();
   }
@@ -169,7 +164,7 @@ export class BrokerHealth implements HealthSource {
   *partitions(topic: string | null): Iterable<PartitionHealth> {
     if (this.#node === null) return;
     this.#stalled();
-    const { assignment, states } = this.#node;
+    const { assignment, storage: { states } } = this.#node;
     for (const entry of assignment.partitions.entries) {
       if (topic !== null && entry.topic !== topic) continue;
       const { state, sinceMs, why } = states.of(entry.topic, entry.partition);

@@ -13,14 +13,12 @@ import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
-import type { FolderResources } from "../../storage/log/resources.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
-import type { FinishedMove, PartitionMoves } from "../partitions/partition_moves.ts";
-import type { Partitions } from "../partitions/partitions.ts";
-import type { WriteAheadLogs } from "../partitions/write_ahead_logs.ts";
+import type { PartitionStorage } from "../partitions/create_storage.ts";
+import type { FinishedMove } from "../partitions/partition_moves.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import type { SharePartitions } from "../shares/share_partitions.ts";
 import { BrokerStates } from "./broker_states.ts";
@@ -47,10 +45,7 @@ export interface BrokerMetricsOptions {
   readonly cluster: Cluster;
   readonly controller: EmbeddedController;
   readonly topics: Topics;
-  readonly partitions: Partitions;
-  readonly resources: FolderResources;
-  readonly wals: WriteAheadLogs;
-  readonly moves: PartitionMoves;
+  readonly storage: PartitionStorage;
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;
   readonly lostFiles: Set<string>;
@@ -81,12 +76,12 @@ export function createBrokerMetrics(
   { disk, clock, random, logger }: Platform,
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
-  const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, partitions } = options;
-  const { resources, wals, moves, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, storage } = options;
+  const { traffic, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { partitions, resources, wals, moves } = storage;
   const { nodeId } = membership;
   const { otlp } = exported;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
-  const { traffic } = options;
   const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);

@@ -57,26 +57,24 @@ export interface SchemaServiceOptions extends Platform {
   readonly memory: MemoryBudget;
   readonly threadModule: string | null;
   readonly sizes?: BufferSizes["schemas"];
-  /** Returns a new set of connections to the other brokers. */
-  connect(): BrokerLinks;
+  /** Connections to the other brokers, which `stop` closes. */
+  readonly links: Record<"quick" | "slow", BrokerLinks>;
 }
 
 export class SchemaService {
-  readonly #lanes: Record<"quick" | "slow", { readonly links: BrokerLinks; readonly queues: KeyedMutex }>;
+  readonly #queues = { quick: new KeyedMutex(), slow: new KeyedMutex() };
   readonly #thread: SchemaThread;
   readonly #registries = new WeakMap<Journal, Promise<Registry>>();
   #isStopped = false;
 
   constructor(private readonly options: SchemaServiceOptions) {
-    const lane = () => ({ links: options.connect(), queues: new KeyedMutex() });
-    this.#lanes = { quick: lane(), slow: lane() };
     this.#thread = new SchemaThread(options.clock, options.threadModule, options.sizes);
   }
 
   /** Has the owner answer a call, and waits for a failover if necessary. A change is durable when it is answered. */
   async call(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
-    const { clock, sessionMs, memory: { console: pool } } = this.options;
-    const { links, queues } = this.#lanes[isSlow(call) ? "slow" : "quick"];
+    const { clock, sessionMs, links, memory: { console: pool } } = this.options;
+    const lane = isSlow(call) ? "slow" : "quick";
     const client = clientOf(caller);
     const bytes = CALL_BYTES + call.path.length + 2 * call.body.length;
     const deadlineMs = clock.monotonicMs() + FAILOVER_SESSIONS * sessionMs;
@@ -89,7 +87,7 @@ export class SchemaService {
     }
     pool.charge(client, bytes);
     try {
-      return await queues.run(client, () => this.#route(call, caller, links, deadlineMs));
+      return await this.#queues[lane].run(client, () => this.#route(call, caller, links[lane], deadlineMs));
     } catch (error) {
       return replyOfRefusal(error);
     } finally {
@@ -121,7 +119,7 @@ export class SchemaService {
   stop(): void {
     this.#isStopped = true;
     this.#thread.close();
-    for (const { links } of Object.values(this.#lanes)) links.close();
+    for (const links of Object.values(this.options.links)) links.close();
   }
 
   async #route(call: RegistryCall, caller: Caller, links: BrokerLinks, deadlineMs: number): Promise<RegistryReply> {

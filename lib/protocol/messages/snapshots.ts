@@ -205,7 +205,7 @@ export const restoreOffsetsResponse = response(919, "RestoreOffsets", {
   activeGroups: array(string()),
 });
 
-/** Between brokers; see `lib/broker/backup/snapshots/topic_transactions.ts`. */
+/** Between brokers; see `lib/broker/backup/snapshots/coordinator_calls.ts`. */
 export const abortTransactionsRequest = request(929, "AbortTransactions", {
   shard: int32(),
   topic: string(),

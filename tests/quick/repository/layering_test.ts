@@ -37,7 +37,7 @@ const layers: Record<string, readonly string[]> = {
     "inspection .",
   ],
   "lib/network": [".", "server", "client"],
-  "lib/security": ["sasl tls", "authentication authorization quotas"],
+  "lib/security": ["sasl tls", "authentication authorization quotas", "."],
   "lib/cluster": ["lease", ". membership", "topics", "controller"],
   "lib/backup": ["settings", "repository snapshots", "increments", ".", "standby"],
   "lib/coordinator": [".", "groups transactions"],

@@ -16,23 +16,23 @@ import { EntryKind, type Increment, incrementKey } from "../../../backup/increme
 import { backupFolder } from "../../../backup/paths.ts";
 import { OBJECT_BYTES, PACK_BYTES } from "../../../backup/repository/object_writer.ts";
 import { backupKey, type ChainPlace } from "../../../backup/repository/repository.ts";
+import type { Stores } from "../../../backup/store_work.ts";
 import type { CutWindow } from "../../../base/async/cut_gate.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { stopOnFailure } from "../../../base/lifecycle.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
 import { incrementStepRequest, incrementStepResponse } from "../../../protocol/messages/snapshots.ts";
 import { isLost } from "../../../storage/remote/object_store.ts";
 import { Fence, FencedError } from "../../../volume/fence.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import { unavailable } from "../snapshots/failures.ts";
 import { memberIds, momentOf, replyOfMember } from "../snapshots/members.ts";
-import { type SnapshotContext, unavailable } from "../snapshots/snapshot_context.ts";
 import type { ClusterMetadata, CutTiming } from "../snapshots/snapshots.ts";
 import { CutPlanner } from "./cut_planner.ts";
-import {
-  type IncrementContext,
-  IncrementMember,
-  type IncrementReply,
-  type IncrementRequest,
-} from "./increment_member.ts";
+import { IncrementMember, type IncrementReply, type IncrementRequest } from "./increment_member.ts";
 import { awaitsBackup, gapsIn, type IncrementPlan, planIncrement } from "./increment_plan.ts";
 import { type MetadataChange, MetadataChanges, noteBackup } from "./metadata_changes.ts";
 import { PartWriter } from "./part_writer.ts";
@@ -43,10 +43,16 @@ const MAX_NOTED_WRITERS = 64;
 /** Limits the steps that wait for the volume or the store. */
 const LONG_STEP_MS = 10 * 60_000;
 
-interface ArchiverOptions {
-  readonly member: IncrementMember;
+export interface ArchiverOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly nodeId: number;
+  readonly dataFolder: string;
+  readonly cluster: Cluster;
+  readonly stores: Stores;
+  readonly metadata: MetadataChanges;
   /** Connections on which no other request waits. */
-  readonly links: SnapshotContext["links"];
+  readonly links: Pick<BrokerLinks, "call">;
+  readonly member: IncrementMember;
   /** The state of the backups, once it is loaded. */
   state(): BackupState;
   isKeeper(): boolean;
@@ -70,7 +76,6 @@ export class Archiver implements BackupChain, CutTiming {
   readonly counts = { increments: 0, uploadedBytes: 0 };
   readonly #running = new Mutex();
   readonly #planner: CutPlanner;
-  readonly #metadata: MetadataChanges;
   readonly #writerId: string;
   #attemptCount = 0;
   #chain: OpenChain | null = null;
@@ -79,11 +84,10 @@ export class Archiver implements BackupChain, CutTiming {
   /** The number of the last increment with a deletion. */
   #lastDeletion = 0;
 
-  constructor(private readonly context: IncrementContext, private readonly options: ArchiverOptions) {
+  constructor(private readonly options: ArchiverOptions) {
     const readClock = async (nodeId: number) => (await this.#ask(nodeId, { step: "clock" })).monotonicMs;
-    this.#planner = new CutPlanner({ clock: context.clock, nodeId: context.nodeId, readClock });
-    this.#metadata = new MetadataChanges(context);
-    this.#writerId = context.random.uuid();
+    this.#planner = new CutPlanner({ clock: options.clock, nodeId: options.nodeId, readClock });
+    this.#writerId = options.random.uuid();
   }
 
   get firstBackupId(): string | undefined {
@@ -150,7 +154,7 @@ export class Archiver implements BackupChain, CutTiming {
   }
 
   async #place(): Promise<ChainPlace> {
-    const { stores, config } = this.context;
+    const { stores, config } = this.options;
     const state = this.options.state();
     const url = repositoryUrl(config, state)!;
     if (this.#chain?.url !== url) await this.#close();
@@ -162,12 +166,12 @@ export class Archiver implements BackupChain, CutTiming {
   }
 
   async #attemptsAfter(number: number): Promise<string[]> {
-    const { value } = await attemptsFile(this.context.disk, this.context.dataFolder).read();
+    const { value } = await attemptsFile(this.options.disk, this.options.dataFolder).read();
     return value?.number === number ? value.nextIds : [];
   }
 
   async #open(): Promise<OpenChain> {
-    const { disk, dataFolder, config } = this.context;
+    const { disk, dataFolder, config } = this.options;
     const state = this.options.state();
     const url = repositoryUrl(config, state)!;
     if (this.#chain?.url === url) return this.#chain;
@@ -192,13 +196,13 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to undefined if the chain of that backup cannot be continued. */
   async #readEnd(url: string, id: string): Promise<ChainEnd | undefined> {
-    const { stores, logger } = this.context;
+    const { disk, dataFolder, stores, logger } = this.options;
     try {
       const backup = await stores.backup(url, backupKey(id));
       if (backup.chain === undefined) return undefined;
       const end = await stores.chainEnd(backup);
       const isInherited = end.id === null || end.timeline < this.options.state().timeline;
-      return isInherited || await isOwnIncrement(this.context, end) ? end : undefined;
+      return isInherited || await isOwnIncrement({ disk, dataFolder }, end) ? end : undefined;
     } catch (error) {
       if (!isLost(error)) throw error;
       logger.error("the increments need a new backup", { problem: error.message });
@@ -213,19 +217,20 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to whether all brokers were frozen at the cut. */
   async #extend(chain: OpenChain): Promise<boolean> {
+    const { clock, cluster } = this.options;
     const { end } = chain;
     const id = `${this.#writerId}.${++this.#attemptCount}`;
-    const nodeIds = memberIds(this.context);
+    const nodeIds = memberIds(cluster);
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
     const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
     let takenMs = 0;
     let comparing!: Promise<MetadataChange>;
     const onCut = () => {
-      comparing = this.#metadata.since(end);
+      comparing = this.options.metadata.since(end);
       comparing.catch(() => {});
     };
     const cuts = await this.atOneMoment(nodeIds, (nodeId, window) => {
-      if (nodeId === this.context.nodeId) takenMs = momentOf(this.context, window);
+      if (nodeId === this.options.nodeId) takenMs = momentOf(clock, window);
       return this.#ask(nodeId, { ...request, ...window }, onCut);
     });
     const metadata = await comparing;
@@ -249,7 +254,7 @@ export class Archiver implements BackupChain, CutTiming {
       metadata: MetadataChange;
     },
   ): Promise<void> {
-    const { disk, dataFolder, stores } = this.context;
+    const { disk, dataFolder, stores } = this.options;
     const { url, end, end: { origin, backupId } } = chain;
     const { timeline } = this.options.state();
     const number = end.number + 1;
@@ -297,7 +302,7 @@ export class Archiver implements BackupChain, CutTiming {
   }
 
   async #saveFiles(url: string, key: string, { files }: MetadataChange) {
-    const { stores, random } = this.context;
+    const { stores, random } = this.options;
     const writer = new PartWriter({ stores, random, url: () => url, key });
     for (const [index, { bytes }] of files.entries()) {
       for (let at = 0; at < bytes.length; at += PACK_BYTES) {
@@ -308,11 +313,11 @@ export class Archiver implements BackupChain, CutTiming {
   }
 
   #ask(nodeId: number, request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {
-    const { member, links } = this.options;
+    const { clock, cluster, member, links } = this.options;
     const limitMs = ["cut", "save"].includes(request.step) ? LONG_STEP_MS : undefined;
-    const asking = nodeId === this.context.nodeId
+    const asking = nodeId === this.options.nodeId
       ? member.step(request, onCut)
       : links.call(nodeId, incrementStepRequest, incrementStepResponse, 0, request, limitMs);
-    return replyOfMember(this.context, nodeId, asking);
+    return replyOfMember({ clock, cluster }, nodeId, asking);
   }
 }

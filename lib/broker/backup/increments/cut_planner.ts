@@ -9,7 +9,7 @@ import { type CutWindow, MAX_LEAD_MS, MAX_WINDOW_MS } from "../../../base/async/
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { unavailable } from "../snapshots/snapshot_context.ts";
+import { unavailable } from "../snapshots/failures.ts";
 
 /** Linux adjusts the rate of each monotonic clock by up to 0.05 %. A larger drift shows as a contradiction. */
 const DRIFT = 0.001;

@@ -15,10 +15,12 @@ import { EntryKind, logKey, type LogPosition } from "../../../backup/increments/
 import type { Gap } from "../../../backup/repository/layout.ts";
 import type { Stores } from "../../../backup/store_work.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
-import { yieldToEventLoop } from "../../../base/clock.ts";
+import { type Clock, type Random, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
 import { SCHEMA_SHARDS } from "../../../cluster/membership/shard_layout.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { bufferSizes } from "../../../config/memory_plan.ts";
 import {
   EMPTY_INCREMENT_REPLY,
@@ -34,8 +36,8 @@ import { PartitionLog } from "../../../storage/partition_log.ts";
 import { PartitionChanges } from "../../partitions/partition_changes.ts";
 import { Partition } from "../../partitions/partitions.ts";
 import { SchemaShard } from "../../shards/schema_shard.ts";
-import { cutInWindow, ownedJournals } from "../snapshots/members.ts";
-import { type SnapshotContext, unavailable } from "../snapshots/snapshot_context.ts";
+import { unavailable } from "../snapshots/failures.ts";
+import { cutInWindow, type JournalOwners, ownedJournals } from "../snapshots/members.ts";
 import { PartWriter } from "./part_writer.ts";
 
 export type IncrementRequest = InputOf<typeof incrementStepRequest>;
@@ -49,9 +51,14 @@ const LOGS_PER_TURN = 64;
 /** More records of a topic that was cloned or restored are left to a backup, since they would hold up all other topics. */
 const MAX_INHERITED_BYTES = 16 << 20;
 
-export interface IncrementContext extends SnapshotContext {
-  readonly stores: Stores;
+export interface IncrementMemberOptions {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly config: BrokerConfig;
+  readonly session: Session;
+  readonly coordinators: JournalOwners;
   readonly changes: PartitionChanges<Partition>;
+  readonly stores: Stores;
 }
 
 interface VisibleLog extends LogPosition {
@@ -78,7 +85,7 @@ export class IncrementMember {
   /** The registry's shard, once that has looked for its journal. */
   #openedSchemas: SchemaShard | undefined;
 
-  constructor(private readonly context: IncrementContext) {}
+  constructor(private readonly options: IncrementMemberOptions) {}
 
   /** @param onCut called at the moment of the cut */
   async step(request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {
@@ -91,7 +98,7 @@ export class IncrementMember {
   }
 
   async #run(request: IncrementRequest, onCut?: () => void): Promise<Partial<IncrementReply> | void> {
-    const { clock, changes } = this.context;
+    const { clock, changes } = this.options;
     switch (request.step) {
       case "clock":
         return { monotonicMs: clock.monotonicMs() };
@@ -116,7 +123,7 @@ export class IncrementMember {
   }
 
   #capture({ id, takesAll = false, knownJournals = [] }: IncrementRequest, onCut?: () => void): Cut {
-    const { changes, schemaShards } = this.context;
+    const { changes, coordinators } = this.options;
     onCut?.();
     const logs = new Map<string, VisibleLog>();
     const unopened: Partition[] = [];
@@ -126,10 +133,10 @@ export class IncrementMember {
       if (log !== null) logs.set(logKey(topicId, index), visibleLog(partition, log));
     }
     const journals = new Map<string, JournalChanges>();
-    if (this.#openedSchemas !== undefined && this.#openedSchemas === schemaShards.owned.get(0)) {
+    if (this.#openedSchemas !== undefined && this.#openedSchemas === coordinators.schemaShards.owned.get(0)) {
       journals.set(`${SCHEMA_SHARDS}/0`, { version: "", isWhole: false, records: [] });
     }
-    for (const [path, journal] of ownedJournals(this.context)) {
+    for (const [path, journal] of ownedJournals(coordinators)) {
       journals.set(path, journal.changesSince(knownJournals.find((one) => one.path === path)?.version ?? ""));
     }
     return this.#cut = { id, checksum: changes.checksum, isFrozen: changes.cutGate.isClosed, logs, unopened, journals };
@@ -137,10 +144,10 @@ export class IncrementMember {
 
   /** A log that was not open at the cut ends where its takeover finds the end. */
   async #report({ checksum, isFrozen, logs, unopened, journals }: Cut): Promise<Partial<IncrementReply>> {
-    const { session, schemaShards } = this.context;
+    const { session, coordinators } = this.options;
     // Without a session, a successor may have acknowledged what the cut lacks.
     if (!await session.confirm()) throw unavailable("its session has ended");
-    const schemas = schemaShards.owned.get(0);
+    const schemas = coordinators.schemaShards.owned.get(0);
     if (schemas !== this.#openedSchemas) await schemas?.open({ creates: false });
     this.#openedSchemas = schemas;
     const gaps: IncrementReply["gaps"] = [];
@@ -173,7 +180,7 @@ export class IncrementMember {
   }
 
   async #save(cut: Cut, request: IncrementRequest): Promise<Partial<IncrementReply>> {
-    const { config, stores, random } = this.context;
+    const { config, stores, random } = this.options;
     const { repository = "", key = "", maxInlineBytes = 0, logs = [], journals = [] } = request;
     const name = repository.slice(repository.lastIndexOf("/") + 1);
     if (!isRepositoryName(name) || !/^increments\/[\d-]+$/.test(key)) throw new KafkaError(ErrorCode.INVALID_REQUEST);

@@ -4,7 +4,7 @@ import { type ChainEnd, EMPTY_LOG } from "../../../backup/increments/chain_end.t
 import type { Changes, Increment, LogChange, LogPosition } from "../../../backup/increments/increment.ts";
 import type { Gap } from "../../../backup/repository/layout.ts";
 import { journalPaths } from "../../../cluster/membership/shard_layout.ts";
-import { unavailable } from "../snapshots/snapshot_context.ts";
+import { unavailable } from "../snapshots/failures.ts";
 import type { IncrementReply, IncrementRequest } from "./increment_member.ts";
 import type { MetadataChange } from "./metadata_changes.ts";
 

@@ -4,13 +4,19 @@ import { type ChainEnd, UNKNOWN } from "../../../backup/increments/chain_end.ts"
 import type { Increment } from "../../../backup/increments/increment.ts";
 import { partitionsOf } from "../../../backup/repository/layout.ts";
 import { hashOf } from "../../../backup/repository/repository.ts";
-import { clusterFileAttributes, isInIncrements, readClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
+import {
+  clusterFileAttributes,
+  type ClusterFileSource,
+  isInIncrements,
+  readClusterFiles,
+} from "../../../backup/snapshots/cluster_files.ts";
+import type { Clock } from "../../../base/clock.ts";
 import { exactJson } from "../../../base/int64.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
+import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { checksumOf } from "../../partitions/partition_changes.ts";
-import type { SnapshotContext } from "../snapshots/snapshot_context.ts";
 import type { ClusterMetadata } from "../snapshots/snapshots.ts";
 
 /** A second write within this time may leave a file's attributes as they were. */
@@ -32,12 +38,19 @@ export interface MetadataChange extends Pick<Increment, "topics" | "deletedIds">
   readonly files: readonly { readonly path: string; readonly hash: string | null; readonly bytes: Uint8Array }[];
 }
 
+export interface MetadataChangesOptions {
+  readonly clock: Clock;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly clusterFiles: ClusterFileSource;
+}
+
 export class MetadataChanges {
   #topics: TopicList = { version: -1, checksum: 0, byId: new Map() };
   readonly #checksums = new WeakMap<Topic, number>();
   #files = { attributes: "", trustedUntilMs: -Infinity, all: [] as HashedFile[] };
 
-  constructor(private readonly context: SnapshotContext) {}
+  constructor(private readonly options: MetadataChangesOptions) {}
 
   /** To be called at the moment of the cut. @throws {DiskError} */
   async since(end: ChainEnd): Promise<MetadataChange> {
@@ -45,7 +58,7 @@ export class MetadataChanges {
     const files = await this.#readFiles();
     const absent = [...end.topics.keys().filter((topicId) => !byId.has(topicId))];
     // A topic that has vanished without a deletion stays in the store.
-    const deleted = new Set(absent.length > 0 ? await this.context.store.deletedIds() : []);
+    const deleted = new Set(absent.length > 0 ? await this.options.topicStore.deletedIds() : []);
     const removed = new Set(end.files.keys()).difference(new Set(files.map(({ path }) => path)));
     return {
       checksum,
@@ -61,7 +74,7 @@ export class MetadataChanges {
   }
 
   #listTopics(): TopicList {
-    const { topics } = this.context;
+    const { topics } = this.options;
     if (topics.version === this.#topics.version) return this.#topics;
     const list = { version: topics.version, checksum: 0, byId: new Map() };
     for (const topic of topics.all()) {
@@ -80,11 +93,12 @@ export class MetadataChanges {
   }
 
   async #readFiles(): Promise<HashedFile[]> {
-    const attributes = await clusterFileAttributes(this.context);
+    const { clock, clusterFiles } = this.options;
+    const attributes = await clusterFileAttributes(clusterFiles);
     const isSame = attributes === this.#files.attributes;
-    const nowMs = this.context.clock.monotonicMs();
+    const nowMs = clock.monotonicMs();
     if (!isSame || nowMs >= this.#files.trustedUntilMs) {
-      const all = hashed(await readClusterFiles(this.context));
+      const all = hashed(await readClusterFiles(clusterFiles));
       this.#files = { attributes, all, trustedUntilMs: isSame ? Infinity : nowMs + SETTLE_MS };
     }
     return this.#files.all;

@@ -5,7 +5,7 @@ import { type Clock, finishesWithin, type Timer } from "../../../base/clock.ts";
 import { ErrorCode, type Refusal, refuse } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
 import { errorText } from "../../../base/observability/logger.ts";
-import { refusalOfFailure } from "./snapshot_context.ts";
+import { refusalOfFailure } from "./failures.ts";
 
 /** Reports what a job is doing, for people. */
 export type Progress = (text: string) => void;

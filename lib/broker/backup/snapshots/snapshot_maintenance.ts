@@ -1,12 +1,18 @@
 /** Takes the scheduled snapshots, expires old ones, and makes what is kept give way when a data folder fills up. */
 
-import { isListed, type Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import { isListed, type Snapshot, type SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
 import { finishesWithin, onTicks, type Timer } from "../../../base/clock.ts";
 import type { Component } from "../../../base/lifecycle.ts";
 import { counter, gauge, type Metric } from "../../../base/observability/metric.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import { exists } from "../../../volume/disk/exists.ts";
-import { refusalOfFailure, type SnapshotContext } from "./snapshot_context.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import { refusalOfFailure } from "./failures.ts";
 import { Snapshots } from "./snapshots.ts";
 
 const TICK_MS = 1000;
@@ -14,6 +20,18 @@ const TICK_MS = 1000;
 const INVENTORY_MS = 60_000;
 /** How long a snapshot is kept at most whose owner, a restore, clone or backup, has not removed it. */
 const LIFETIMES_MS: Partial<Record<Snapshot["kind"], number>> = { restore: 864e5, clone: 864e5, backup: 7 * 864e5 };
+
+export interface SnapshotMaintenanceOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly nodeId: number;
+  readonly dataFolder: string;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly snapshotStore: SnapshotStore;
+  readonly snapshots: Snapshots;
+}
 
 export class SnapshotMaintenance implements Component {
   #timer: Timer | null = null;
@@ -24,13 +42,13 @@ export class SnapshotMaintenance implements Component {
   #retryAtMs = -Infinity;
   #hasDeleted = false;
 
-  constructor(private readonly context: SnapshotContext, private readonly snapshots: Snapshots) {
-    context.topics.subscribe({ topicDeleted: () => void (this.#hasDeleted = true) });
+  constructor(private readonly options: SnapshotMaintenanceOptions) {
+    options.topics.subscribe({ topicDeleted: () => void (this.#hasDeleted = true) });
   }
 
   /** Of all brokers, only the one that clients know as the controller does the periodic work. */
   start(): void {
-    const { clock, cluster, session, nodeId, logger } = this.context;
+    const { clock, cluster, session, nodeId, logger } = this.options;
     this.#timer = onTicks(clock, TICK_MS, () => {
       if (cluster.controllerId !== nodeId || !session.isValid()) return void (this.#inventory = null);
       if (clock.monotonicMs() < this.#retryAtMs) return;
@@ -46,19 +64,19 @@ export class SnapshotMaintenance implements Component {
 
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    await finishesWithin(this.context.clock, TICK_MS, this.#ticking);
+    await finishesWithin(this.options.clock, TICK_MS, this.#ticking);
   }
 
   get #intervalMs(): number {
-    return this.context.config.get("snapshot.interval.ms");
+    return this.options.config.get("snapshot.interval.ms");
   }
 
   async #tick(): Promise<void> {
-    const { clock, config, logger, store } = this.context;
-    if (this.#hasDeleted && store.deleted.retentionMs === 0) {
+    const { clock, config, logger, topicStore, snapshots } = this.options;
+    if (this.#hasDeleted && topicStore.deleted.retentionMs === 0) {
       this.#hasDeleted = false;
       // The operator leaves the files of the topics that it deletes.
-      await store.sweep();
+      await topicStore.sweep();
     }
     // Periods are aligned, so the next controller keeps the rhythm, and a clock that was wrong blocks nothing.
     const periodOf = (wallMs: number) => Math.floor(wallMs / this.#intervalMs);
@@ -67,7 +85,7 @@ export class SnapshotMaintenance implements Component {
     if (clock.monotonicMs() - (this.#inventory?.atMs ?? -Infinity) > INVENTORY_MS) await this.#expire();
     if (!isDue()) return;
     const topics = config.get("snapshot.topics");
-    const { id, heldMs } = await this.snapshots.take({ kind: "scheduled", topics: topics.length > 0 ? topics : null });
+    const { id, heldMs } = await snapshots.take({ kind: "scheduled", topics: topics.length > 0 ? topics : null });
     logger.info("snapshot created", { snapshot: id, heldMs });
     await this.#expire();
   }
@@ -77,15 +95,14 @@ export class SnapshotMaintenance implements Component {
   }
 
   async #expire(): Promise<void> {
-    const { clock, config, store: { deleted } } = this.context;
-    const { store } = this.snapshots;
-    const all = await store.list();
+    const { clock, config, topicStore: { deleted }, snapshotStore } = this.options;
+    const all = await snapshotStore.list();
     const expired = [
       ...all.filter(({ kind }) => kind === "scheduled").slice(0, -config.get("snapshot.retention.count")),
       ...all.filter(({ kind, takenMs }) => clock.wallMs() - takenMs > (LIFETIMES_MS[kind] ?? Infinity)),
     ];
-    for (const { id } of expired) await store.remove(id);
-    await store.sweep().catch(ignoreDiskError);
+    for (const { id } of expired) await snapshotStore.remove(id);
+    await snapshotStore.sweep().catch(ignoreDiskError);
     const snapshots = all.filter((one) => isListed(one) && !expired.includes(one));
     this.#inventory = { snapshots, deletedCount: (await deleted.list()).length, atMs: clock.monotonicMs() };
   }
@@ -95,33 +112,32 @@ export class SnapshotMaintenance implements Component {
    * the snapshots that nobody has asked for, oldest first. @throws {DiskError}
    */
   async makeRoom(folder: string, isShort: () => Promise<boolean>): Promise<void> {
-    const { disk, logger, dataFolder, store } = this.context;
-    const snapshots = await this.snapshots.store.list();
+    const { disk, logger, dataFolder, topicStore, snapshotStore } = this.options;
+    const snapshots = await snapshotStore.list();
     for (const snapshot of snapshots.filter(({ kind }) => kind === "backup")) {
-      const files = await this.snapshots.store.releaseRemovedSegments(snapshot, folder);
+      const files = await snapshotStore.releaseRemovedSegments(snapshot, folder);
       if (files === 0) continue;
       logger.warn("the upload is too slow: giving up segments that their logs have removed", { folder, files });
       if (!await isShort()) return;
     }
-    for (const topic of await store.deleted.list()) {
+    for (const topic of await topicStore.deleted.list()) {
       if (folder !== dataFolder && !await exists(disk, `${folder}/${topic.topicId}`)) continue;
       logger.warn("purging a deleted topic to make room", { topic: topic.name, folder });
-      await store.purge(topic);
+      await topicStore.purge(topic);
       if (!await isShort()) return;
     }
     for (const { id, kind } of snapshots) {
-      if (
-        (kind !== "scheduled" && kind !== "restore") || !await exists(disk, this.snapshots.store.folderOf(id, folder))
-      ) continue;
+      if (kind !== "scheduled" && kind !== "restore") continue;
+      if (!await exists(disk, snapshotStore.folderOf(id, folder))) continue;
       logger.warn("deleting a snapshot to make room", { snapshot: id, folder });
-      await this.snapshots.store.remove(id);
+      await snapshotStore.remove(id);
       if (!await isShort()) return;
     }
   }
 
   *metrics(): Iterable<Metric> {
     const newest = this.#inventory?.snapshots.at(-1);
-    const ageSeconds = newest ? (this.context.clock.wallMs() - newest.takenMs) / 1000 : null;
+    const ageSeconds = newest ? (this.options.clock.wallMs() - newest.takenMs) / 1000 : null;
     yield gauge(
       "kaas_deleted_topics",
       "Deleted topics that are kept. From one broker.",

@@ -19,19 +19,24 @@ import {
   type SavedPartition,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
+import type { CutGate } from "../../../base/async/cut_gate.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Timer } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
+import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
 import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
-import { Partition } from "../../partitions/partitions.ts";
-import { cutInWindow, ownedJournals } from "./members.ts";
-import { type PartitionHealer, refusalOfFailure, type SnapshotContext, unavailable } from "./snapshot_context.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import { Partition, type Partitions } from "../../partitions/partitions.ts";
+import { refusalOfFailure, unavailable } from "./failures.ts";
+import { cutInWindow, type JournalOwners, ownedJournals } from "./members.ts";
 
 export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
@@ -57,14 +62,28 @@ interface Cuts {
   expiry: Timer;
 }
 
+/** Replaces a partition's damaged segments from the backup. */
+export interface PartitionHealer {
+  heal(partition: Partition, acceptsLosses: boolean): Promise<void>;
+}
+
+export interface SnapshotMemberOptions extends Platform {
+  readonly nodeId: number;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
+  readonly session: Session;
+  readonly topics: Topics;
+  readonly partitions: Partitions;
+  readonly coordinators: JournalOwners;
+  readonly cutGate?: CutGate;
+  readonly snapshotStore: SnapshotStore;
+  readonly healer?: PartitionHealer;
+}
+
 export class SnapshotMember {
   readonly #cuts = new Map<string, Cuts>();
 
-  constructor(
-    private readonly context: SnapshotContext,
-    private readonly store: SnapshotStore,
-    private readonly healer?: PartitionHealer,
-  ) {}
+  constructor(private readonly options: SnapshotMemberOptions) {}
 
   async step(request: StepRequest): Promise<StepReply> {
     const reply = { errorCode: ErrorCode.NONE, errorMessage: null, cuts: [], heldMs: 0, bytes: 0 };
@@ -80,10 +99,10 @@ export class SnapshotMember {
     const { id, step } = request;
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
-        await this.context.schemaShards.ofShard(0).open({ creates: false });
+        await this.options.coordinators.schemaShards.ofShard(0).open({ creates: false });
         return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
       case "hold":
-        return await cutInWindow(this.context.cutGate, request, () => this.#hold(request));
+        return await cutInWindow(this.options.cutGate, request, () => this.#hold(request));
       case "release":
         return await this.#release(id);
       case "save":
@@ -98,22 +117,22 @@ export class SnapshotMember {
   }
 
   async #heal({ suspects, acceptsLosses }: StepRequest): Promise<void> {
-    const { partitions } = this.context;
+    const { partitions, healer } = this.options;
     for (const [partition, some] of Map.groupBy(suspects, (one) => partitions.get(one.topic, one.partition))) {
       for (const { offset } of some) if (offset >= 0) partition?.openLog?.suspect(offset);
-      if (partition) await this.healer?.heal(partition, acceptsLosses);
+      if (partition) await healer?.heal(partition, acceptsLosses);
     }
   }
 
   #selected({ topics }: StepRequest): Partition[] {
-    const { partitions } = this.context;
+    const { partitions } = this.options;
     return partitions.topics().filter((name) => isSelected(topics, name)).flatMap((
       name,
     ) => [...partitions.ofTopic(name)]);
   }
 
   #hold(request: StepRequest): void {
-    const { clock, topics } = this.context;
+    const { clock, topics, coordinators } = this.options;
     this.#discard(request.id);
     const heldAtMs = clock.monotonicMs();
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
@@ -126,7 +145,7 @@ export class SnapshotMember {
       .filter((one) => request.skipsOffline && (one.failedToOpen || one.isHung))
       .map(({ topicId, index }) => `${topicId}/${index}`);
     const journals = new Map(
-      Array.from(ownedJournals(this.context), ([path, journal]) => [path, journal.cut(released)]),
+      Array.from(ownedJournals(coordinators), ([path, journal]) => [path, journal.cut(released)]),
     );
     if (request.fromMs > 0) release();
     const expiry = clock.schedule(request.fromMs > 0 ? MAX_UNSAVED_MS : MAX_HOLD_MS, () => this.#discard(request.id));
@@ -134,7 +153,7 @@ export class SnapshotMember {
   }
 
   async #release(id: string): Promise<Partial<StepReply>> {
-    const { clock, session } = this.context;
+    const { clock, session } = this.options;
     const cuts = this.#claim(id);
     cuts.release();
     const heldMs = clock.monotonicMs() - cuts.heldAtMs;
@@ -156,7 +175,7 @@ export class SnapshotMember {
 
   /** Resolves to the bytes of the segments. */
   async #save({ id, skipsOffline, unchanged }: StepRequest): Promise<number> {
-    const { disk, nodeId, folders } = this.context;
+    const { disk, nodeId, folders, snapshotStore } = this.options;
     const { logs, journals } = this.#claim(id);
     const skipped = new Set(unchanged);
     const changed = logs.filter(({ topicId, partition }) => !skipped.has(`${topicId}/${partition.index}`));
@@ -166,10 +185,10 @@ export class SnapshotMember {
     );
     const saved: SavedPartition[] = [];
     // A cached lookup may say that no snapshot exists yet.
-    await disk.refresh(this.context.dataFolder);
+    await disk.refresh(this.options.dataFolder);
     for (const [dataFolder, some] of Map.groupBy(located, ({ directory }) => folderOf(folderOf(directory)))) {
       const folder = await folders?.idOf(dataFolder) ?? null;
-      const links = await this.store.makeLinksFolder(id, nodeId, dataFolder);
+      const links = await snapshotStore.makeLinksFolder(id, nodeId, dataFolder);
       await mapLimited(some, AT_ONCE, async ({ partition, partition: { topic, index }, topicId, directory, cut }) => {
         using _ = cut;
         const prefix = linkPrefix(links, { topicId, index });
@@ -192,8 +211,8 @@ export class SnapshotMember {
       await disk.syncFolder(links);
     }
     await settleAll([
-      this.store.savePart(id, nodeId, saved),
-      ...Array.from(journals, ([path, cut]) => cut.save(disk, `${this.store.folderOf(id)}/${path}`)),
+      snapshotStore.savePart(id, nodeId, saved),
+      ...Array.from(journals, ([path, cut]) => cut.save(disk, `${snapshotStore.folderOf(id)}/${path}`)),
     ]);
     return saved.flatMap(({ image }) => image.segments).reduce((sum, { bytes }) => sum + bytes, 0);
   }

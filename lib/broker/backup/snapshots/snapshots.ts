@@ -4,7 +4,11 @@ import { createHash } from "node:crypto";
 import type { BackupSnapshot, SnapshotBasis } from "../../../backup/backup_keeper.ts";
 import type { ChainPlace } from "../../../backup/repository/repository.ts";
 import type { Suspect } from "../../../backup/snapshot_upload.ts";
-import { readClusterFiles, writeClusterFiles } from "../../../backup/snapshots/cluster_files.ts";
+import {
+  type ClusterFileSource,
+  readClusterFiles,
+  writeClusterFiles,
+} from "../../../backup/snapshots/cluster_files.ts";
 import {
   isListed,
   isSelected,
@@ -19,15 +23,20 @@ import { settleAll } from "../../../base/async/settle_all.ts";
 import { within } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { exactJson } from "../../../base/int64.ts";
+import type { Session } from "../../../cluster/membership/session.ts";
 import { coordinatorKinds, hasSchemaJournal, journalKinds } from "../../../cluster/membership/shard_layout.ts";
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
-import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
+import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
+import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import { retryDuringFailover, unavailable } from "./failures.ts";
 import type { Progress } from "./jobs.ts";
 import { memberIds, momentOf, replyOfMember } from "./members.ts";
-import { type PartitionHealer, retryDuringFailover, type SnapshotContext, unavailable } from "./snapshot_context.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
 export interface SnapshotParams {
@@ -67,20 +76,30 @@ const PLAIN_STEP = {
 /** Limits the steps that wait for the volume. */
 const VOLUME_STEP_MS = 10 * 60_000;
 
+export interface SnapshotsOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly nodeId: number;
+  readonly dataFolder: string;
+  readonly session: Session;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly clusterFiles: ClusterFileSource;
+  readonly snapshotStore: SnapshotStore;
+  /** This broker's part in the steps. */
+  readonly member: SnapshotMember;
+  /** The connections for the steps. */
+  readonly links: Pick<BrokerLinks, "call">;
+}
+
 export class Snapshots {
   readonly store: SnapshotStore;
   readonly member: SnapshotMember;
   /** One at a time: on the shared connections, a hold would wait for the links of another snapshot. */
   readonly #taking = new Mutex();
 
-  /** @param links the connections for the steps of snapshots */
-  constructor(
-    private readonly context: SnapshotContext,
-    private readonly links: SnapshotContext["links"],
-    healer?: PartitionHealer,
-  ) {
-    this.store = new SnapshotStore(context);
-    this.member = new SnapshotMember(context, this.store, healer);
+  constructor(private readonly options: SnapshotsOptions) {
+    this.store = options.snapshotStore;
+    this.member = options.member;
   }
 
   /**
@@ -93,7 +112,7 @@ export class Snapshots {
     return this.#taking.run(async () => {
       if (typeof params.name === "string") await this.#checkName(params.name);
       const attempt = (needsAll: boolean) => this.#attempt(params, needsAll);
-      return await retryDuringFailover(this.context, () => attempt(true)).catch((error) => {
+      return await retryDuringFailover(this.options, () => attempt(true)).catch((error) => {
         // A backup waits for a failover, and then does without the partitions that are still not served.
         const isUnavailable = error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
         return params.kind === "backup" && isUnavailable ? attempt(false) : Promise.reject(error);
@@ -103,11 +122,11 @@ export class Snapshots {
 
   /** Resolves when the leaders have tried to heal these partitions. The next snapshot shows whether they could. */
   heal(suspects: readonly Suspect[], acceptsLosses = false): Promise<void> {
-    const { clock, random } = this.context;
+    const { clock, random, cluster } = this.options;
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
     const request = { ...PLAIN_STEP, id, step: "heal", suspects: [...suspects], acceptsLosses };
     return this.#taking.run(async () => {
-      await Promise.allSettled(memberIds(this.context).map((nodeId) => this.#ask(nodeId, request)));
+      await Promise.allSettled(memberIds(cluster).map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -132,14 +151,14 @@ export class Snapshots {
 
   async #attempt(params: AnyParams, needsAll: boolean): Promise<BackupSnapshot | null> {
     const { kind, topics: patterns, name = null, progress, unlessDigest, knownVersions, timing } = params;
-    const { disk, clock, random } = this.context;
+    const { disk, clock, random, cluster } = this.options;
     // A schedule must go on when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
-      if (this.context.topics.get(pattern) || this.#selected([pattern]).length > 0) continue;
+      if (this.options.topics.get(pattern) || this.#selected([pattern]).length > 0) continue;
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const nodeIds = memberIds(this.context);
+    const nodeIds = memberIds(cluster);
     const isBackup = kind === "backup";
     const request = { ...PLAIN_STEP, id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
@@ -150,7 +169,7 @@ export class Snapshots {
       const cut = () => this.#cut(nodeIds, request, needsAll ? timing : undefined);
       const { takenMs, released, topics, files, chain } = await timing?.betweenIncrements(cut) ??
         { ...await cut(), chain: undefined };
-      const hasSchemas = await hasSchemaJournal(disk, this.context.dataFolder);
+      const hasSchemas = await hasSchemaJournal(disk, this.options.dataFolder);
       const hash = createHash("sha256").update(
         exactJson([topics, versionsOf(topics, released, { needsAll, hasSchemas })]),
       );
@@ -193,29 +212,30 @@ export class Snapshots {
 
   /** Performs the steps `hold` and `release`. */
   async #cut(nodeIds: readonly number[], request: Omit<StepRequest, "step">, timing: CutTiming | undefined) {
+    const { clock, clusterFiles } = this.options;
     let takenMs = 0;
     const present = this.#selected(request.topics);
     const hold = (nodeId: number, window?: CutWindow) => {
-      if (nodeId === this.context.nodeId) takenMs = momentOf(this.context, window);
+      if (nodeId === this.options.nodeId) takenMs = momentOf(clock, window);
       return this.#ask(nodeId, { ...request, ...window, step: "hold" });
     };
     await (timing?.atOneMoment(nodeIds, hold) ?? settleAll(nodeIds.map((nodeId) => hold(nodeId))));
     const released = await settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step: "release" })));
     const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
-    return { takenMs, released, topics, files: request.topics === null ? await readClusterFiles(this.context) : [] };
+    return { takenMs, released, topics, files: request.topics === null ? await readClusterFiles(clusterFiles) : [] };
   }
 
   #selected(patterns: readonly string[] | null): Topic[] {
-    return [...this.context.topics.all()].filter(({ name }) => isSelected(patterns, name));
+    return [...this.options.topics.all()].filter(({ name }) => isSelected(patterns, name));
   }
 
   #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
-    const { clock } = this.context;
+    const { clock, cluster, links } = this.options;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
-    const asking = nodeId === this.context.nodeId
+    const asking = nodeId === this.options.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
-      : this.links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
-    return replyOfMember(this.context, nodeId, asking);
+      : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
+    return replyOfMember({ clock, cluster }, nodeId, asking);
   }
 }
 

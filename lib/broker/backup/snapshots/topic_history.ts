@@ -10,13 +10,15 @@ import { readCoordinators } from "../../../backup/snapshots/stored_coordinators.
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
+import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { nextOffset } from "../../../protocol/records/batch.ts";
 import { linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
 import { type DetachedImage, imageAt } from "../../../storage/image/point_in_time.ts";
+import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { Platform } from "../../../volume/platform.ts";
 import type { Progress } from "./jobs.ts";
-import type { SnapshotContext } from "./snapshot_context.ts";
 
 const AT_ONCE = 4;
 
@@ -38,17 +40,24 @@ export interface PastTopic {
   readonly offsets: readonly GroupOffset[];
 }
 
+export interface TopicHistoryOptions extends Platform {
+  readonly topics: Topics;
+  readonly resources?: FolderResources;
+  readonly snapshotStore: SnapshotStore;
+}
+
 export class TopicHistory {
-  constructor(private readonly context: SnapshotContext, private readonly store: SnapshotStore) {}
+  constructor(private readonly options: TopicHistoryOptions) {}
 
   /** Returns the topic in a snapshot, without the records that are later than the moment. */
   async read(snapshot: Snapshot, { topic, timeMs }: Moment, progress?: Progress): Promise<PastTopic> {
+    const { disk, snapshotStore } = this.options;
     const definition = topicIn(snapshot, topic);
     if (!definition) throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `the snapshot has no topic ${topic}`);
-    const coordinators = await readCoordinators(this.context.disk, this.store.folderOf(snapshot.id), definition);
+    const coordinators = await readCoordinators(disk, snapshotStore.folderOf(snapshot.id), definition);
     const decidedMs = coordinators.committing;
     const committing = new Set(decidedMs.keys().filter((id) => timeMs < 0 || decidedMs.get(id)! <= timeMs));
-    const saved = await this.store.partitionsOf(snapshot, definition.topicId);
+    const saved = await snapshotStore.partitionsOf(snapshot, definition.topicId);
     const partitions = await mapLimited(saved, AT_ONCE, async (partition) => {
       progress?.(`reading partition ${partition.index + 1} of ${saved.length}`);
       const detached = await this.#imageAt(partition, timeMs, committing);
@@ -62,7 +71,7 @@ export class TopicHistory {
 
   /** Returns the first snapshot of the topic after a moment, which has lost the least to retention and compaction. */
   async firstAfter(moment: Moment): Promise<Snapshot | undefined> {
-    const presentId = this.context.topics.get(moment.topic)?.topicId;
+    const presentId = this.options.topics.get(moment.topic)?.topicId;
     for (const snapshot of await this.#snapshotsOf(moment.topic)) {
       if (snapshot.takenMs <= moment.timeMs) continue;
       if (topicIn(snapshot, moment.topic)!.topicId === presentId) return snapshot;
@@ -78,7 +87,9 @@ export class TopicHistory {
    */
   async checkDeletions(past: PastTopic, { topic, timeMs }: Moment): Promise<string | null> {
     const earlier = (await this.#snapshotsOf(topic)).findLast(({ takenMs }) => takenMs <= timeMs);
-    const saved = earlier ? await this.store.partitionsOf(earlier, topicIn(earlier, topic)!.topicId) : [];
+    const saved = earlier
+      ? await this.options.snapshotStore.partitionsOf(earlier, topicIn(earlier, topic)!.topicId)
+      : [];
     const filled = saved.filter(({ image }) => image.logEndOffset > image.logStartOffset);
     if (hasRecords(past)) {
       const hasOlder = filled.some(({ index, image }) => image.logStartOffset < past.partitions[index]?.startOffset);
@@ -93,7 +104,9 @@ export class TopicHistory {
 
   /** Returns the listed snapshots that have a topic of this name, oldest first. */
   async #snapshotsOf(name: string): Promise<Snapshot[]> {
-    return (await this.store.list()).filter((snapshot) => isListed(snapshot) && topicIn(snapshot, name));
+    return (await this.options.snapshotStore.list()).filter((snapshot) =>
+      isListed(snapshot) && topicIn(snapshot, name)
+    );
   }
 
   async #imageAt(
@@ -102,12 +115,12 @@ export class TopicHistory {
     committing: ReadonlySet<number>,
   ): Promise<DetachedImage> {
     if (timeMs < 0) return { image, committing };
-    const { disk, random } = this.context;
+    const { disk, random } = this.options;
     const scratch = `${prefix}${random.uuid()}`;
     await disk.makeFolder(scratch, { parents: false });
     try {
       await writeLog(disk, scratch, image, { place: linkingFrom(disk, prefix) });
-      return await withUnservedLog(this.context, scratch, (log) => imageAt(log, image, timeMs, committing));
+      return await withUnservedLog(this.options, scratch, (log) => imageAt(log, image, timeMs, committing));
     } catch (error) {
       throw error instanceof KafkaError ? new KafkaError(error.code, `partition ${index}: ${error.message}`) : error;
     } finally {

@@ -13,25 +13,28 @@ import {
   RestoredSettings,
   type RetentionReport,
 } from "../../../backup/restored_settings.ts";
-import type { Snapshot } from "../../../backup/snapshots/snapshot_store.ts";
+import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
-import { definitionOf, type Topic } from "../../../cluster/topics/topic_registry.ts";
-import type { TopicContent } from "../../../cluster/topics/topic_store.ts";
+import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
+import type { FolderTopicStore, TopicContent } from "../../../cluster/topics/topic_store.ts";
+import type { BrokerConfig } from "../../../config/broker_config.ts";
 import { cloneTopicRequest, undeleteTopicRequest } from "../../../protocol/messages/snapshots.ts";
 import { type ValueOf, ZERO_UUID } from "../../../protocol/schema.ts";
 import { type DetachOptions, EMPTY_IMAGE, linkingFrom, writeLog } from "../../../storage/image/log_image.ts";
+import type { FolderResources } from "../../../storage/log/resources.ts";
 import { withUnservedLog } from "../../../storage/unserved_log.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
-import { activeGroupsOf, restoreOffsets } from "./group_offsets.ts";
+import type { Platform } from "../../../volume/platform.ts";
+import type { Cluster } from "../../partitions/cluster_view.ts";
+import type { CoordinatorCalls } from "./coordinator_calls.ts";
 import type { Progress } from "./jobs.ts";
-import type { SnapshotContext } from "./snapshot_context.ts";
 import { Snapshots } from "./snapshots.ts";
-import { type PastTopic, TopicHistory } from "./topic_history.ts";
-import { abortTransactionsIn } from "./topic_transactions.ts";
+import type { PastTopic, TopicHistory } from "./topic_history.ts";
 
 /** A topic that is to appear with records. */
 export interface Installation extends Pick<TopicContent, "folders"> {
@@ -101,17 +104,27 @@ const AT_ONCE = 4;
 /** The end of the year 9999. */
 const MAX_DATE_MS = 253_402_300_799_000;
 
+export interface TopicRecoveryOptions extends Platform {
+  readonly config: BrokerConfig;
+  readonly dataFolder: string;
+  readonly folders?: DataFolders;
+  readonly cluster: Cluster;
+  readonly topics: Topics;
+  readonly topicStore: FolderTopicStore;
+  readonly resources?: FolderResources;
+  readonly snapshotStore: SnapshotStore;
+  readonly snapshots: Snapshots;
+  readonly history: TopicHistory;
+  readonly coordinatorCalls: CoordinatorCalls;
+}
+
 /** Every method resolves when its change is durable, and throws `KafkaError`, `DiskError` or `DamagedFileError`. */
 export class TopicRecovery {
-  readonly #history: TopicHistory;
-
-  constructor(private readonly context: SnapshotContext, private readonly snapshots: Snapshots) {
-    this.#history = new TopicHistory(context, snapshots.store);
-  }
+  constructor(private readonly options: TopicRecoveryOptions) {}
 
   /** Returns the topics that can be undeleted, oldest first. */
   async deleted(): Promise<(DeletedTopic & { readonly expiresMs: number })[]> {
-    const { clock, store: { deleted } } = this.context;
+    const { clock, topicStore: { deleted } } = this.options;
     return (await deleted.list())
       .map((one) => ({ ...one, expiresMs: Math.min(one.deletedMs + deleted.retentionMs, MAX_DATE_MS) }))
       .filter(({ expiresMs }) => expiresMs > clock.wallMs());
@@ -119,14 +132,15 @@ export class TopicRecovery {
 
   /** Removes deleted topics for good, and returns how many. */
   async purge(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
-    const found = (await this.context.store.deleted.list()).filter((one) => isMeant(params, one));
-    for (const topic of found) await this.context.store.purge(topic);
+    const { topicStore } = this.options;
+    const found = (await topicStore.deleted.list()).filter((one) => isMeant(params, one));
+    for (const topic of found) await topicStore.purge(topic);
     return found.length;
   }
 
   /** Brings a deleted topic back, with its settings and offsets. Transactions that are still open in it abort. */
   async undelete(params: UndeleteOrder, progress?: Progress): Promise<InstalledTopic> {
-    const { disk, dataFolder, folders, store, topics } = this.context;
+    const { disk, dataFolder, folders, topicStore, topics, coordinatorCalls } = this.options;
     const [topic, other] = (await this.deleted()).filter((one) => isMeant(params, one));
     if (topic === undefined) {
       throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no deleted topic ${params.topic} is kept`);
@@ -139,9 +153,9 @@ export class TopicRecovery {
     // An order that is refused must abort nothing.
     this.#plan(name, replaces);
     this.#settingsOf({ topic, configs });
-    await abortTransactionsIn(this.context, topic.name, { sparedTopicId: topics.get(topic.name)?.topicId });
-    const committing = await store.deleted.committedIn(topic);
-    const home = store.deleted.folderOf(topic);
+    await coordinatorCalls.abortTransactionsIn(topic.name, { sparedTopicId: topics.get(topic.name)?.topicId });
+    const committing = await topicStore.deleted.committedIn(topic);
+    const home = topicStore.deleted.folderOf(topic);
     const locations = await mapLimited(
       Array.from({ length: topic.partitionCount }, (_, index) => `${home}/${index}`),
       AT_ONCE,
@@ -155,30 +169,30 @@ export class TopicRecovery {
       configs,
       replaces,
       progress,
-      offsets: latestOf([...await store.deleted.offsetsOf(topic), ...remaining]),
+      offsets: latestOf([...await topicStore.deleted.offsetsOf(topic), ...remaining]),
       folders: locations.map(({ folder }) => folder),
       write: async (index, target, ending) => {
         const { directory } = locations[index];
-        const image = await withUnservedLog(this.context, directory, async (log) => {
+        const image = await withUnservedLog(this.options, directory, async (log) => {
           using cut = log.cut(Promise.resolve());
           return await cut.image(() => Promise.resolve());
         });
         const detachment = { ...ending, committing };
         return await writeLog(disk, target, image, { place: linkingFrom(disk, `${directory}/`), detachment });
       },
-      isIntact: () => store.deleted.isKept(home),
+      isIntact: () => topicStore.deleted.isKept(home),
     });
-    await store.purge(topic).catch(ignoreDiskError);
+    await topicStore.purge(topic).catch(ignoreDiskError);
     return undeleted;
   }
 
   /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
   async clone(params: CloneOrder, progress?: Progress): Promise<CloneReport> {
-    const { context, snapshots } = this;
+    const { topics, snapshots, snapshotStore, coordinatorCalls } = this.options;
     const { topic: name, newName, validateOnly } = params;
-    const replaces = name === newName ? context.topics.get(name) : undefined;
+    const replaces = name === newName ? topics.get(name) : undefined;
     this.#plan(newName, replaces);
-    const activeGroups = replaces ? await activeGroupsOf(context, replaces) : [];
+    const activeGroups = replaces ? await coordinatorCalls.activeGroupsOf(replaces) : [];
     if (!validateOnly) refuseIfActive(activeGroups);
     const chosen = await this.#snapshotFor(params);
     const kind = replaces && !validateOnly ? "restore" : "clone";
@@ -187,14 +201,15 @@ export class TopicRecovery {
       const sources = { source: chosen ?? present!, replaced: replaces && { topic: replaces, snapshot: present! } };
       return { ...await this.#cloneFrom(sources, params, progress), snapshot: chosen?.id ?? null, activeGroups };
     } finally {
-      if (present?.kind === "clone") await snapshots.store.remove(present.id).catch(ignoreDiskError);
+      if (present?.kind === "clone") await snapshotStore.remove(present.id).catch(ignoreDiskError);
     }
   }
 
   /** Returns the existing snapshot that has the records, or undefined for the topic itself. */
   async #snapshotFor(params: CloneOrder): Promise<Snapshot | undefined> {
-    if (params.snapshot !== null) return await this.snapshots.find(params.snapshot);
-    return params.timeMs < 0 ? undefined : await this.#history.firstAfter(params);
+    const { snapshots, history } = this.options;
+    if (params.snapshot !== null) return await snapshots.find(params.snapshot);
+    return params.timeMs < 0 ? undefined : await history.firstAfter(params);
   }
 
   async #cloneFrom(
@@ -202,12 +217,11 @@ export class TopicRecovery {
     params: CloneOrder,
     progress?: Progress,
   ): Promise<Omit<CloneReport, "snapshot" | "activeGroups">> {
-    const { disk } = this.context;
-    const { store } = this.snapshots;
+    const { disk, snapshotStore, history } = this.options;
     const isToTime = params.timeMs >= 0;
-    const past = await this.#history.read(source, params, progress);
-    const olderRecordsIn = isToTime ? await this.#history.checkDeletions(past, params) : null;
-    const present = replaced ? await store.partitionsOf(replaced.snapshot) : [];
+    const past = await history.read(source, params, progress);
+    const olderRecordsIn = isToTime ? await history.checkDeletions(past, params) : null;
+    const present = replaced ? await snapshotStore.partitionsOf(replaced.snapshot) : [];
     // A restore takes back records, not settings or added partitions.
     const partitions = [...past.partitions, ...present.slice(past.partitions.length)];
     const definition = replaced ? definitionOf(replaced.topic) : past.definition;
@@ -215,7 +229,7 @@ export class TopicRecovery {
     // Groups need not read again what they have read since an earlier snapshot.
     const keepsProgress = isToTime && replaced?.topic.topicId === past.definition.topicId;
     const coordinators = keepsProgress
-      ? await readCoordinators(disk, store.folderOf(replaced.snapshot.id), past.definition)
+      ? await readCoordinators(disk, snapshotStore.folderOf(replaced.snapshot.id), past.definition)
       : undefined;
     const isCopied = ({ groupId }: { groupId: string }) =>
       params.topic === params.newName || params.groups.includes(groupId);
@@ -240,7 +254,7 @@ export class TopicRecovery {
         };
         return writeLog(disk, target, image, { place: linkingFrom(disk, partitions[index].prefix), detachment });
       },
-      isIntact: () => store.has(source.id),
+      isIntact: () => snapshotStore.has(source.id),
     };
     const installed = params.validateOnly ? null : await this.install(installation);
     return {
@@ -261,12 +275,12 @@ export class TopicRecovery {
 
   /** Makes a topic appear. Its offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
   async install(installation: Installation): Promise<InstalledTopic> {
-    const { context } = this;
+    const { disk, clock, dataFolder, cluster, topics, coordinatorCalls } = this.options;
     const { name, offsets, replaces, progress, folders, write, isIntact } = installation;
     const { partitionCount, replicationFactor } = installation.topic;
     const settings = this.#settingsOf(installation);
-    const epochAbove = await topicEpochs(context);
-    const nowMs = context.clock.wallMs();
+    const epochAbove = await topicEpochs({ disk, clock, dataFolder });
+    const nowMs = clock.wallMs();
     const shareGroups = new Set<string>();
     const content = {
       folders,
@@ -274,33 +288,33 @@ export class TopicRecovery {
       overrides: () => settings.overrides,
       async write(index: number, directory: string) {
         progress?.(`writing partition ${index + 1} of ${partitionCount}`);
-        const replacedEpoch = context.cluster.leadershipOf(name, index)?.leaderEpoch ?? 0;
+        const replacedEpoch = cluster.leadershipOf(name, index)?.leaderEpoch ?? 0;
         const epochAfter = (epoch: number) => epochAbove(Math.max(epoch, replacedEpoch));
         for (const groupId of await write(index, directory, { epochAfter, nowMs })) shareGroups.add(groupId);
         await settings.protect(directory);
       },
       async beforeCommit(topicId: string) {
         if (await isIntact?.() === false) throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, "the source was removed");
-        if (replaces) refuseIfActive(await activeGroupsOf(context, replaces));
-        else await restoreOffsets(context, { name, topicId }, offsets, shareGroups);
-        await abortTransactionsIn(context, name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
+        if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
+        else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
+        await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
       },
     };
     const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, content });
-    const created = await context.topics.create(name, plan, INSTALL_MS);
+    const created = await topics.create(name, plan, INSTALL_MS);
     if (isRefusal(created)) throw new KafkaError(created.errorCode, created.message);
     if (replaces) {
       // Until now, the offsets under this name were those of the replaced topic.
-      await restoreOffsets(context, created, offsets, shareGroups);
+      await coordinatorCalls.restoreOffsets(created, offsets, shareGroups);
       // This ends the pause, which a coordinator that has moved meanwhile has not kept.
-      await abortTransactionsIn(context, name, { sparedTopicId: created.topicId });
+      await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
     }
     return { ...created, retention: settings.retention };
   }
 
   /** Checks the settings of a topic that is to come back. */
   #settingsOf({ topic, configs }: Pick<Installation, "topic" | "configs">): RestoredSettings {
-    const { disk, clock, config, resources } = this.context;
+    const { disk, clock, config, resources } = this.options;
     const remote = resources?.shared.remote;
     const given = parseGiven(configs);
     return new RestoredSettings({ disk, clock, remote, brokers: [config], former: topic.config, given });
@@ -308,7 +322,7 @@ export class TopicRecovery {
 
   /** Checks that a topic of this name can be made. */
   #plan(name: string, replaces: Topic | undefined) {
-    const { topics, cluster, config } = this.context;
+    const { topics, cluster, config } = this.options;
     if (replaces && !config.get("delete.topic.enable")) {
       throw new KafkaError(ErrorCode.TOPIC_DELETION_DISABLED, "delete.topic.enable is false");
     }

@@ -15,7 +15,7 @@ import {
 } from "../../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { Access } from "../../../security/authorization/authorizer.ts";
-import { refusalOfFailure } from "../../backup/snapshots/snapshot_context.ts";
+import { refusalOfFailure } from "../../backup/snapshots/failures.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";

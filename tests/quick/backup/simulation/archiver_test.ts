@@ -8,6 +8,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { Backups } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
 import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import { ownedJournals } from "../../../../lib/broker/backup/snapshots/members.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
@@ -35,7 +36,7 @@ async function archivedWorld() {
 Deno.test("An increment keeps journal entries that fill several batches", async () => {
   const { world, disk, backup } = await archivedWorld();
   const path = "__cluster/transactions/0";
-  const journal = new Map(ownedJournals(world.context)).get(path)!;
+  const journal = new Map(ownedJournals(world.options.coordinators)).get(path)!;
   const entry = (key: number) => ({ key: Uint8Array.of(key), value: new Uint8Array(200_000) });
   await journal.append([1, 2, 3, 4].map(entry));
   await journal.append([entry(5)]);
@@ -87,9 +88,9 @@ Deno.test("A partition that is hung only at the moment of the cut keeps its reco
 });
 
 Deno.test("Increments go on at once after a change of controller that has failed the first load", async () => {
-  const { world, world: { context, broker: { clusterId, snapshots, recovery, links } }, disk } = await archivedWorld();
-  const cluster = Object.defineProperty(context.cluster, "controllerId", { value: 0, writable: true });
-  const backups = new Backups({ ...context, clusterId, snapshots, recovery, incrementLinks: links });
+  const { world, world: { options }, disk } = await archivedWorld();
+  const cluster = Object.defineProperty(options.cluster, "controllerId", { value: 0, writable: true });
+  const backups = new Backups(options);
   for (const controllerId of [1, 0]) {
     Object.assign(cluster, { controllerId: 0 });
     backups.tick();
@@ -103,7 +104,7 @@ Deno.test("Increments go on at once after a change of controller that has failed
 
 Deno.test("An increment has the time at which the other brokers have cut, also if the controller is paused", async () => {
   const { world, clock, disk, backup } = await archivedWorld();
-  Object.assign(world.context.cluster, { nodeIds: () => [0, 1], isListed: () => true });
+  Object.assign(world.options.cluster, { nodeIds: () => [0, 1], isListed: () => true });
   const call = () => Promise.resolve({ ...EMPTY_INCREMENT_REPLY, monotonicMs: clock.monotonicMs() });
   Object.assign(world.broker.links, { call });
   await world.append();
@@ -116,12 +117,13 @@ Deno.test("An increment has the time at which the other brokers have cut, also i
 });
 
 Deno.test("While backup.url is being changed, no increment names a part in another store", async () => {
-  const { world, world: { context, keeper }, disk } = await archivedWorld();
+  const { world, world: { options, keeper }, disk } = await archivedWorld();
   await disk.makeFolder(`other/${keeper.state!.name}`);
-  const member = new IncrementMember({ ...context, config: BrokerConfig.of({ "backup.url": "file:///other" }) });
-  const archiver = new Archiver(context, {
+  const member = new IncrementMember({ ...options, config: BrokerConfig.of({ "backup.url": "file:///other" }) });
+  const archiver = new Archiver({
+    ...options,
     member,
-    links: context.links,
+    metadata: new MetadataChanges(options),
     isKeeper: () => true,
     state: () => keeper.state!,
   });
@@ -135,10 +137,10 @@ Deno.test("While backup.url is being changed, no increment names a part in anoth
 });
 
 Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
-  const { world: { context, context: { changes: { cutGate } } }, clock, disk } = await archivedWorld();
+  const { world: { options, options: { changes: { cutGate } } }, clock, disk } = await archivedWorld();
   const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
   let opening!: Promise<Journal>;
-  const shards = new OwnedShards({ ...context, cutGate, folderOf: () => "shard" }, {
+  const shards = new OwnedShards({ ...options, cutGate, folderOf: () => "shard" }, {
     absent,
     shardOf: () => 0,
     create(options) {

@@ -14,8 +14,10 @@ import type { StandbyVolume } from "../../../../lib/backup/standby/standby_state
 import { type Stores, StoreWork } from "../../../../lib/backup/store_work.ts";
 import { CutGate } from "../../../../lib/base/async/cut_gate.ts";
 import type { Clock, Random } from "../../../../lib/base/clock.ts";
+import type { BackupsOptions } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
-import { type IncrementContext, IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { PartitionChanges } from "../../../../lib/broker/partitions/partition_changes.ts";
@@ -49,12 +51,13 @@ export class BackupWorld {
     private readonly topicStore: FolderTopicStore,
     readonly stores: Stores,
     readonly resources: FolderResources,
-    readonly context: IncrementContext,
+    /** All that the components of increments take. */
+    readonly options: BackupsOptions,
   ) {
-    const member = new IncrementMember(context);
-    this.archiver = new Archiver(context, {
-      member,
-      links: broker.links,
+    this.archiver = new Archiver({
+      ...options,
+      member: new IncrementMember(options),
+      metadata: new MetadataChanges(options),
       isKeeper: () => true,
       state: () => this.keeper.state!,
     });
@@ -71,7 +74,7 @@ export class BackupWorld {
     await disk.makeFolder("store");
     const changes = new PartitionChanges<Partition>(clock, new CutGate(clock));
     const backup = { changes, suspects: new Set<Partition>(), offsetsOf: () => Promise.resolve(undefined) };
-    const { broker, topicStore, snapshotContext } = await SimulatedBroker.open({
+    const { broker, topicStore, coordinators } = await SimulatedBroker.open({
       disk,
       clock,
       random,
@@ -81,7 +84,9 @@ export class BackupWorld {
       backup,
     });
     await getOrCreateTopic(broker, "t");
-    return new BackupWorld(broker, topicStore, stores, resources, { ...snapshotContext, stores, changes });
+    const clusterFiles = { ...broker, dataFolder: "data" };
+    const options = { ...clusterFiles, clusterFiles, topicStore, coordinators, stores, changes };
+    return new BackupWorld(broker, topicStore, stores, resources, options);
   }
 
   /** Returns a keeper that reaches the volume and the store through `disk`. */

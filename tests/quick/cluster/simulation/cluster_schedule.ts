@@ -70,7 +70,9 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
         break;
       case 3:
         if (process && running().length > 1) {
-          for (const topic of TOPICS) if (process.node?.partitions.get(topic, 0)) world.produce(process, topic, 0);
+          for (const topic of TOPICS) {
+            if (process.node?.storage.partitions.get(topic, 0)) world.produce(process, topic, 0);
+          }
           await world.pause(process, random.below(60));
           paused.push({ nodeId: process.nodeId, resume: () => process.gate.resume() });
         }
@@ -93,7 +95,7 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
         break;
       case 8:
       case 9:
-        if (process && process.node?.topics.get(topic) === undefined) {
+        if (process && process.node?.metadata.topics.get(topic) === undefined) {
           world.createTopic(process, topic, PARTITIONS, 1 + random.below(3));
         }
         break;

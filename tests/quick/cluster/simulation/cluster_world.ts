@@ -262,14 +262,16 @@ export class ClusterWorld {
 
   /** The brokers that believe to lead a partition; one that is paused finds what it is sent when it goes on. */
   leaders(topic: string, partition: number): Process[] {
-    return [...this.processes.values()].filter(({ node }) => node?.partitions.get(topic, partition) !== undefined);
+    return [...this.processes.values()].filter(({ node }) =>
+      node?.storage.partitions.get(topic, partition) !== undefined
+    );
   }
 
   /** Whether the broker of that node id leads everything that there is, and serves groups and transactions. */
   leadsAll(nodeId: number): boolean {
     const process = this.processes.get(nodeId);
     if (process?.node == null || !process.leads) return false;
-    const { topics, partitions, groups, transactions } = process.node;
+    const { metadata: { topics }, storage: { partitions }, coordinators: { groups, transactions } } = process.node;
     if (groups.availability !== ErrorCode.NONE || transactions.availability !== ErrorCode.NONE) return false;
     return [...topics.all()].every(({ name, partitionCount }) =>
       Array.from({ length: partitionCount }, (_, index) => partitions.get(name, index)).every((one) =>
@@ -283,7 +285,7 @@ export class ClusterWorld {
     if (node === null) return;
     this.note(`create ${name} at ${nodeId}`);
     this.#inBackground(async () => {
-      const created = await node.topics.create(name, () => ({
+      const created = await node.metadata.topics.create(name, () => ({
         name,
         partitionCount,
         replicationFactor,
@@ -296,11 +298,11 @@ export class ClusterWorld {
 
   deleteTopic(process: Process, name: string): void {
     const { node, nodeId } = process;
-    const topic = node?.topics.get(name);
+    const topic = node?.metadata.topics.get(name);
     if (!node || topic === undefined) return;
     this.note(`delete ${name} at ${nodeId}`);
     this.#inBackground(async () => {
-      await node.topics.delete(topic);
+      await node.metadata.topics.delete(topic);
       this.note(`deleted ${name}`);
     });
   }
@@ -311,7 +313,7 @@ export class ClusterWorld {
     this.#withLog(process, topicName, index, async (log, node, history) => {
       const record = this.#nextRecord++;
       const batch = buildBatch({ timestamp: this.clock.wallMs(), records: [{ value: String(record).padEnd(bytes) }] });
-      if (node.partitions.get(topicName, index)?.space?.admit(batch.length)) return;
+      if (node.storage.partitions.get(topicName, index)?.space?.admit(batch.length)) return;
       const outcome = log.append(batch, this.clock.wallMs());
       if (outcome.kind !== "appended") return;
       const code = await log.durable(outcome.ticket);
@@ -334,7 +336,7 @@ export class ClusterWorld {
   /** How many records of a partition of the present topic of that name were acknowledged. */
   acknowledgedIn(topicName: string, index: number): number {
     for (const { node } of this.processes.values()) {
-      const topicId = node?.topics.get(topicName)?.topicId;
+      const topicId = node?.metadata.topics.get(topicName)?.topicId;
       if (topicId !== undefined) return this.#historyOf(topicId, index).acknowledged.size;
     }
     return 0;
@@ -370,11 +372,11 @@ export class ClusterWorld {
   ): void {
     const { gate, node } = process;
     process.requests++;
-    const topicId = node?.topics.get(topicName)?.topicId;
+    const topicId = node?.metadata.topics.get(topicName)?.topicId;
     if (node === null || topicId === undefined) return;
     this.#inBackground(async () => {
       await gate.pass();
-      const log = await node.partitions.get(topicName, index)?.log();
+      const log = await node.storage.partitions.get(topicName, index)?.log();
       await gate.pass();
       if (log !== undefined && typeof log !== "number") await serve(log, node, this.#historyOf(topicId, index));
     });
@@ -420,7 +422,7 @@ export class ClusterWorld {
       for (const path of gate.openPaths().filter(isSegment)) {
         const [, , topic, index] = path.split("/");
         const isCoordinators = topic.startsWith("__");
-        if (!isCoordinators && node.partitions.get(topic, Number(index)) === undefined) {
+        if (!isCoordinators && node.storage.partitions.get(topic, Number(index)) === undefined) {
           throw new Violation(`${nodeId} has ${path} open and does not lead it`);
         }
       }
@@ -432,9 +434,9 @@ export class ClusterWorld {
    * of them.
    */
   async verify(node: ClusterNode): Promise<void> {
-    for (const topic of node.topics.all()) {
+    for (const topic of node.metadata.topics.all()) {
       for (let index = 0; index < topic.partitionCount; index++) {
-        const log = await node.partitions.get(topic.name, index)?.log();
+        const log = await node.storage.partitions.get(topic.name, index)?.log();
         if (log === undefined || typeof log === "number") {
           throw new Violation(`${topic.name}/${index} is not led in the end: ${log}`);
         }
@@ -529,7 +531,7 @@ export class ClusterWorld {
 
 /** Commits offset 1 of partition 0 for a group without members. */
 export function commitOffset(
-  groups: ClusterNode["groups"],
+  groups: ClusterNode["coordinators"]["groups"],
   groupId: string,
   { name, topicId }: { name: string; topicId?: string },
 ) {
@@ -548,7 +550,10 @@ function isSegment(path: string): boolean {
   return path.endsWith(".log");
 }
 
-type Readable = Exclude<Awaited<ReturnType<NonNullable<ReturnType<ClusterNode["partitions"]["get"]>>["log"]>>, number>;
+type Readable = Exclude<
+  Awaited<ReturnType<NonNullable<ReturnType<ClusterNode["storage"]["partitions"]["get"]>>["log"]>>,
+  number
+>;
 
 async function readAll(log: Readable, fromOffset: number): Promise<Map<number, number>> {
   const found = new Map<number, number>();

@@ -20,7 +20,7 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
   };
   for (let epoch = 0; epoch < MOVES; epoch++) {
     const [leader] = world.leaders("orders", 0);
-    const log = await leader.node!.partitions.get("orders", 0)!.log();
+    const log = await leader.node!.storage.partitions.get("orders", 0)!.log();
     assert.ok(typeof log === "object" && log.leaderEpoch === epoch);
     // A record arrives after the last checkpoint.
     const prepare = log.prepareHandover.bind(log);
@@ -43,7 +43,7 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
 Deno.test("A released epoch is not led again after a failed deletion of its topic", async () => {
   const world = await worldOf([0]);
   const process = world.processes.get(0)!;
-  const { leadership, membership, partitions, topics, assignment } = process.node!;
+  const { leadership, membership, assignment, storage: { partitions }, metadata: { topics } } = process.node!;
   const outdated = assignment.latest!;
   // No later assignment reaches this broker.
   const apply = leadership.apply.bind(leadership);

@@ -36,7 +36,7 @@ class World extends ClusterWorld implements Disposable {
   }
 
   topicIds(): (string | undefined)[] {
-    return [...new Set(this.processes.values().map(({ node }) => node!.topics.get("orders")?.topicId))];
+    return [...new Set(this.processes.values().map(({ node }) => node!.metadata.topics.get("orders")?.topicId))];
   }
 
   [Symbol.dispose](): void {
@@ -60,7 +60,7 @@ Deno.test("Brokers agree on a topic that is deleted and created again through ea
 for (const [who, nodeId] of [["The controller", 0], ["A broker", 2]] as const) {
   Deno.test(`${who} corrects a topic of which the volume gave an outdated answer`, async () => {
     using world = await World.of(3);
-    const { store } = world.at(nodeId).node!;
+    const { topicStore: store } = world.at(nodeId).node!.metadata;
     const peekTopic = store.peekTopic;
     const outdated = await store.peekTopic("orders", "current");
     store.peekTopic = () => Promise.resolve(outdated);
@@ -103,7 +103,11 @@ for (const [who, nodeId] of [["the controller", 0], ["a leader", 1]] as const) {
       await world.pass(SESSION_MS / 2 + 2000);
       assert.equal(await world.write(), 3);
       assert.deepEqual(world.at(2).node!.cluster.nodeIds(), [1 - nodeId, 2]);
-      assert.equal([...world.processes.get(nodeId)?.node?.partitions.all() ?? []].length, 0, "the loser has noticed");
+      assert.equal(
+        [...world.processes.get(nodeId)?.node?.storage.partitions.all() ?? []].length,
+        0,
+        "the loser has noticed",
+      );
     });
   }
 }

@@ -23,7 +23,7 @@ async function play(world: ClusterWorld): Promise<number> {
   /** Whether the deletion was answered, by topic id. */
   const deletions = new Map<string, boolean>();
 
-  const change = async ({ topics }: ClusterNode, name: string) => {
+  const change = async ({ metadata: { topics } }: ClusterNode, name: string) => {
     const topic = topics.get(name);
     const leaders = new Map();
     let outcome: Topic | Refusal;
@@ -86,7 +86,7 @@ async function play(world: ClusterWorld): Promise<number> {
   }
   const picture = (topics: Topics) => Array.from(topics.all(), (topic) => `${topic.topicId} ${stateOf(topic)}`).sort();
   for (const { node, nodeId } of world.processes.values()) {
-    assert.deepEqual(picture(node!.topics), picture(stored), `broker ${nodeId} is out of date`);
+    assert.deepEqual(picture(node!.metadata.topics), picture(stored), `broker ${nodeId} is out of date`);
   }
   for (const { name, partitionCount } of stored.all()) {
     for (let index = 0; index < partitionCount; index++) {
@@ -117,7 +117,10 @@ Deno.test("A change that its broker did not live to report reaches the others", 
   await topics.configure(topics.get("t")!, () => new Map([["flush.ms", 7]]));
   world.kill(world.processes.get(2)!);
   await world.pass(5 * SESSION_MS);
-  assert.deepEqual(Array.from(world.processes.values(), ({ node }) => counterOf(node!.topics.get("t")!)), [7, 7]);
+  assert.deepEqual(Array.from(world.processes.values(), ({ node }) => counterOf(node!.metadata.topics.get("t")!)), [
+    7,
+    7,
+  ]);
 });
 
 /** Three brokers, a topic `t`, and an offset in it of the group `g`. */
@@ -129,9 +132,9 @@ async function withOffset() {
   world.createTopic(world.processes.get(0)!, "t", 3);
   await world.pass(3 * SESSION_MS);
   const nodes = NODES.map((nodeId) => world.processes.get(nodeId)!.node!);
-  const coordinator = nodes.find(({ groups }) => groups.of("g").availability === ErrorCode.NONE)!;
-  const topic = coordinator.topics.get("t")!;
-  assert.deepEqual(await commitOffset(coordinator.groups, "g", topic), [ErrorCode.NONE]);
+  const coordinator = nodes.find(({ coordinators }) => coordinators.groups.of("g").availability === ErrorCode.NONE)!;
+  const topic = coordinator.metadata.topics.get("t")!;
+  assert.deepEqual(await commitOffset(coordinator.coordinators.groups, "g", topic), [ErrorCode.NONE]);
   return { world, nodes, coordinator, topic };
 }
 
@@ -140,31 +143,35 @@ Deno.test("A deletion is confirmed, and its name used again, only when no broker
   const slow = nodes.find(({ assignment, membership }) => assignment.controllerId !== membership.nodeId)!;
   const [first, second] = nodes.filter((node) => node !== slow);
   const caughtUp = Promise.withResolvers<void>();
-  const reloadEach = slow.topics.reloadEach.bind(slow.topics);
-  slow.topics.reloadEach = (names) => caughtUp.promise.then(() => reloadEach(names));
-  const deleting = first.topics.delete(topic, 3000);
+  const reloadEach = slow.metadata.topics.reloadEach.bind(slow.metadata.topics);
+  slow.metadata.topics.reloadEach = (names) => caughtUp.promise.then(() => reloadEach(names));
+  const deleting = first.metadata.topics.delete(topic, 3000);
   await world.pass(4000);
   assert.equal((await deleting)?.errorCode, ErrorCode.REQUEST_TIMED_OUT);
   world.createTopic(world.processes.get(second.membership.nodeId)!, "t", 1);
   await world.pass(3000);
-  assert.deepEqual([slow.topics.get("t")?.topicId, second.topics.get("t")], [topic.topicId, undefined]);
+  assert.deepEqual([slow.metadata.topics.get("t")?.topicId, second.metadata.topics.get("t")], [
+    topic.topicId,
+    undefined,
+  ]);
   caughtUp.resolve();
   await world.pass(2000);
-  assert.deepEqual(nodes.map(({ topics }) => topics.get("t")?.partitionCount), [1, 1, 1]);
+  assert.deepEqual(nodes.map(({ metadata }) => metadata.topics.get("t")?.partitionCount), [1, 1, 1]);
 });
 
 Deno.test("The offsets of a topic that was deleted while their group had no coordinator are dropped", async () => {
   const { world, nodes, coordinator, topic } = await withOffset();
   const others = nodes.filter((node) => node !== coordinator);
   world.kill(world.processes.get(coordinator.membership.nodeId)!);
-  const deleting = others[0].topics.delete(topic);
+  const deleting = others[0].metadata.topics.delete(topic);
   await world.pass(5 * SESSION_MS);
   assert.equal(await deleting, null);
-  assert.deepEqual(others.flatMap(({ groups }) => groups.of("g").offsetCount("g") ?? []), [0]);
+  assert.deepEqual(others.flatMap(({ coordinators }) => coordinators.groups.of("g").offsetCount("g") ?? []), [0]);
 });
 
 Deno.test("A group that is deleted together with its topic is gone", async () => {
-  const { coordinator: { groups }, topic } = await withOffset();
+  const { coordinator, topic } = await withOffset();
+  const { groups } = coordinator.coordinators;
   await Promise.all([groups.of("g").deleteGroup("g"), groups.of("g").topicDeleted("t", topic.topicId)]);
   assert.deepEqual(groups.list(), []);
 });

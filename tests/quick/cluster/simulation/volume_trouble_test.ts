@@ -148,9 +148,9 @@ simulation("A hung data folder holds up no other", { otherFolders: ["/other"] },
 });
 
 simulation("An assignment that could not be applied is applied later", {}, async (world) => {
-  const { topics } = world.processes.get(world.nodeIds.at(-1)!)!.node!;
+  const { topics } = world.processes.get(world.nodeIds.at(-1)!)!.node!.metadata;
   const reloadEach = topics.reloadEach.bind(topics);
-  const exists = () => world.processes.get(0)!.node!.topics.get("new") !== undefined;
+  const exists = () => world.processes.get(0)!.node!.metadata.topics.get("new") !== undefined;
   topics.reloadEach = (names) => exists() ? Promise.reject(new DiskError("io", "read", "new")) : reloadEach(names);
   world.clock.schedule(1000, () => topics.reloadEach = reloadEach);
   await world.create("new", 6);
@@ -224,7 +224,7 @@ simulation("Emptied control files come back, and no epoch falls", {}, async (wor
 
 simulation("A topic whose deletion hangs and then fails never leaves the assignment", {}, async (world) => {
   await world.create("kept", 2);
-  const { topics, assignment } = world.processes.get(0)!.node!;
+  const { assignment, metadata: { topics } } = world.processes.get(0)!.node!;
   world.trouble.hangs = /\/\.deleted$/;
   const deleting = topics.delete(topics.get("kept")!);
   for (let second = 0; second < 6; second++) {
@@ -241,7 +241,7 @@ simulation("A topic whose deletion hangs and then fails never leaves the assignm
 
 simulation("A topic folder that can be read but not changed does not stop the controller", {}, async (world) => {
   await world.create("sick", 1);
-  const { topics, membership } = world.processes.get(0)!.node!;
+  const { membership, metadata: { topics } } = world.processes.get(0)!.node!;
   await Promise.all([topics.reload("sick"), world.pass(500)]);
   world.trouble.hangs = /\/sick\/\.probe/;
   void membership.topicChanged("sick");
@@ -257,13 +257,13 @@ simulation("A data folder that takes no new partitions holds up only the topic t
   world.createTopic(world.processes.get(0)!, "first", 2);
   await world.pass(2 * SESSION_MS);
   for (let count = 0; count < 64; count++) world.createTopic(world.processes.get(0)!, `t${count}`, 2);
-  await world.until("the topics", () => world.processes.get(0)!.node!.topics.size === 65);
+  await world.until("the topics", () => world.processes.get(0)!.node!.metadata.topics.size === 65);
   world.trouble.end();
 });
 
 simulation("A topic that cannot be reread stays in doubt through all retries", {}, async (world) => {
   await world.create("sick", 1);
-  const { topics } = world.processes.get(0)!.node!;
+  const { topics } = world.processes.get(0)!.node!.metadata;
   const { reload } = topics;
   topics.reload = () => sleep(world.clock, 500).then(() => Promise.reject(new DiskError("hung", "read", "sick")));
   await Promise.all([topics.reloadEach(["sick"]), world.pass(600)]);
@@ -278,7 +278,7 @@ simulation("A topic that cannot be reread stays in doubt through all retries", {
 simulation("A drain moves hung partitions and shards, whose writes are then never acknowledged", {}, async (world) => {
   if (world.nodeIds.length === 1) return;
   await world.create("sick", 6);
-  const { assignment, membership, groups } = world.processes.get(0)!.node!;
+  const { assignment, membership, coordinators: { groups } } = world.processes.get(0)!.node!;
   const groupId = [..."abcdefghijkl"].find((id) => groups.of(id).availability === ErrorCode.NONE)!;
   world.trouble.hangs = /\/sick\/\d\/.*log|\/groups\//;
   for (let index = 0; index < 6; index++) world.produce(world.processes.get(0)!, "sick", index);

@@ -8,7 +8,7 @@ import type { Snapshot } from "../../../../lib/backup/snapshots/snapshot_store.t
 import { readCoordinators } from "../../../../lib/backup/snapshots/stored_coordinators.ts";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { isRefusal } from "../../../../lib/base/errors.ts";
-import { refusalOfFailure } from "../../../../lib/broker/backup/snapshots/snapshot_context.ts";
+import { refusalOfFailure } from "../../../../lib/broker/backup/snapshots/failures.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { TransactionCluster } from "../../../quick/coordinator/simulation/transactions/transaction_cluster.ts";

@@ -1,5 +1,6 @@
-/** Connects a broker's partitions to its session, its topics and its data folders. */
+/** Connects a broker's partitions to their memory and write-ahead logs, and to its session, its topics and its data folders. */
 
+import type { CutGate } from "../../base/async/cut_gate.ts";
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -10,46 +11,63 @@ import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
+import { bufferSizes } from "../../config/memory_plan.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
+import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { BatchThread } from "./batch_thread.ts";
 import { PartitionChanges } from "./partition_changes.ts";
-import type { PartitionMoves } from "./partition_moves.ts";
-import type { PartitionStates } from "./partition_states.ts";
+import { PartitionMoves } from "./partition_moves.ts";
+import { PartitionStates } from "./partition_states.ts";
 import { type Partition, Partitions } from "./partitions.ts";
 import { StallBackoff } from "./stall_backoff.ts";
-import type { WriteAheadLogs } from "./write_ahead_logs.ts";
+import { WriteAheadLogs } from "./write_ahead_logs.ts";
 
-export interface CreatePartitionsOptions {
+export interface CreateStorageOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
   readonly folders?: DataFolders;
   readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
-  readonly store: FolderTopicStore;
+  readonly topicStore: FolderTopicStore;
   readonly topics: Topics;
+  readonly cutGate: CutGate;
+  readonly batchThread: BatchThread;
+  readonly yielder: Yielder;
+  readonly remote?: RemoteReader;
+}
+
+/** The partitions that a broker leads, and what they share. */
+export interface PartitionStorage {
+  readonly partitions: Partitions;
   readonly resources: FolderResources;
   readonly wals: WriteAheadLogs;
   readonly states: PartitionStates;
   readonly moves: PartitionMoves;
-  /** Collects the partitions that wait to be healed. */
+  /** The partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
   readonly changes: PartitionChanges<Partition>;
 }
 
-/** Creates the set of led partitions, which is empty until the first assignment. @throws {DiskError} */
-export async function createPartitions(
-  { disk, clock, logger }: Platform,
-  options: CreatePartitionsOptions,
-): Promise<Partitions> {
-  const { config, dataFolder, folders, guardedDisk, membership, store, topics } = options;
-  const { resources, wals, states, moves, suspects, changes } = options;
+/** Creates storage that has no partitions until the first assignment. @throws {DiskError} */
+export async function createStorage(platform: Platform, options: CreateStorageOptions): Promise<PartitionStorage> {
+  const { disk, clock, logger } = platform;
+  const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
+  const { cutGate, batchThread, yielder, remote } = options;
+  // Each data folder has its own tails and write-ahead log.
+  const sizes = bufferSizes(config, folders?.paths.length);
+  const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
+  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, resources, maxFileBytes: sizes.walFileBytes });
+  const states = new PartitionStates(clock);
+  const moves = new PartitionMoves(clock);
+  const suspects = new Set<Partition>();
+  const changes = new PartitionChanges<Partition>(clock, cutGate);
   const stalls = new StallBackoff(clock, membership);
   if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
-  return new Partitions({
+  const partitions = new Partitions({
     backup: config.get("backup.url") === null
       ? undefined
       : { suspects, changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
@@ -63,11 +81,12 @@ export async function createPartitions(
     guardedDisk,
     logConfigOf: logConfigLookup(topics, config),
     firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
-    isPresent: (name, topicId) => store.isPresent({ name, topicId }),
+    isPresent: (name, topicId) => topicStore.isPresent({ name, topicId }),
     folders,
     mayLead: () => membership.confirm(),
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
+  return { partitions, resources, wals, states, moves, suspects, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */
@@ -79,7 +98,7 @@ export function logConfigLookup(topics: Topics, config: BrokerConfig): (topic: s
 }
 
 /** Returns storage resources that read records without stalling the event loop. */
-export function storageResources(
+function storageResources(
   clock: Clock,
   batchThread: BatchThread,
   yielder: Yielder,
