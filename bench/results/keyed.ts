@@ -2,7 +2,7 @@
 
 import { Lab } from "../../tests/labs/nfs/lab/lab.ts";
 import { LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
-import { startKafkaBeside } from "../cluster/nfs.ts";
+import { startKafkaBeside } from "../benchmarks/nfs.ts";
 import { bootstrapOf } from "../support/brokers.ts";
 import { kload, touchMemory } from "../support/tools.ts";
 import { DEFAULTS, KAAS, REPLICATED } from "./page.ts";

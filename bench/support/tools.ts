@@ -76,23 +76,6 @@ export async function touchMemory(folder: string, wantedBytes = TOUCHED_BYTES): 
   await Deno.remove(path);
 }
 
-/** Both brokers keep a topic's files in folders whose paths hold its name. */
-const DROP_PAGES = `
-import os, pathlib, sys
-for path in pathlib.Path(sys.argv[1]).rglob("*.log"):
-    if any(part == sys.argv[2] or part.startswith(sys.argv[2] + "-") for part in path.parts):
-        file = os.open(path, os.O_RDONLY)
-        os.fdatasync(file)
-        os.posix_fadvise(file, 0, 0, os.POSIX_FADV_DONTNEED)
-        os.close(file)
-        print(path)
-`;
-
-/** Drops a topic's segments from the page cache, and returns their paths. */
-export async function dropPages(dataFolder: string, topic: string): Promise<string[]> {
-  return (await output("python3", ["-c", DROP_PAGES, dataFolder, topic])).trim().split("\n");
-}
-
 /** Runs a scenario of the load generator, and returns its JSON line. @throws if a client saw an error */
 export async function kload(tools: Tools, brokers: string, scenario: string, timeoutSeconds = 170) {
   const args = [...scenario.split(" "), "--brokers", brokers, "--timeout", `${timeoutSeconds}s`, "--keep"];

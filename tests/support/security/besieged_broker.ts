@@ -164,7 +164,7 @@ export async function unfinishedRequests(broker: BesiegedBroker, meanwhile: () =
 }
 
 /** Returns a small batch that holds so many zeros. */
-export function bombOf(bytes: number): Uint8Array {
+function bombOf(bytes: number): Uint8Array {
   return buildBatch({
     timestamp: Date.now(),
     compression: Compression.gzip,
@@ -181,13 +181,6 @@ export async function hugeMessages(broker: BesiegedBroker, reads = 0): Promise<n
   await Promise.all(responses.map(({ body }) => body!.cancel()));
   for (let count = 0; count < reads; count++) await (await open()).body!.pipeTo(new WritableStream());
   return responses.map(({ status }) => status);
-}
-
-/** Renews a token on 1,000 connections at once. */
-export async function tokenRenewals(broker: BesiegedBroker): Promise<void> {
-  const renewers = Array.from({ length: 100 }, (_, at) => ({ principalType: "User", principalName: `${at}` }));
-  const [{ hmac }] = await broker.as("nobody", 1, (client) => client.call("CreateDelegationToken", { renewers }));
-  await broker.as("nobody", 1000, (client) => client.call("RenewDelegationToken", { hmac }));
 }
 
 /** Requests that leave state behind under a new name, by kind. Each resolves to its error code. */

@@ -68,7 +68,7 @@ Deno.test("Offsets that nobody uses are small, and leave room for a group with m
   assert.equal(world.memory.usedBytes, 0);
 });
 
-// A thousandth of what Kafka holds in a heap of 1 GB; see bench/idle_groups.ts.
+// A thousandth of what Kafka holds in a heap of 1 GB; see `deno task bench idle-groups`.
 for (const [groups, partitions, metadata] of [[836, 1, ""], [56, 100, ""], [45, 100, "x".repeat(20)]] as const) {
   Deno.test(`A thousandth of the default memory holds ${groups} groups of ${partitions} offsets`, async () => {
     const world = await GroupWorld.start();

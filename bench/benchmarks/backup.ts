@@ -1,36 +1,30 @@
 /**
  * Backup and restore with SeaweedFS on this machine, beside `rclone copy` of the same segments to the same server.
  *
- *     deno run -A bench/backup.ts [--gb N]... [--rounds N] [--without-rclone]
- *
- * Each size needs its space once for the broker, and once more for each copy in each round.
+ * The topic needs its space once for the broker, and once more for each copy in each round.
  */
 
-import { parseArgs } from "node:util";
-import { buildBatch } from "../lib/protocol/records/record.ts";
-import { admin } from "../tests/support/backup/support.ts";
-import { WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
+import { Command } from "@commander-js/extra-typings";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { admin } from "../../tests/support/backup/support.ts";
+import { WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import {
   type BrokerOptions,
   type BrokerProcess,
   kaasCommand,
   startBroker,
   until,
-} from "../tests/support/processes/broker_process.ts";
-import { S3Server, s3Tool } from "../tests/support/processes/s3_server.ts";
-import { median, output } from "./support/tools.ts";
+} from "../../tests/support/processes/broker_process.ts";
+import { S3Server, s3Tool } from "../../tests/support/processes/s3_server.ts";
+import { numberFlag, roundsFlag } from "../support/flags.ts";
+import { median, output } from "../support/tools.ts";
 
-const { values } = parseArgs({
-  args: Deno.args,
-  options: {
-    gb: { type: "string", multiple: true, default: ["1"] },
-    rounds: { type: "string", default: "3" },
-    "without-rclone": { type: "boolean", default: false },
-  },
-});
-const executable = Deno.env.get("KAAS_BENCH_KAAS");
-if (executable) Deno.env.set("KAAS_TEST_COMMAND", `${executable} broker`);
+interface Flags {
+  readonly gigabytes: number;
+  readonly rounds: number;
+  readonly withoutRclone?: boolean;
+}
 
 async function seconds(work: () => Promise<unknown>): Promise<number> {
   await output("sync", []);
@@ -73,14 +67,15 @@ async function restore(url: string, dataFolder: string): Promise<number> {
   }).finally(() => broker?.stop());
 }
 
-async function measure(s3: S3Server, folder: string, gb: number): Promise<string> {
+async function measure(s3: S3Server, folder: string, flags: Flags): Promise<string> {
+  const gb = flags.gigabytes;
   const dataFolder = `${folder}/${gb}`;
   await withBroker({ dataFolder }, (broker) => fill(broker, gb));
   const rounds: number[][] = [];
-  for (let round = 0; round < Number(values.rounds); round++) {
+  for (let round = 0; round < flags.rounds; round++) {
     const url = `${s3.url}/${gb}-${round}`;
     const remote = `:s3,provider=SeaweedFS,env_auth,endpoint='${s3.endpoint}':backups/rclone-${gb}-${round}`;
-    const rclone = values["without-rclone"]
+    const rclone = flags.withoutRclone
       ? NaN
       : await seconds(() => output(s3Tool("rclone")!, ["-q", "copy", `${dataFolder}/t`, remote]));
     const settings = { "backup.url": url, "backup.interval.ms": "0" };
@@ -104,13 +99,22 @@ async function measure(s3: S3Server, folder: string, gb: number): Promise<string
   } |`;
 }
 
-await using cleanup = new AsyncDisposableStack();
-const folder = await Deno.makeTempDir({ dir: Deno.env.get("KAAS_BENCH_DIR"), prefix: "kaas-bench-" });
-cleanup.defer(() => Deno.remove(folder, { recursive: true }));
-const s3 = cleanup.use(await S3Server.start(folder));
-for (const [name, value] of Object.entries(s3.environment)) Deno.env.set(name, value);
-console.log(
-  "| GB | kaas MB/s | rclone MB/s | ratio | more memory MB | idle upload bytes | restore to first record s |",
-);
-console.log("|---|---|---|---|---|---|---|");
-for (const gb of values.gb) console.log(await measure(s3, folder, Number(gb)));
+export const backupBenchmark = new Command("backup")
+  .description("A backup to SeaweedFS beside rclone, its memory, and the time from a restore to the first record")
+  .addOption(numberFlag("--gigabytes <n>", "size of the topic", 1))
+  .addOption(roundsFlag())
+  .option("--without-rclone", "leave rclone out")
+  .action(async (flags) => {
+    const executable = Deno.env.get("KAAS_BENCH_KAAS");
+    if (executable) Deno.env.set("KAAS_TEST_COMMAND", `${executable} broker`);
+    await using cleanup = new AsyncDisposableStack();
+    const folder = await Deno.makeTempDir({ dir: Deno.env.get("KAAS_BENCH_DIR"), prefix: "kaas-bench-" });
+    cleanup.defer(() => Deno.remove(folder, { recursive: true }));
+    const s3 = cleanup.use(await S3Server.start(folder));
+    for (const [name, value] of Object.entries(s3.environment)) Deno.env.set(name, value);
+    console.log(
+      "| GB | kaas MB/s | rclone MB/s | ratio | more memory MB | idle upload bytes | restore to first record s |",
+    );
+    console.log("|---|---|---|---|---|---|---|");
+    console.log(await measure(s3, folder, flags));
+  });

@@ -2,9 +2,6 @@
  * What consumer groups cost, kaas and Apache Kafka in the same run on the same disk, an acknowledgement meaning "on the
  * disk" in both:
  *
- *     deno run -A bench/groups.ts [--seconds N] [--rounds N] [--only heartbeats|commits|rebalance] [--without-kafka]
- *       [--baseline EXECUTABLE]
- *
  * - heartbeats: 10,000 members, each every 3 seconds, and the CPU time of the broker's process;
  * - commits: offset commits per second of many groups, each with one commit under way;
  * - rebalance: 100 members of one group join again, the leader hands out 1,000 partitions, everybody gets its part; from
@@ -13,19 +10,20 @@
  * The members are connections that speak the protocol and do nothing else, so that the broker is what takes the time.
  */
 
-import { parseArgs } from "node:util";
-import { ErrorCode, errorName } from "../lib/base/errors.ts";
-import { createTopicsRequest, createTopicsResponse } from "../lib/protocol/messages/create_topics.ts";
-import { findCoordinatorRequest, findCoordinatorResponse } from "../lib/protocol/messages/find_coordinator.ts";
-import { heartbeatRequest, heartbeatResponse } from "../lib/protocol/messages/heartbeat.ts";
-import { joinGroupRequest, joinGroupResponse } from "../lib/protocol/messages/join_group.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../lib/protocol/messages/offset_commit.ts";
-import { syncGroupRequest, syncGroupResponse } from "../lib/protocol/messages/sync_group.ts";
-import type { ValueOf } from "../lib/protocol/schema.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { commitOf, joinOf } from "../tests/support/groups/group_requests.ts";
-import { Brokers, kaasCommand, type MeasuredBroker } from "./support/brokers.ts";
-import { findTools, median } from "./support/tools.ts";
+import { Command } from "@commander-js/extra-typings";
+import { ErrorCode, errorName } from "../../lib/base/errors.ts";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
+import { findCoordinatorRequest, findCoordinatorResponse } from "../../lib/protocol/messages/find_coordinator.ts";
+import { heartbeatRequest, heartbeatResponse } from "../../lib/protocol/messages/heartbeat.ts";
+import { joinGroupRequest, joinGroupResponse } from "../../lib/protocol/messages/join_group.ts";
+import { offsetCommitRequest, offsetCommitResponse } from "../../lib/protocol/messages/offset_commit.ts";
+import { syncGroupRequest, syncGroupResponse } from "../../lib/protocol/messages/sync_group.ts";
+import type { ValueOf } from "../../lib/protocol/schema.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { commitOf, joinOf } from "../../tests/support/groups/group_requests.ts";
+import { Brokers, kaasCommand, type MeasuredBroker } from "../support/brokers.ts";
+import { baselineFlag, numberFlag, onlyFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
+import { findTools, median } from "../support/tools.ts";
 
 const HEARTBEAT_EVERY_MS = 3_000;
 const SESSION_MS = 1_800_000;
@@ -49,55 +47,49 @@ type Measure = (broker: MeasuredBroker, options: Options) => Promise<Readonly<Re
 
 const measures: Readonly<Record<string, Measure>> = { heartbeats, commits, rebalance };
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({
-    args: Deno.args,
-    options: {
-      seconds: { type: "string", default: "15" },
-      rounds: { type: "string", default: "3" },
-      only: { type: "string" },
-      baseline: { type: "string" },
-      "without-kafka": { type: "boolean", default: false },
-    },
-  });
-  const options = { seconds: Number(values.seconds), rounds: Number(values.rounds) };
-  const names = Object.keys(measures).filter((name) => values.only === undefined || name === values.only);
-  const isAlone = values["without-kafka"];
-  const brokers = await Brokers.open(isAlone ? { kafka: "" } : await findTools());
-  try {
-    // Groups are made one after the other: a short first round saves time. And a thousand clients connect at once.
-    const settings = ["group.initial.rebalance.delay.ms=1000", "socket.listen.backlog.size=2000"];
-    const all = [
-      ...isAlone ? [] : [await brokers.kafka("kafka-fsync", "fsync", settings)],
-      ...values.baseline === undefined ? [] : [await brokers.kaas("baseline", [values.baseline, "broker"], settings)],
-      await brokers.kaas("kaas", kaasCommand(), settings),
-    ];
-    for (const broker of all) await prepare(broker);
-    console.log(`Medians of ${options.rounds} rounds after a warm-up round, brokers in turn.\n`);
-    console.log("| load | broker | figure | median | min | max |\n|---|---|---|---|---|---|");
-    for (const name of names) {
-      const figures = new Map<string, number[]>();
-      for (let round = 0; round <= options.rounds; round++) {
-        for (const broker of all) {
-          const measured = await measures[name](broker, options);
-          // Round 0 warms up.
-          if (round === 0) continue;
-          for (const [figure, value] of Object.entries(measured)) {
-            const key = `${name} | ${broker.name} | ${figure}`;
-            figures.set(key, [...figures.get(key) ?? [], value]);
+export const groupsBenchmark = new Command("groups")
+  .description("Heartbeats of 10,000 members, commits of 500 groups, and a rebalance, beside Kafka")
+  .addOption(numberFlag("--seconds <n>", "length of a round", 15))
+  .addOption(roundsFlag())
+  .addOption(onlyFlag(Object.keys(measures)))
+  .addOption(baselineFlag())
+  .addOption(withoutKafkaFlag())
+  .action(async (flags) => {
+    const brokers = await Brokers.open(flags.withoutKafka ? { kafka: "" } : await findTools());
+    try {
+      // Groups are made one after the other: a short first round saves time. And a thousand clients connect at once.
+      const settings = ["group.initial.rebalance.delay.ms=1000", "socket.listen.backlog.size=2000"];
+      const all = [
+        ...flags.withoutKafka ? [] : [await brokers.kafka("kafka-fsync", "fsync", settings)],
+        ...flags.baseline === undefined ? [] : [await brokers.kaas("baseline", [flags.baseline, "broker"], settings)],
+        await brokers.kaas("kaas", kaasCommand(), settings),
+      ];
+      for (const broker of all) await prepare(broker);
+      console.log(`Medians of ${flags.rounds} rounds after a warm-up round, brokers in turn.\n`);
+      console.log("| load | broker | figure | median | min | max |\n|---|---|---|---|---|---|");
+      for (const name of flags.only) {
+        const figures = new Map<string, number[]>();
+        for (let round = 0; round <= flags.rounds; round++) {
+          for (const broker of all) {
+            const measured = await measures[name](broker, flags);
+            // Round 0 warms up.
+            if (round === 0) continue;
+            for (const [figure, value] of Object.entries(measured)) {
+              const key = `${name} | ${broker.name} | ${figure}`;
+              figures.set(key, [...figures.get(key) ?? [], value]);
+            }
           }
         }
+        for (const [key, found] of figures) {
+          const cells = [median(found), Math.min(...found), Math.max(...found)].map((value) => rounded(value));
+          console.log(`| ${key} | ${cells.join(" | ")} |`);
+        }
       }
-      for (const [key, found] of figures) {
-        const cells = [median(found), Math.min(...found), Math.max(...found)].map((value) => rounded(value));
-        console.log(`| ${key} | ${cells.join(" | ")} |`);
-      }
+    } finally {
+      for (const { clients } of beating.values()) close(clients);
+      await brokers.stop();
     }
-  } finally {
-    for (const { clients } of beating.values()) close(clients);
-    await brokers.stop();
-  }
-}
+  });
 
 function rounded(value: number): string {
   return value >= 100 ? String(Math.round(value)) : value.toPrecision(3);
@@ -317,5 +309,3 @@ function cpuClock({ pid }: MeasuredBroker): () => number {
   const before = read();
   return () => read() - before;
 }
-
-await main();

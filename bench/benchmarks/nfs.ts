@@ -1,16 +1,11 @@
-/**
- * kaas on real NFS, in the lab of tests/labs/nfs/lab. Guests are slow: trust counts and ratios, not times.
- *
- *     deno task bench nfs [--only REGEX] [--mount OPTIONS] [--brokers N] [--partitions N] [--logs]
- *
- * `--only` selects rows by name. `--partitions` adds idle partitions. `--logs` prints the brokers' logs at the end.
- */
+/** kaas on real NFS, in the lab of tests/labs/nfs/lab. Guests are slow: trust counts and ratios, not times. */
 
-import { parseArgs } from "node:util";
+import { Command } from "@commander-js/extra-typings";
 import { type Guest, Lab, MOUNT, outputOf } from "../../tests/labs/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
 import type { KafkaMode } from "../support/brokers.ts";
+import { numberFlag, onlyFlag } from "../support/flags.ts";
 import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
 
 const IDLE_MS = 20_000;
@@ -126,35 +121,30 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
   },
 };
 
-/** Prints the table, row by row. */
-export async function measureNfs(args: string[]): Promise<void> {
-  const { values } = parseArgs({
-    args,
-    options: {
-      only: { type: "string", default: "" },
-      mount: { type: "string" },
-      brokers: { type: "string", default: "3" },
-      partitions: { type: "string", default: "3" },
-      logs: { type: "boolean", default: false },
-    },
-  });
-  await using lab = await Lab.up({ clients: Number(values.brokers), mount: values.mount, memory: "2G" });
-  const cluster = new LabCluster(lab);
-  try {
-    await cluster.start();
-    for (let left = Number(values.partitions); left > 0; left -= 200) {
-      await cluster.createTopic(`idle-${left}`, Math.min(left, 200));
-    }
-    console.log("| | Result |\n|---|---|");
-    for (const [name, measure] of Object.entries(rows)) {
-      if (!new RegExp(values.only).test(name)) continue;
+export const nfsBenchmark = new Command("nfs")
+  .description("In the NFS lab: operations, outages after a power cut, and latency beside Kafka. Needs root")
+  .addOption(onlyFlag(Object.keys(rows)))
+  .option("--mount <options>", "mount options")
+  .addOption(numberFlag("--brokers <n>", "brokers", 3))
+  .addOption(numberFlag("--partitions <n>", "idle partitions", 3))
+  .option("--logs", "print the brokers' logs at the end")
+  .action(async (flags) => {
+    await using lab = await Lab.up({ clients: flags.brokers, mount: flags.mount, memory: "2G" });
+    const cluster = new LabCluster(lab);
+    try {
       await cluster.start();
-      console.log(`| ${name} | ${await measure(cluster)} |`);
+      for (let left = flags.partitions; left > 0; left -= 200) {
+        await cluster.createTopic(`idle-${left}`, Math.min(left, 200));
+      }
+      console.log("| | Result |\n|---|---|");
+      for (const name of flags.only) {
+        await cluster.start();
+        console.log(`| ${name} | ${await rows[name](cluster)} |`);
+      }
+    } finally {
+      if (flags.logs) cluster.printLogs();
     }
-  } finally {
-    if (values.logs) cluster.printLogs();
-  }
-}
+  });
 
 /** Describes the longest waits for an acknowledgement, with a producer on each broker, when a machine fails. */
 async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "cut"): Promise<string> {

@@ -1,15 +1,13 @@
-/**
- * `deno run -A bench/cluster/volume_trouble.ts [--rounds N]`: how long reads and writes of a healthy partition wait while there is
- * trouble elsewhere on the volume. Needs a C compiler and the right to mount.
- */
+/** How long reads and writes of a healthy partition wait while there is trouble elsewhere on the volume. */
 
-import { parseArgs } from "node:util";
+import { Command } from "@commander-js/extra-typings";
 import { onWire, untilEachWritten, writeEach } from "../../tests/slow/cluster/trouble/support.ts";
 import { batchOf, type WireClient } from "../../tests/support/brokers/wire_broker.ts";
 import { type BrokerProcess, startBroker } from "../../tests/support/processes/broker_process.ts";
 import { succeeds } from "../../tests/support/processes/programs.ts";
 import { InjectedFaults } from "../../tests/support/volumes/injected_faults.ts";
 import { mountImage } from "../../tests/support/volumes/small_volume.ts";
+import { onlyFlag, roundsFlag } from "../support/flags.ts";
 import { median, pause } from "../support/tools.ts";
 
 /** Longer than the default session. */
@@ -117,11 +115,17 @@ async function measure({ sick, hasSecondFolder, begin }: Trouble): Promise<numbe
   }
 }
 
-const { values } = parseArgs({ args: Deno.args, options: { rounds: { type: "string", default: "3" } } });
-console.log("| Trouble | Recent records | Older records | Writes |\n|---|---|---|---|");
-for (const [name, trouble] of Object.entries(troubles)) {
-  const rounds: number[][] = [];
-  while (rounds.length < Number(values.rounds)) rounds.push(await measure(trouble));
-  const [recent, older, writes] = [0, 1, 2].map((at) => `${median(rounds.map((gaps) => gaps[at])).toFixed(0)} ms`);
-  console.log(`| ${name} | ${recent} | ${older} | ${trouble.refusesWrites ? "refused" : writes} |`);
-}
+export const volumeTroubleBenchmark = new Command("volume-trouble")
+  .description("Waits of a healthy partition during trouble on the volume. Needs cc and the right to mount")
+  .addOption(roundsFlag())
+  .addOption(onlyFlag(Object.keys(troubles)))
+  .action(async (flags) => {
+    console.log("| Trouble | Recent records | Older records | Writes |\n|---|---|---|---|");
+    for (const name of flags.only) {
+      const trouble = troubles[name];
+      const rounds: number[][] = [];
+      while (rounds.length < flags.rounds) rounds.push(await measure(trouble));
+      const [recent, older, writes] = [0, 1, 2].map((at) => `${median(rounds.map((gaps) => gaps[at])).toFixed(0)} ms`);
+      console.log(`| ${name} | ${recent} | ${older} | ${trouble.refusesWrites ? "refused" : writes} |`);
+    }
+  });

@@ -1,18 +1,17 @@
 /**
- * How many groups applications can leave behind, on kaas with its defaults and on Apache Kafka with a heap of 1 GB:
- *
- *     deno run -A bench/idle_groups.ts [--only REGEX] [--broker kaas|kafka]
+ * How many groups applications can leave behind, on kaas with its defaults and on Apache Kafka with a heap of 1 GB.
  *
  * Each load adds groups to a fresh broker until kaas refuses a group, or Kafka runs out of memory or only collects garbage.
  */
 
-import { parseArgs } from "node:util";
-import { sleep, systemClock } from "../lib/base/clock.ts";
-import { ErrorCode, errorName } from "../lib/base/errors.ts";
-import { WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { type Loose, LooseClient } from "../tests/support/clients/loose_client.ts";
-import { subscriptionTo } from "../tests/support/groups/group_world.ts";
-import { type BrokerProcess, startBroker, until } from "../tests/support/processes/broker_process.ts";
+import { Command, Option } from "@commander-js/extra-typings";
+import { sleep, systemClock } from "../../lib/base/clock.ts";
+import { ErrorCode, errorName } from "../../lib/base/errors.ts";
+import { WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { type Loose, LooseClient } from "../../tests/support/clients/loose_client.ts";
+import { subscriptionTo } from "../../tests/support/groups/group_world.ts";
+import { type BrokerProcess, startBroker, until } from "../../tests/support/processes/broker_process.ts";
+import { onlyFlag } from "../support/flags.ts";
 
 const TOPIC = "shop.orders.events.v1";
 const PARTITIONS = 100;
@@ -97,14 +96,19 @@ async function fill({ port }: BrokerProcess, load: Load): Promise<{ groups: numb
   return { ...outcome };
 }
 
-const { values } = parseArgs({ args: Deno.args, options: { only: { type: "string" }, broker: { type: "string" } } });
-console.log("| load | broker | groups | ended by |\n|---|---|---:|---|");
-for (const name of Object.keys(loads).filter((name) => name.match(values.only ?? ""))) {
-  for (const side of values.broker ? [values.broker] : ["kafka", "kaas"]) {
-    const settings = { "group.initial.rebalance.delay.ms": "0" };
-    const environment = { HEAP: "1g", JAVA_TOOL_OPTIONS: "-XX:+ExitOnOutOfMemoryError" };
-    const broker = await startBroker({ apacheKafka: side === "kafka", environment, settings });
-    const { groups, error } = await fill(broker, loads[name]).finally(broker.stop);
-    console.log(`| ${name} | ${side} | ${groups} | ${error} |`);
-  }
-}
+export const idleGroupsBenchmark = new Command("idle-groups")
+  .description("How many idle groups fit, beside Kafka with a heap of 1 GB. Takes about an hour")
+  .addOption(onlyFlag(Object.keys(loads)))
+  .addOption(new Option("--broker <name>", "measure only this broker").choices(["kafka", "kaas"]))
+  .action(async (flags) => {
+    console.log("| load | broker | groups | ended by |\n|---|---|---:|---|");
+    for (const name of flags.only) {
+      for (const side of flags.broker ? [flags.broker] : ["kafka", "kaas"]) {
+        const settings = { "group.initial.rebalance.delay.ms": "0" };
+        const environment = { HEAP: "1g", JAVA_TOOL_OPTIONS: "-XX:+ExitOnOutOfMemoryError" };
+        const broker = await startBroker({ apacheKafka: side === "kafka", environment, settings });
+        const { groups, error } = await fill(broker, loads[name]).finally(broker.stop);
+        console.log(`| ${name} | ${side} | ${groups} | ${error} |`);
+      }
+    }
+  });

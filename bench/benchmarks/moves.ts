@@ -1,14 +1,12 @@
 /**
- * `deno run -A bench/cluster/moves.ts [--moves N] [--only NAME] [--baseline FILE]`:
- * how long a partition cannot be written to while it moves between
- * brokers, as a producer sees it; how long a broker with many partitions takes to be relieved of them; what brokers with
- * many partitions cost while nothing happens. kaas alone: what moves in Apache Kafka is a copy.
+ * How long a partition cannot be written to while it moves, how long a drain takes, and what idle partitions cost. kaas is
+ * measured alone: what moves in Apache Kafka is a copy.
  *
  * The longest time between two acknowledgements around a move counts, with the record's own time in it. Each move adds
  * a segment. With a short log, the records are deleted after every five moves.
  */
 
-import { parseArgs } from "node:util";
+import { Command } from "@commander-js/extra-typings";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../lib/protocol/messages/delete_records.ts";
 import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
@@ -17,6 +15,7 @@ import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { bootstrapOf, Brokers, type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
+import { baselineFlag, numberFlag, onlyFlag } from "../support/flags.ts";
 import { moveTo } from "../support/move_to.ts";
 import { leadersOf, SteadyProducer } from "../support/steady_producer.ts";
 import { cpuSeconds, findTools, output, pause, type Tools } from "../support/tools.ts";
@@ -37,27 +36,28 @@ const measurements: Readonly<Record<string, { readonly brokers: number; readonly
   "3 × 3,000 partitions, idle": { brokers: 3, run: (members) => idle(members, 9000) },
 };
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({
-    args: Deno.args,
-    options: { moves: { type: "string", default: "100" }, only: { type: "string" }, baseline: { type: "string" } },
-  });
-  const tools = await findTools();
-  const commands = { kaas: kaasCommand(), ...values.baseline && { baseline: [values.baseline, "broker"] } };
-  console.log("| what | broker | figures |\n|---|---|---|");
-  for (const [name, { brokers: count, run }] of Object.entries(measurements)) {
-    if (values.only !== undefined && !name.includes(values.only)) continue;
-    for (const [broker, command] of Object.entries(commands)) {
-      const brokers = await Brokers.open(tools);
-      try {
-        const members = await brokers.kaasCluster(broker, count, [], command);
-        console.log(`| ${name} | ${broker} | ${await run(members, tools, Number(values.moves))} |`);
-      } finally {
-        await brokers.stop();
+export const movesBenchmark = new Command("moves")
+  .description("Write downtime during a move, time to drain a broker, cost of idle partitions")
+  .addOption(numberFlag("--moves <n>", "moves of a partition", 100))
+  .addOption(onlyFlag(Object.keys(measurements)))
+  .addOption(baselineFlag())
+  .action(async (flags) => {
+    const tools = await findTools();
+    const commands = { kaas: kaasCommand(), ...flags.baseline && { baseline: [flags.baseline, "broker"] } };
+    console.log("| what | broker | figures |\n|---|---|---|");
+    for (const name of flags.only) {
+      const { brokers: count, run } = measurements[name];
+      for (const [broker, command] of Object.entries(commands)) {
+        const brokers = await Brokers.open(tools);
+        try {
+          const members = await brokers.kaasCluster(broker, count, [], command);
+          console.log(`| ${name} | ${broker} | ${await run(members, tools, flags.moves)} |`);
+        } finally {
+          await brokers.stop();
+        }
       }
     }
-  }
-}
+  });
 
 function underLoad(topic: string): Measurement {
   return async (members, { kload }, moves) => {
@@ -160,5 +160,3 @@ async function touch({ port }: ClusterMember, name: string, led: readonly [parti
     }
   }
 }
-
-await main();

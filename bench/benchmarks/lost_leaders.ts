@@ -1,10 +1,9 @@
 /**
- * `deno run -A bench/cluster/lost_leaders.ts [--rounds N]`: how soon the partitions of a leader are served again that was killed, or of
- * which nobody hears any more (its machine is gone, say), and how long a takeover takes by the bytes that were written and never
- * closed in order.
+ * How soon the partitions of a leader are served again that was killed or has fallen silent, and how long a takeover takes
+ * by the bytes that were written since the last clean stop.
  */
 
-import { parseArgs } from "node:util";
+import { Command } from "@commander-js/extra-typings";
 import { systemClock } from "../../lib/base/clock.ts";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
@@ -12,39 +11,44 @@ import { PartitionLog } from "../../lib/storage/partition_log.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { Brokers, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
+import { numberFlag, roundsFlag } from "../support/flags.ts";
 import { SteadyProducer } from "../support/steady_producer.ts";
 import { median, pause } from "../support/tools.ts";
 
 const SESSION_MS = 3000;
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({ args: Deno.args, options: { rounds: { type: "string", default: "10" } } });
-  const rounds = Number(values.rounds);
-  const brokers = await Brokers.open({ kafka: "" });
-  try {
-    console.log(
-      `| ${rounds} times, sessions of ${SESSION_MS} ms | served again after ms, median | at most |\n|---|---|---|`,
-    );
-    const members = await brokers.kaasCluster("kaas", 3, [`broker.session.timeout.ms=${SESSION_MS}`]);
-    await createTopic(members[0], "lost", 1);
-    for (const [what, signal] of [["killed", "SIGKILL"], ["silent", "SIGSTOP"]] as const) {
-      const gaps: number[] = [];
-      for (let round = 0; round < rounds; round++) gaps.push(await loseLeader(members, signal));
-      console.log(`| ${what} | ${median(gaps).toFixed(0)} | ${Math.max(...gaps).toFixed(0)} |`);
-    }
-    console.log("\n| bytes never closed | takeover ms, median | read MB |\n|---|---|---|");
-    for (const megabytes of [1, 16, 64, 256, 1024]) {
-      const takeovers: Takeover[] = [];
-      for (let round = 0; round < 3; round++) {
-        takeovers.push(await takeOverCrashed(brokers.folder("crashed"), megabytes));
+export const lostLeadersBenchmark = new Command("lost-leaders")
+  .description("Failover time after a leader is killed or hangs; takeover time by log size")
+  .addOption(roundsFlag(10))
+  .addOption(numberFlag("--megabytes <n>", "size of the largest log", 1024))
+  .action(async ({ rounds, megabytes: maxMegabytes }) => {
+    const brokers = await Brokers.open({ kafka: "" });
+    try {
+      console.log(
+        `| ${rounds} times, sessions of ${SESSION_MS} ms | served again after ms, median | at most |\n|---|---|---|`,
+      );
+      const members = await brokers.kaasCluster("kaas", 3, [`broker.session.timeout.ms=${SESSION_MS}`]);
+      await createTopic(members[0], "lost", 1);
+      for (const [what, signal] of [["killed", "SIGKILL"], ["silent", "SIGSTOP"]] as const) {
+        const gaps: number[] = [];
+        for (let round = 0; round < rounds; round++) gaps.push(await loseLeader(members, signal));
+        console.log(`| ${what} | ${median(gaps).toFixed(0)} | ${Math.max(...gaps).toFixed(0)} |`);
       }
-      const [ms, readMb] = [({ ms }: Takeover) => ms, ({ readMb }: Takeover) => readMb].map((of) => takeovers.map(of));
-      console.log(`| ${megabytes} MB | ${median(ms).toFixed(0)} | ${median(readMb).toFixed(0)} |`);
+      console.log("\n| bytes never closed | takeover ms, median | read MB |\n|---|---|---|");
+      for (const megabytes of [1, 16, 64, 256, 1024].filter((size) => size <= maxMegabytes)) {
+        const takeovers: Takeover[] = [];
+        for (let round = 0; round < 3; round++) {
+          takeovers.push(await takeOverCrashed(brokers.folder("crashed"), megabytes));
+        }
+        const [ms, readMb] = [({ ms }: Takeover) => ms, ({ readMb }: Takeover) => readMb].map((of) =>
+          takeovers.map(of)
+        );
+        console.log(`| ${megabytes} MB | ${median(ms).toFixed(0)} | ${median(readMb).toFixed(0)} |`);
+      }
+    } finally {
+      await brokers.stop();
     }
-  } finally {
-    await brokers.stop();
-  }
-}
+  });
 
 /** Resolves to the longest time between two acknowledgements; the broker runs again then. */
 async function loseLeader(members: readonly ClusterMember[], signal: "SIGKILL" | "SIGSTOP"): Promise<number> {
@@ -89,5 +93,3 @@ async function takeOverCrashed(folder: string, megabytes: number): Promise<Takeo
   await Deno.remove(folder, { recursive: true });
   return { ms, readMb: log.report.scannedBytes / 1e6 };
 }
-
-await main();

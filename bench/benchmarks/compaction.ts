@@ -1,7 +1,5 @@
 /**
- * `deno run -A bench/compaction.ts [--records N] [--keys N] [--segment-mb N] [--rounds N] [--only speed|latency] [--synced]
- * [--without-kafka]`: how fast kaas and Apache Kafka compact the same records, and what that costs producers meanwhile, whose
- * acknowledgements are in the page cache, or synced.
+ * How fast kaas and Apache Kafka compact the same records, and what that costs producers meanwhile.
  *
  * Each topic is filled while it is not compacted yet; then its `cleanup.policy` changes, and the time runs until the
  * broker's own checkpoint says that every sealed segment is compacted. Both look every 100 ms for work.
@@ -9,19 +7,20 @@
  * What retention costs producers is measured with a topic of many small segments that must leave bit by bit.
  */
 
-import { parseArgs } from "node:util";
-import { createTopicsRequest, createTopicsResponse } from "../lib/protocol/messages/create_topics.ts";
+import { Command } from "@commander-js/extra-typings";
+import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
-} from "../lib/protocol/messages/incremental_alter_configs.ts";
-import { produceRequest, produceResponse } from "../lib/protocol/messages/produce.ts";
-import { Compression } from "../lib/protocol/records/batch.ts";
-import { buildBatch } from "../lib/protocol/records/record.ts";
-import { ZERO_UUID } from "../lib/protocol/schema.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { Brokers, type MeasuredBroker } from "./support/brokers.ts";
-import { cpuSeconds, findTools, median, output, pause, type Tools } from "./support/tools.ts";
+} from "../../lib/protocol/messages/incremental_alter_configs.ts";
+import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
+import { Compression } from "../../lib/protocol/records/batch.ts";
+import { buildBatch } from "../../lib/protocol/records/record.ts";
+import { ZERO_UUID } from "../../lib/protocol/schema.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { Brokers, type MeasuredBroker } from "../support/brokers.ts";
+import { numberFlag, onlyFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
+import { cpuSeconds, findTools, median, output, pause, type Tools } from "../support/tools.ts";
 
 const BATCH_RECORDS = 100;
 const VALUE_BYTES = 200;
@@ -49,40 +48,35 @@ interface Passed {
   readonly after: number;
 }
 
-async function main(): Promise<void> {
-  const { values } = parseArgs({
-    args: Deno.args,
-    options: {
-      records: { type: "string", default: "1000000" },
-      keys: { type: "string", default: "100000" },
-      "segment-mb": { type: "string", default: "4" },
-      rounds: { type: "string", default: "3" },
-      only: { type: "string" },
-      synced: { type: "boolean", default: false },
-      "without-kafka": { type: "boolean", default: false },
-    },
+export const compactionBenchmark = new Command("compaction")
+  .description("Throughput and CPU of compaction, and its effect on producers, beside Kafka")
+  .addOption(numberFlag("--records <n>", "records in a topic", 1_000_000))
+  .addOption(numberFlag("--keys <n>", "distinct keys", 100_000))
+  .addOption(numberFlag("--segment-mb <n>", "size of a segment in MiB", 4))
+  .addOption(roundsFlag())
+  .addOption(onlyFlag(["speed", "latency"]))
+  .option("--synced", "acknowledge after a sync, not from the page cache")
+  .addOption(withoutKafkaFlag())
+  .action(async (flags) => {
+    const { records, keys, rounds } = flags;
+    const segmentBytes = flags.segmentMb * 2 ** 20;
+    const tools = await findTools();
+    const brokers = await Brokers.open(tools);
+    try {
+      const settings = ["log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100"];
+      const measured = [await brokers.kaas("kaas", undefined, flags.synced ? settings : [...settings, RELAXED])];
+      if (!flags.withoutKafka) {
+        measured.unshift(await brokers.kafka("kafka", flags.synced ? "fsync" : "default", settings));
+      }
+      console.log(`${records} records of ${VALUE_BYTES} bytes over ${keys} keys; medians of ${rounds} rounds.\n`);
+      if (flags.only.includes("speed")) await measureSpeed(measured, { records, keys, rounds, segmentBytes });
+      if (flags.only.includes("latency")) {
+        await measureLatency(measured, { records: records * 2, keys, rounds, segmentBytes }, tools);
+      }
+    } finally {
+      await brokers.stop();
+    }
   });
-  const records = Number(values.records);
-  const keys = Number(values.keys);
-  const rounds = Number(values.rounds);
-  const segmentBytes = Number(values["segment-mb"]) * 2 ** 20;
-  const tools = await findTools();
-  const brokers = await Brokers.open(tools);
-  try {
-    const settings = ["log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100"];
-    const measured = [await brokers.kaas("kaas", undefined, values.synced ? settings : [...settings, RELAXED])];
-    if (!values["without-kafka"]) {
-      measured.unshift(await brokers.kafka("kafka", values.synced ? "fsync" : "default", settings));
-    }
-    console.log(`${records} records of ${VALUE_BYTES} bytes over ${keys} keys; medians of ${rounds} rounds.\n`);
-    if (values.only !== "latency") await measureSpeed(measured, { records, keys, rounds, segmentBytes });
-    if (values.only !== "speed") {
-      await measureLatency(measured, { records: records * 2, keys, rounds, segmentBytes }, tools);
-    }
-  } finally {
-    await brokers.stop();
-  }
-}
 
 interface Extent {
   readonly records: number;
@@ -320,8 +314,4 @@ function randomNumbers(seed: number): () => number {
     mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
     return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
   };
-}
-
-if (import.meta.main) {
-  await main();
 }

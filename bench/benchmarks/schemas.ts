@@ -1,24 +1,21 @@
 /**
- * The schema registry with 100,000 versions: what it adds to a start, and a lookup by ID beside a bare `Deno.serve`.
- *
- *     deno run -A bench/schemas.ts [--baseline FILE]
- *
- * `KAAS_BENCH_KAAS` names an executable to measure, and `--baseline` one without a registry. The bare server runs on the
- * Deno of this script.
+ * The schema registry with 100,000 versions: what it adds to a start, and a lookup by ID beside a bare `Deno.serve`, which
+ * runs on the Deno of this script.
  */
 
-import { parseArgs } from "node:util";
-import { MemoryPool } from "../lib/base/memory_budget.ts";
-import { SCHEMA_SHARDS } from "../lib/cluster/membership/shard_layout.ts";
-import { guidOf, hashOf } from "../lib/registry/contracts.ts";
-import { SchemaStore } from "../lib/registry/store.ts";
-import { Journal } from "../lib/storage/journal/journal.ts";
-import { realDisk } from "../lib/volume/disk/real_disk.ts";
-import { until } from "../tests/support/processes/broker_process.ts";
-import { registryOwnerIn } from "../tests/support/schemas/registrations.ts";
-import { record } from "../tests/support/schemas/rest.ts";
-import { answers, freePort, kaasCommand, spawnKaas } from "./support/brokers.ts";
-import { cpuSeconds, median, pause } from "./support/tools.ts";
+import { Command } from "@commander-js/extra-typings";
+import { MemoryPool } from "../../lib/base/memory_budget.ts";
+import { SCHEMA_SHARDS } from "../../lib/cluster/membership/shard_layout.ts";
+import { guidOf, hashOf } from "../../lib/registry/contracts.ts";
+import { SchemaStore } from "../../lib/registry/store.ts";
+import { Journal } from "../../lib/storage/journal/journal.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { until } from "../../tests/support/processes/broker_process.ts";
+import { registryOwnerIn } from "../../tests/support/schemas/registrations.ts";
+import { record } from "../../tests/support/schemas/rest.ts";
+import { answers, freePort, kaasCommand, spawnKaas } from "../support/brokers.ts";
+import { baselineFlag } from "../support/flags.ts";
+import { cpuSeconds, median, pause } from "../support/tools.ts";
 
 const SUBJECTS = 1000;
 const VERSIONS = 100_000;
@@ -118,50 +115,56 @@ async function measureLookups(name: string, port: number, pids: readonly number[
   console.log(`| ${name} | ${(1000 * median(await timed(LOOKUPS / 10))).toFixed(0)} | ${cpuUs.toFixed(0)} |`);
 }
 
-const { baseline } = parseArgs({ args: Deno.args, options: { baseline: { type: "string" } } }).values;
-await using stack = new AsyncDisposableStack();
-const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-const full = `${folder}/full`;
-await (await start(kaasCommand(), full))[Symbol.asyncDispose]();
-await fill(full);
-await measureStarts([
-  ...baseline ? [["baseline", [baseline, "broker"] as string[], `${folder}/baseline`] as const] : [],
-  ["no schemas", kaasCommand(), `${folder}/empty`],
-  ["100,000 versions", kaasCommand(), full],
-]);
+export const schemasBenchmark = new Command("schemas")
+  .description("With 100,000 schema versions: the start, and a lookup by ID beside a bare HTTP server")
+  .addOption(baselineFlag())
+  .action(({ baseline }) => measure(baseline));
 
-const ports = [freePort(), freePort()];
-const pids = await Array.fromAsync(
-  ports,
-  async (port, nodeId) =>
-    stack.use(await start(kaasCommand(), full, `node.id=${nodeId}`, `registry.listen=127.0.0.1:${port}`)).pid,
-);
-// Shards move to the second broker meanwhile.
-await pause(3000);
-const owner = registryOwnerIn(await Deno.readTextFile(`${full}/__cluster/assignment.json`));
-const beginMs = performance.now();
-const body = await lookUp(ports[owner]);
-console.log(
-  `\nThe first lookup takes ${Math.round(performance.now() - beginMs)} ms, and the owner ${
-    Math.round(residentMiB(pids[owner]))
-  } MiB.\n`,
-);
-console.log(`| lookup by ID | µs for one client | CPU µs with ${CLIENTS} clients |\n|---|---|---|`);
-const handlers = {
-  "Deno.serve": "() => new Response(body)",
-  // What the runtime takes for the defences against web pages and unread responses.
-  "Deno.serve, with headers and completion": `async ({ method, url, headers }, { completed }) => {
+async function measure(baseline: string | undefined): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const full = `${folder}/full`;
+  await (await start(kaasCommand(), full))[Symbol.asyncDispose]();
+  await fill(full);
+  await measureStarts([
+    ...baseline ? [["baseline", [baseline, "broker"] as string[], `${folder}/baseline`] as const] : [],
+    ["no schemas", kaasCommand(), `${folder}/empty`],
+    ["100,000 versions", kaasCommand(), full],
+  ]);
+
+  const ports = [freePort(), freePort()];
+  const pids = await Array.fromAsync(
+    ports,
+    async (port, nodeId) =>
+      stack.use(await start(kaasCommand(), full, `node.id=${nodeId}`, `registry.listen=127.0.0.1:${port}`)).pid,
+  );
+  // Shards move to the second broker meanwhile.
+  await pause(3000);
+  const owner = registryOwnerIn(await Deno.readTextFile(`${full}/__cluster/assignment.json`));
+  const beginMs = performance.now();
+  const body = await lookUp(ports[owner]);
+  console.log(
+    `\nThe first lookup takes ${Math.round(performance.now() - beginMs)} ms, and the owner ${
+      Math.round(residentMiB(pids[owner]))
+    } MiB.\n`,
+  );
+  console.log(`| lookup by ID | µs for one client | CPU µs with ${CLIENTS} clients |\n|---|---|---|`);
+  const handlers = {
+    "Deno.serve": "() => new Response(body)",
+    // What the runtime takes for the defences against web pages and unread responses.
+    "Deno.serve, with headers and completion": `async ({ method, url, headers }, { completed }) => {
     completed.then(() => {});
     headers.get("origin");
     return new Response(body, { headers: { "content-type": "application/json", "x-content-type-options": "nosniff" } });
   }`,
-};
-for (const [name, handler] of Object.entries(handlers)) {
-  const port = freePort();
-  const server =
-    `const [body] = Deno.args; Deno.serve({ hostname: "127.0.0.1", port: ${port}, onListen() {} }, ${handler})`;
-  await using bare = new Deno.Command(Deno.execPath(), { args: ["eval", server, body] }).spawn();
-  await measureLookups(name, port, [bare.pid]);
+  };
+  for (const [name, handler] of Object.entries(handlers)) {
+    const port = freePort();
+    const server =
+      `const [body] = Deno.args; Deno.serve({ hostname: "127.0.0.1", port: ${port}, onListen() {} }, ${handler})`;
+    await using bare = new Deno.Command(Deno.execPath(), { args: ["eval", server, body] }).spawn();
+    await measureLookups(name, port, [bare.pid]);
+  }
+  await measureLookups("the owner", ports[owner], [pids[owner]]);
+  await measureLookups("another broker", ports[1 - owner], pids);
 }
-await measureLookups("the owner", ports[owner], [pids[owner]]);
-await measureLookups("another broker", ports[1 - owner], pids);

@@ -1,23 +1,22 @@
 /**
  * Continuous backup and a promotion, with SeaweedFS 30 ms away: 1 MB/s over 1,000 partitions. A broker without backups takes
  * the same load at the same time, so that both meet the same noise.
- *
- *     deno task bench standby [--seconds N]
  */
 
 import { Buffer } from "node:buffer";
 import { createServer, request as forward } from "node:http";
-import { parseArgs } from "node:util";
-import { decodeIncrement } from "../lib/backup/increments/increment.ts";
-import { describeLogDirsRequest, describeLogDirsResponse } from "../lib/protocol/messages/describe_log_dirs.ts";
-import { admin, pathsIn, temporaryFolder } from "../tests/support/backup/support.ts";
-import { batchOf, WireClient } from "../tests/support/brokers/wire_broker.ts";
-import { RawClient } from "../tests/support/clients/raw_client.ts";
-import { type BrokerOptions, kaasCommand, startBroker, until } from "../tests/support/processes/broker_process.ts";
-import { freePort } from "../tests/support/processes/ports.ts";
-import { S3Server } from "../tests/support/processes/s3_server.ts";
-import { KEYED } from "./results/keyed.ts";
-import { cpuSeconds, findTools, kload, output, pause } from "./support/tools.ts";
+import { Command } from "@commander-js/extra-typings";
+import { decodeIncrement } from "../../lib/backup/increments/increment.ts";
+import { describeLogDirsRequest, describeLogDirsResponse } from "../../lib/protocol/messages/describe_log_dirs.ts";
+import { admin, pathsIn, temporaryFolder } from "../../tests/support/backup/support.ts";
+import { batchOf, WireClient } from "../../tests/support/brokers/wire_broker.ts";
+import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { type BrokerOptions, kaasCommand, startBroker, until } from "../../tests/support/processes/broker_process.ts";
+import { freePort } from "../../tests/support/processes/ports.ts";
+import { S3Server } from "../../tests/support/processes/s3_server.ts";
+import { KEYED } from "../results/keyed.ts";
+import { numberFlag } from "../support/flags.ts";
+import { cpuSeconds, findTools, kload, output, pause } from "../support/tools.ts";
 
 const DISTANCE_MS = 30;
 const WARM_UP_SECONDS = 15;
@@ -47,8 +46,12 @@ function distantStore({ endpoint }: S3Server) {
   return { seen, endpoint: `http://127.0.0.1:${port}`, [Symbol.dispose]: () => server.close().closeAllConnections() };
 }
 
-export async function measureStandby(args: string[]): Promise<void> {
-  const seconds = Number(parseArgs({ args, options: { seconds: { type: "string", default: "600" } } }).values.seconds);
+export const standbyBenchmark = new Command("standby")
+  .description("Continuous backup to a store 30 ms away: loss window, traffic, CPU, latency, and a promotion")
+  .addOption(numberFlag("--seconds <n>", "length of the load", 600))
+  .action(({ seconds }) => measure(seconds));
+
+async function measure(seconds: number): Promise<void> {
   const tools = await findTools();
   await using cleanup = new AsyncDisposableStack();
   const second = cleanup.use(temporaryFolder()).path;

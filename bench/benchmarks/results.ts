@@ -1,0 +1,69 @@
+/** Measures the published figures, on an idle machine. Each section is saved when it ends. */
+
+import { cpus, totalmem } from "node:os";
+import { Argument, Command } from "@commander-js/extra-typings";
+import { version } from "../../lib/base/version.ts";
+import { readSource } from "../../tests/support/source/source_files.ts";
+import { keyed, keyedNfs, keyedRate } from "../results/keyed.ts";
+import { busyFailover, large, restart } from "../results/many_partitions.ts";
+import { nodes } from "../results/nodes.ts";
+import { labelOf, resultFiles, type Results } from "../results/page.ts";
+import type { Measure } from "../results/rows.ts";
+import { failover, local, nfs, queues, start, sync } from "../results/sections.ts";
+import { withBrokers } from "../support/brokers.ts";
+import { findTools } from "../support/tools.ts";
+
+/** In the order of the page. */
+const sections: Record<string, Measure> = {
+  local,
+  keyed,
+  "keyed-rate": keyedRate,
+  queues,
+  nfs,
+  "keyed-nfs": keyedNfs,
+  failover,
+  "busy-failover": busyFailover,
+  nodes,
+  sync,
+  start,
+  restart,
+  large,
+};
+/** Measured only when named. */
+const OPTIONAL = ["large"];
+
+const FIGURES = "bench/results/figures.json";
+
+export const resultsBenchmark = new Command("results")
+  .description("The published figures and charts, in about 40 minutes")
+  .addArgument(new Argument("[section...]", `by default all but ${OPTIONAL.join(", ")}`).choices(Object.keys(sections)))
+  .option("--small", "only try the sections out, and save nothing", false)
+  .option("--render", "write the page from the saved figures, and measure nothing")
+  .action(async (named, { small, render }) => {
+    if (render) return save({});
+    const tools = await findTools();
+    for (const name of named.length > 0 ? named : Object.keys(sections).filter((name) => !OPTIONAL.includes(name))) {
+      const startMs = performance.now();
+      const section = await withBrokers(tools, (brokers) => sections[name]({ tools, brokers, isSmall: small }));
+      if (!small) save({ [name]: { ...section, measured: circumstances() } });
+      for (const figure of section.figures) console.log(labelOf(figure), figure.unit, JSON.stringify(figure.rounds));
+      console.log(`${name} took ${Math.round((performance.now() - startMs) / 1000)} s`);
+    }
+  });
+
+function save(fresh: Results): void {
+  const merged: Results = { ...JSON.parse(readSource(FIGURES)), ...fresh };
+  const results = Object.fromEntries(
+    Object.keys(sections).filter((name) => name in merged).map((name) => [name, merged[name]]),
+  );
+  const json = JSON.stringify(results, null, 2).replace(/\[[\d\s.,]+\]/g, (numbers) => numbers.replace(/\s/g, ""));
+  for (const [path, text] of resultFiles(results).set(FIGURES, `${json}\n`)) Deno.writeTextFileSync(path, text);
+}
+
+function circumstances(): string {
+  const kafka = /<kafka.version>(.*?)</.exec(readSource("bench/tools/pom.xml"))![1];
+  return `${new Date().toJSON().slice(0, 10)}; ${cpus().length} cores of ${cpus()[0].model}, ${
+    Math.round(totalmem() / 2 ** 30)
+  } GiB; ` +
+    `kaas ${version} on Deno ${Deno.version.deno}; Apache Kafka ${kafka}`;
+}
