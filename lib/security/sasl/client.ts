@@ -66,7 +66,7 @@ export async function logIn(credentials: SaslCredentials, send: SendSasl): Promi
 }
 
 /** Runs SCRAM. @throws {Error} also if the server does not prove that it has the credential */
-export async function scramLogIn(
+async function scramLogIn(
   mechanism: ScramMechanism,
   user: string,
   send: SendSasl,
