@@ -111,7 +111,7 @@ spec:
                     serviceAccountName:
                       type: string
                       minLength: 1
-                      description: The brokers' service account, if that gives them a role instead of keys.
+                      description: The brokers' service account, if that gives them a role instead of keys; <cluster>-broker by default.
                     restore:
                       type: string
                       pattern: ^\w[-\w.=:/]*$
@@ -172,9 +172,11 @@ spec:
                   maxItems: 8
                   description: Where brokers listen.
                   default: [{ name: plain, port: 9092, type: internal }]
-                  x-kubernetes-list-type: map
-                  x-kubernetes-list-map-keys: [name]
+                  # If lists were merged, a server-side apply of other listeners would leave the default one open.
+                  x-kubernetes-list-type: atomic
                   x-kubernetes-validations:
+                    - rule: "self.all(a, self.exists_one(b, b.name == a.name))"
+                      message: "each listener needs a name of its own"
                     - rule: "self.all(a, self.exists_one(b, b.port == a.port))"
                       message: "each listener needs a port of its own"
                     - rule: "self.exists(listener, listener.type == 'internal')"
@@ -478,9 +480,10 @@ spec:
                 conditions:
                   type: array
                   description: >-
-                    Ready is True when all brokers serve; Progressing while pods are being replaced; RolloutBlocked when that
-                    does not go on, with the reason. Accepted is False if the spec is refused as a whole. VolumeApplied,
-                    ServicesApplied, DisruptionBudgetApplied and BrokersApplied report each kind of object.
+                    Ready is True when all brokers serve; Reconciling while pods are being replaced; RolloutBlocked when that
+                    does not go on, with the reason. Accepted is False if the spec is refused as a whole, and Stalled is
+                    True if waiting will not change that. VolumeApplied, ServicesApplied, DisruptionBudgetApplied and
+                    BrokersApplied report each kind of object.
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:

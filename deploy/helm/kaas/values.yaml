@@ -1,5 +1,5 @@
 # Name of the cluster, by which everything is called; the release's without. A DNS label that starts with a letter, of at
-# most 45 characters, or 40 with brokersBy: operator.
+# most 40 characters.
 clusterName: ""
 
 image:
@@ -12,23 +12,19 @@ image:
   pullSecrets: []
 
 # TLS, SCRAM log-ins and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
-# everything. Implies brokersBy: operator, so choose it at the installation.
+# everything. An upgrade can turn it on; see deploy/README.md.
 secure: false
 
 # The KafkaUsers whose Secrets the controller may manage, and the Secrets that they take passwords from; "*" for every
 # Secret of the namespace. If null: "*" if one of listeners has authentication by password or certificate, or else none.
 userSecrets: null
 
-# Who makes the brokers: "chart" (a StatefulSet of this release) or "operator" (a KafkaCluster that the controller follows).
-# It cannot be changed by an upgrade.
-brokersBy: chart
-
-# Listeners, as in a KafkaCluster; needs brokersBy: operator. By default there is one internal listener on port 9092.
+# Listeners, as in a KafkaCluster. By default there is one internal listener on port 9092.
 #   - { name: plain, port: 9092 }
 #   - { name: outside, port: 9094, type: loadbalancer, tls: true, authentication: { type: scram-sha-512 } }
 listeners: []
 
-# Enforces ACLs, as in a KafkaCluster; needs brokersBy: operator. For example { type: simple, superUsers: [admin] }.
+# Enforces ACLs, as in a KafkaCluster. For example { type: simple, superUsers: [admin] }.
 authorization: {}
 
 topicOperator:
@@ -50,7 +46,8 @@ broker:
   replicas: 3
   # Event loops of each broker. Each further one listens 100 ports higher. Multiply the resources by this number.
   workers: 1
-  # Kafka's settings by name, such as log.retention.ms: "86400000".
+  # Kafka's settings by name, such as log.retention.ms: "86400000". The controller checks them, and with --wait, Helm
+  # reports what it refuses.
   settings: {}
   logLevel: info
   # Checks the volume before each start, in an init container.
@@ -152,6 +149,6 @@ networkPolicy:
   # Ports that brokers and a standby may reach if backup.url is set: those of the store, and 80 for container and instance roles.
   backupPorts: [443, 80]
 
-# A KafkaCluster always has one for its brokers.
+# Lets node drains evict only one broker, and one controller, at a time.
 podDisruptionBudget:
   enabled: true

@@ -168,7 +168,7 @@ function isSaved(name: string, text: string): boolean {
 
 function mayBeSecret(name: string, text: string, isProvided: boolean): boolean {
   const { type = "string", check } = definitionOf(name) ?? {};
-  const isFreeText = (type === "string" || type === "list") && check?.rule?.words === undefined;
+  const isFreeText = (type === "string" || type === "list") && check?.words === undefined;
   const url = /^https?:/i.test(text.trim()) ? URL.parse(text) : null;
   return type === "password" || (isProvided && isFreeText) || Boolean(url?.username || url?.password || url?.search);
 }

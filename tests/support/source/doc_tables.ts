@@ -12,10 +12,6 @@ import { readSource } from "./source_files.ts";
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
   "docs/compatibility.md": { "clients": clientTable, "apis": apiTable, "other apis": otherApiTable },
-  // The end marker is in a YAML comment.
-  "deploy/helm/kaas/settings.yaml": {
-    "types": () => `${sorted(brokerSettings).map(chartRule).join("")}# `,
-  },
   "docs/configuration.md": {
     "topic settings": () => settingsTable(applied(topicSettings)),
     "group settings": () => settingsTable(applied(groupSettings)),
@@ -147,16 +143,4 @@ function applied(table: Readonly<Record<string, Setting>>): Setting[] {
 
 function sorted(table: Readonly<Record<string, Setting>>): Setting[] {
   return Object.values(table).sort((a, b) => a.name < b.name ? -1 : 1);
-}
-
-/** Returns a setting's entry in the chart's settings.yaml. */
-function chartRule(setting: Setting): string {
-  const { name, type, check, effect } = setting;
-  const rule = effect === "refused"
-    ? { wanted: "left out, because kaas supports only the default", words: (formatSetting(setting) ?? "").split(",") }
-    : check?.rule && { wanted: check.wanted, ...check.rule };
-  const fields = Object.entries({ type, ...rule }).map(([key, value]) =>
-    `  ${key}: ${JSON.stringify(value).replaceAll('","', '", "')}\n`
-  );
-  return `${name}:\n${fields.join("")}`;
 }

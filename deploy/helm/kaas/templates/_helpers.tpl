@@ -3,10 +3,6 @@
 {{- default .Release.Name .Values.clusterName -}}
 {{- end -}}
 
-{{- define "kaas.brokersBy" -}}
-{{- if .Values.secure }}operator{{ else }}{{ .Values.brokersBy }}{{ end -}}
-{{- end -}}
-
 {{/* The listeners and the authorization in effect, as YAML. */}}
 {{- define "kaas.access" -}}
 {{- $listeners := default list .Values.listeners }}
@@ -80,11 +76,12 @@ capabilities:
     - ALL
 {{- end -}}
 
+{{/* The controllers' topologySpreadConstraints. */}}
 {{- define "kaas.spread" -}}
-{{- $selector := dict "matchLabels" (include "kaas.selector" . | fromYaml) }}
+{{- $selector := dict "matchLabels" (include "kaas.selector" (list . "controller") | fromYaml) }}
 {{- $overNodes := dict "maxSkew" 1 "topologyKey" "kubernetes.io/hostname" "whenUnsatisfiable" "ScheduleAnyway" }}
 {{- $all := list }}
-{{- range default (list $overNodes) (get (index . 0).Values (index . 1)).topologySpreadConstraints }}
+{{- range default (list $overNodes) .Values.controller.topologySpreadConstraints }}
 {{- $all = append $all (set (deepCopy .) "labelSelector" (default $selector .labelSelector)) }}
 {{- end }}
 {{- toYaml $all }}
@@ -143,16 +140,15 @@ affinity:
 {{- end -}}
 
 {{/*
-The replicas field of the brokers: (list . API_VERSION KIND NAME). Once someone else has scaled them, an upgrade keeps
-that number. The annotation kaas.dev/chart-replicas shows whether broker.replicas has changed since the last upgrade.
+The replicas field of the KafkaCluster. Once someone else has scaled it, an upgrade keeps that number.
+The annotation kaas.dev/chart-replicas shows whether broker.replicas has changed since the last upgrade.
 */}}
 {{- define "kaas.replicas" -}}
-{{- $root := index . 0 }}
-{{- $count := $root.Values.broker.replicas }}
+{{- $count := .Values.broker.replicas }}
 {{- if not (kindIs "invalid" $count) }}
   {{- $live := dict }}
-  {{- if $root.Release.IsUpgrade }}
-    {{- $live = lookup (index . 1) (index . 2) $root.Release.Namespace (index . 3) }}
+  {{- if .Release.IsUpgrade }}
+    {{- $live = lookup "kaas.dev/v1alpha1" "KafkaCluster" .Release.Namespace (include "kaas.cluster" .) }}
   {{- end }}
   {{- with $live }}
     {{- $scaler := "" }}
@@ -164,7 +160,7 @@ that number. The annotation kaas.dev/chart-replicas shows whether broker.replica
     {{- if eq $before (toJson $count) }}
       {{- $count = .spec.replicas }}
     {{- else if and $scaler (ne (int $count) (int .spec.replicas)) }}
-      {{- fail (printf "broker.replicas: %s has scaled the brokers to %v; first run: kubectl --namespace %s scale %s/%s --replicas=%v" $scaler .spec.replicas .metadata.namespace (lower .kind) .metadata.name $count) }}
+      {{- fail (printf "broker.replicas: %s has scaled the brokers to %v; first run: kubectl --namespace %s scale kafkacluster/%s --replicas=%v" $scaler .spec.replicas .metadata.namespace .metadata.name $count) }}
     {{- end }}
   {{- end -}}
 replicas: {{ $count }}

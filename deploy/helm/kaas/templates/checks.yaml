@@ -1,18 +1,12 @@
-{{- /* Refuses what values.schema.json cannot, before anything is changed. Renders nothing. */}}
+{{- /* Refuses what values.schema.json cannot, before anything is changed. Renders nothing. The controller checks the settings. */}}
 {{- $cluster := include "kaas.cluster" . }}
-{{- $isOperated := eq (include "kaas.brokersBy" .) "operator" }}
 
 {{- /* Names of Services, and a label of each pod, are made of the name, and have at most 63 characters. */}}
-{{- $longest := ternary 40 45 $isOperated }}
-{{- if or (gt (len $cluster) $longest) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $cluster)) }}
-  {{- fail (printf "clusterName: %q must start with a letter and have at most %d lowercase letters, digits and dashes; set clusterName, or choose another release name" $cluster $longest) }}
+{{- if or (gt (len $cluster) 40) (not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $cluster)) }}
+  {{- fail (printf "clusterName: %q must start with a letter and have at most 40 lowercase letters, digits and dashes; set clusterName, or choose another release name" $cluster) }}
 {{- end }}
 
 {{- if .Release.IsUpgrade }}
-  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (printf "%s-broker" $cluster) }}
-  {{- if and $set (eq $isOperated (hasKey (dig "metadata" "labels" dict $set) "helm.sh/chart")) }}
-    {{- fail (printf "brokersBy: cannot be changed to %s by an upgrade (secure implies operator), because all brokers must stop; run helm uninstall, wait until the pods are gone, then helm install with the new value; the claim, topics and users are kept" (include "kaas.brokersBy" .)) }}
-  {{- end }}
   {{- $controller := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-controller" $cluster) }}
   {{- $standby := lookup "apps/v1" "Deployment" .Release.Namespace (printf "%s-standby" $cluster) }}
   {{- range dig "spec" "template" "spec" "volumes" list (default $standby $controller) }}
@@ -23,34 +17,8 @@
   {{- end }}
   {{- range (lookup "apps/v1" "Deployment" .Release.Namespace "").items }}
     {{- $former := dig "metadata" "labels" "kaas.dev/cluster" $cluster . }}
-    {{- if and (not $set) $.Chart.IsRoot (ne $former $cluster) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) }}
+    {{- if and (not $controller) (not $standby) $.Chart.IsRoot (ne $former $cluster) (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) }}
       {{- fail (printf "clusterName: cannot be changed from %s, because that would replace the cluster with an empty one" $former) }}
-    {{- end }}
-  {{- end }}
-{{- end }}
-
-{{- $rules := .Files.Get "settings.yaml" | fromYaml }}
-{{- $whole := "^[-+]?[0-9]+$" }}
-{{- $patterns := dict "short" $whole "int" $whole "long" $whole "double" "^[-+.0-9eE]+$" "boolean" "^(?i:true|false)$" }}
-{{- range $name, $value := .Values.broker.settings }}
-  {{- $rule := default dict (get $rules $name) }}
-  {{- $type := $rule.type }}
-  {{- $text := include "kaas.settingText" $value | trim }}
-  {{- $bound := get (dict "short" 32768.0 "int" 2147483648.0) (toString $type) }}
-  {{- if has $name (list "node.id" "broker.id" "listeners" "advertised.listeners" "log.dir" "log.dirs" "num.workers" "worker.port.step") }}
-    {{- fail (printf "broker.settings: %s is set by the chart" $name) }}
-  {{- else if not $type }}
-    {{- fail (printf "broker.settings: %s is unknown; see settings.yaml in the chart" $name) }}
-  {{- else if or (not (regexMatch (get $patterns $type) $text)) (and $bound (ge (float64 $text) $bound)) }}
-    {{- fail (printf "broker.settings: %s must be of type %s" $name $type) }}
-  {{- else if $rule.wanted }}
-    {{- if eq $type "boolean" }}{{ $text = lower $text }}{{ end }}
-    {{- range ternary (compact (splitList "," $text)) (list $text) (eq $type "list") }}
-      {{- $number := float64 . }}
-      {{- $isInRange := and (hasKey $rule "least") (ge $number (float64 $rule.least)) (le $number (float64 (dig "most" $number $rule))) }}
-      {{- if not (or $isInRange (has (trim .) (default list $rule.words))) }}
-        {{- fail (printf "broker.settings: %s must be %s" $name $rule.wanted) }}
-      {{- end }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -81,8 +49,6 @@
     {{- fail "backup: needs either url or claimName" }}
   {{- else if eq (toString .claimName) (include "kaas.claim" $) }}
     {{- fail "backup.claimName: must not be the claim that holds the data" }}
-  {{- else if hasKey (default dict $.Values.broker.settings) "backup.url" }}
-    {{- fail "broker.settings: backup.url follows from backup" }}
   {{- end }}
 {{- end }}
 
@@ -94,10 +60,6 @@
   {{- end }}
 {{- else if (.Values.standby).discard }}
   {{- fail "standby.discard: turn it off together with standby.enabled, or the next switch would drop records unasked" }}
-{{- end }}
-
-{{- if and .Values.authorization (not $isOperated) }}
-  {{- fail "authorization: needs brokersBy=operator, like the listeners at which users log in" }}
 {{- end }}
 
 {{- if and .Values.secure .Values.listeners }}
@@ -114,9 +76,6 @@
 {{- end }}
 
 {{- with .Values.listeners }}
-  {{- if not $isOperated }}
-    {{- fail "listeners: needs brokersBy=operator, because each broker's Service and address must follow scaling" }}
-  {{- end }}
   {{- include "kaas.distinct" (list "listeners" . "name" (list "health")) }}
   {{- include "kaas.distinct" (list "listeners" . "port" (list "9980")) }}
   {{- $hasInternal := false }}

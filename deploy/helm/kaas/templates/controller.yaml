@@ -42,7 +42,7 @@ spec:
       securityContext:
         {{- include "kaas.podSecurity" . | nindent 8 }}
       topologySpreadConstraints:
-        {{- include "kaas.spread" (list . "controller") | nindent 8 }}
+        {{- include "kaas.spread" . | nindent 8 }}
       {{- include "kaas.placement" (list . "controller") | nindent 6 }}
       containers:
         - name: controller
@@ -57,15 +57,9 @@ spec:
             {{- if ne .Values.controller.logLevel "info" }}
             - --log-level={{ .Values.controller.logLevel }}
             {{- end }}
-            {{- /* The settings that a controller acts on too. */}}
+            {{- /* The settings that a controller acts on too. values.schema.json checks them. */}}
             {{- range $name, $value := pick (default dict .Values.broker.settings) "broker.session.timeout.ms" "cluster.id" "default.replication.factor" "num.partitions" "restore.waived.settings" }}
             - {{ printf "--set=%s=%s" $name (include "kaas.settingText" $value) | quote }}
-            {{- end }}
-            {{- if eq (include "kaas.brokersBy" .) "chart" }}
-            - --topic-deletion-policy={{ default "Delete" (.Values.topicOperator).deletionPolicy }}
-            {{- if (.Values.topicOperator).createResources }}
-            - --create-topic-resources
-            {{- end }}
             {{- end }}
           env:
             - name: CLUSTER

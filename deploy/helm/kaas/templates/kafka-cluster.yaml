@@ -1,4 +1,4 @@
-{{- if and (eq (include "kaas.brokersBy" .) "operator") (not (.Values.standby).enabled) }}
+{{- if not (.Values.standby).enabled }}
 {{- $cluster := include "kaas.cluster" . -}}
 # The controller makes StatefulSet, Services and PodDisruptionBudget of it.
 apiVersion: kaas.dev/v1alpha1
@@ -11,7 +11,7 @@ metadata:
   annotations:
     kaas.dev/chart-replicas: {{ toJson .Values.broker.replicas | quote }}
 spec:
-  {{ include "kaas.replicas" (list . "kaas.dev/v1alpha1" "KafkaCluster" $cluster) }}
+  {{ include "kaas.replicas" . }}
   {{- if gt (int .Values.broker.workers) 1 }}
   workers: {{ .Values.broker.workers }}
   {{- end }}
@@ -37,18 +37,20 @@ spec:
   resources:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if ne (int .Values.broker.terminationGracePeriodSeconds) 120 }}
-  rollout:
-    terminationGracePeriodSeconds: {{ .Values.broker.terminationGracePeriodSeconds }}
-  {{- end }}
   {{- /* Defaults are left out, so that the release does not own them. */}}
+  {{- $rollout := dict }}
+  {{- if ne (int .Values.broker.terminationGracePeriodSeconds) 120 }}
+  {{- $_ := set $rollout "terminationGracePeriodSeconds" .Values.broker.terminationGracePeriodSeconds }}
+  {{- end }}
+  {{- /* A KafkaCluster always has a budget, and at most 100 brokers. */}}
+  {{- if not .Values.podDisruptionBudget.enabled }}{{ $_ := set $rollout "maxUnavailable" 100 }}{{ end }}
   {{- $topics := dict }}
   {{- range $name, $value := .Values.topicOperator }}
   {{- if not (has $value (list false "Delete")) }}{{ $_ := set $topics $name $value }}{{ end }}
   {{- end }}
   {{- $template := include "kaas.clusterTemplate" . | fromYaml }}
   {{- $access := include "kaas.access" . | fromYaml }}
-  {{- include "kaas.compact" (dict "backup" (include "kaas.compact" .Values.backup | fromYaml) "listeners" $access.listeners "authorization" $access.authorization "topicOperator" $topics "template" $template) | indent 2 }}
+  {{- include "kaas.compact" (dict "backup" (include "kaas.compact" .Values.backup | fromYaml) "listeners" $access.listeners "authorization" $access.authorization "rollout" $rollout "topicOperator" $topics "template" $template) | indent 2 }}
 {{- end }}
 
 {{/* The KafkaCluster's spec.template. */}}

@@ -2,7 +2,7 @@
 {{- $cluster := include "kaas.cluster" . }}
 {{- /* Workers that an upgrade removes serve clients until their pods are replaced. */}}
 {{- $workers := .Values.broker.workers }}
-{{- if and .Release.IsUpgrade (eq (include "kaas.brokersBy" .) "operator") }}
+{{- if .Release.IsUpgrade }}
   {{- $workers = lookup "kaas.dev/v1alpha1" "KafkaCluster" .Release.Namespace $cluster | dig "spec" "workers" 1 | max $workers }}
 {{- end -}}
 # Brokers: clients in this namespace, and in those with the labels of networkPolicy.clientNamespaceLabels, reach the

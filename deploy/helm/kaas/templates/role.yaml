@@ -65,7 +65,7 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics/status, kafkausers/status]
     verbs: [update]
-  # The cluster, if it is a KafkaCluster: what it says of topics, and whether its brokers are there.
+  # The KafkaCluster: what it says of topics, and whether its brokers are there.
   - apiGroups: [kaas.dev]
     resources: [kafkaclusters]
     resourceNames: [{{ quote $cluster }}]
@@ -101,7 +101,6 @@ subjects:
   - kind: ServiceAccount
     name: {{ $cluster }}-controller
     namespace: {{ quote .Release.Namespace }}
-{{- if eq (include "kaas.brokersBy" .) "operator" }}
 ---
 # What the controller needs besides to make brokers of a KafkaCluster. Who may make StatefulSets may run pods with any of the
 # namespace's Secrets: let nothing else that is secret live there.
@@ -159,4 +158,3 @@ subjects:
   - kind: ServiceAccount
     name: {{ $cluster }}-controller
     namespace: {{ quote .Release.Namespace }}
-{{- end }}
