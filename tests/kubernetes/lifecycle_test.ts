@@ -59,7 +59,7 @@ Deno.test("An installation by the guide", options, async (t) => {
       "Helm: install, scale, upgrade": () => upgradeRelease(world, guide),
       "Helm: what cannot work is refused before anything changes": () => refuseReleases(world),
       "Helm: uninstall, delete a topic's resource, install again": () => reinstall(world, guide),
-      "Helm: scale and upgrade a KafkaCluster": () => scaleOperated(world, guide),
+      "Helm: hibernate and upgrade": () => hibernate(world, guide),
       "resources from Strimzi": () => comeFromStrimzi(world, guide),
       "manifests: install, upgrade, scale, remove": () => useManifests(world, guide),
       "deleting the CRDs deletes no topic": () => deleteCrds(world),
@@ -82,6 +82,12 @@ function brokersAre(kube: KubeServer, replicas: number, tag: string, cluster = "
   return objectWhen(kube, statefulSets, `${cluster}-broker`, matches);
 }
 
+/** Deletes the objects that a KafkaCluster owned, as Kubernetes would. */
+async function collectGarbage(kube: KubeServer): Promise<void> {
+  const owned = "jsonpath={range .items[?(@.metadata.ownerReferences)]}{.kind}/{.metadata.name} {end}";
+  await kube.kubectl(["delete", ...(await kube.kubectl(["get", "sts,svc,pdb", "-o", owned])).trim().split(" ")]);
+}
+
 /** Deletes the claim and the volume, and the objects that garbage collection would. */
 async function clear(kube: KubeServer): Promise<void> {
   const deleted = await kube.kubectl([
@@ -99,30 +105,31 @@ async function clear(kube: KubeServer): Promise<void> {
 }
 
 async function upgradeRelease(world: World, guide: Guide): Promise<void> {
-  const { kube, folder } = world;
+  const { kube, cluster, folder } = world;
   await outputOf(kube.run(["cp", "-R", deployFolder, folder]));
   // The test server is built without a version number.
   await outputOf(kube.run(["sed", "-i", "/^kubeVersion:/d", `${folder}/deploy/helm/kaas/Chart.yaml`]));
   await guide.run(/helm install.*nfs/s);
-  await guide.run(/scale statefulset|rollout restart/);
+  await using _controller = await deployedController(kube, "kaas", cluster.dataFolder);
+  await brokersAre(kube, 3, version);
+  await guide.run(/scale kafkacluster.*=5|rollout restart/);
   await guide.run(/deploy\/crds/);
   await upgrade(world, "image.tag=faulty");
   await guide.run(/helm rollback/);
   await brokersAre(kube, 3, version);
-  await guide.run(/scale statefulset/);
+  await guide.run(/scale kafkacluster.*=5/);
   await upgrade(world, "image.tag=reused");
-  await guide.run(/helm upgrade/);
+  await guide.run(/helm upgrade.*image/);
   await brokersAre(kube, 5, "0.2.1");
   assert.equal((await objectWhen(kube, claims, "kaas-data")).spec.volumeName, "kaas-data.kaas");
 }
 
 async function refuseReleases(world: World): Promise<void> {
   const { kube } = world;
-  await assert.rejects(upgrade(world, "broker.replicas=4"), /first run: kubectl .* scale statefulset\/kaas-broker/);
-  await assert.rejects(upgrade(world, "brokersBy=operator"), /brokersBy: .*helm uninstall/);
+  await assert.rejects(upgrade(world, "broker.replicas=4"), /first run: kubectl .* scale kafkacluster\/kaas /);
   await assert.rejects(upgrade(world, "clusterName=other"), /clusterName: cannot be changed/);
   await assert.rejects(upgrade(world, "volume.existingClaim=other"), /data is on the claim kaas-data/);
-  for (const name of ["a".repeat(46), "1kaas", "a.b"]) {
+  for (const name of ["a".repeat(41), "1kaas", "a.b"]) {
     await assert.rejects(helm(world, "install", name), /clusterName: /);
   }
   assert.equal((await kube.api.list(deployments)).items.length, 1);
@@ -130,7 +137,7 @@ async function refuseReleases(world: World): Promise<void> {
   const other = { ...world, kube: await bareKube("other") };
   await helm(other, "install", "kaas", "--create-namespace", "--set=volume.nfs.server=nfs,volume.nfs.path=/other");
   await upgrade(other, "broker.replicas=0");
-  await brokersAre(other.kube, 0, version);
+  assert.equal((await objectWhen(other.kube, kafkaClusters, "kaas")).spec.replicas, 0);
 }
 
 async function reinstall(world: World, guide: Guide): Promise<void> {
@@ -146,6 +153,7 @@ async function reinstall(world: World, guide: Guide): Promise<void> {
   await load.verify();
   await first.end();
   await guide.run(/helm uninstall|--for=delete/);
+  await collectGarbage(kube);
   const left = await kube.kubectl(["get", "all,pvc,lease,kaast,role,sa,netpol,pdb", "-o", "jsonpath={.items[*].kind}"]);
   assert.equal(left, "PersistentVolumeClaim Lease KafkaTopic");
   await kube.kubectl(["delete", "kaast", "greetings", "--timeout=20s"]);
@@ -160,7 +168,7 @@ async function reinstall(world: World, guide: Guide): Promise<void> {
     world,
     "install",
     "kaas",
-    "--set=brokersBy=operator,volume.nfs.server=nfs.internal,volume.nfs.path=/export/kaas",
+    "--set=volume.nfs.server=nfs.internal,volume.nfs.path=/export/kaas",
   );
   await using _second = await deployedController(kube, "kaas", cluster.dataFolder);
   await objectWhen(kube, kafkaTopics, "stuck", (found) => found === null);
@@ -168,16 +176,14 @@ async function reinstall(world: World, guide: Guide): Promise<void> {
   await load.verify();
 }
 
-async function scaleOperated(world: World, guide: Guide): Promise<void> {
+async function hibernate(world: World, guide: Guide): Promise<void> {
   const { kube, cluster } = world;
   await using _controller = await deployedController(kube, "kaas", cluster.dataFolder);
-  await guide.run(/scale kafkacluster.*=5/);
-  await guide.run(/helm upgrade/);
-  await brokersAre(kube, 5, "0.2.1");
-  await assert.rejects(upgrade(world, "brokersBy=chart"), /brokersBy: .*helm uninstall/);
   await guide.run(/--replicas=0/);
   await upgrade(world, "image.tag=asleep");
   await brokersAre(kube, 0, "asleep");
+  await guide.run(/helm upgrade.*secure/);
+  await objectWhen(kube, statefulSets, "kaas-broker", (set) => /TLS:SASL_SSL$/m.test(commandOf(set).args.join("\n")));
 }
 
 /** A stand-in for one of Strimzi's CRDs. */
@@ -263,6 +269,8 @@ async function useManifests({ kube, cluster, folder }: World, guide: Guide): Pro
   await apply("new");
   await using controller = await deployedController(kube, "kaas", cluster.dataFolder);
   await brokersAre(kube, 3, "new");
+  await guide.run(/scale statefulset/);
+  await brokersAre(kube, 5, "new");
   for (const replicas of [5, 0, 1]) {
     await kube.kubectl(["scale", "sts/kaas-broker", `--replicas=${replicas}`]);
     await apply(`v${replicas}`);

@@ -16,7 +16,7 @@ const options = { ignore: !hasKubeTools() };
 
 Deno.test("The controller's rights to Secrets follow from the features", options, async () => {
   const readable = async (values: object) =>
-    parseManifests(await renderChart({ brokersBy: "operator", ...values })).flatMap(({ rules = [] }) => rules)
+    parseManifests(await renderChart(values)).flatMap(({ rules = [] }) => rules)
       .filter(({ resources, verbs }) => resources.includes("secrets") && verbs.join() !== "create")
       .flatMap(({ resourceNames = "all" }) => resourceNames).sort().join();
   const listeners = [{ name: "a", port: 9092, authentication: { type: "scram-sha-512" } }];
@@ -29,14 +29,14 @@ Deno.test("The controller's rights to Secrets follow from the features", options
   );
 });
 
-Deno.test("One switch gives TLS, an administrator and ACLs, and without it the notes warn", options, async () => {
+Deno.test("One switch gives TLS, an administrator and ACLs to an open cluster, whose notes warn", options, async () => {
   using folder = scratchFolder();
   const kube = await startKube("secured");
   const data = `${folder.path}/data`;
   const port = freePort();
   const install = (...flags: string[]) =>
-    outputOf(kube.run(["helm", "install", "kaas", `${deployFolder}/helm/kaas`, "--skip-crds", ...flags]));
-  assert.match(await install("--dry-run=client"), /WARNING: this cluster is open/);
+    outputOf(kube.run(["helm", "upgrade", "--install", "kaas", `${deployFolder}/helm/kaas`, "--skip-crds", ...flags]));
+  assert.match(await install(), /WARNING: this cluster is open/);
   const notes = await install("--set=secure=true");
   assert.doesNotMatch(notes, /WARNING/);
   Deno.mkdirSync(data);

@@ -5,7 +5,7 @@ import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
 import { scratchFolder } from "../support/kubernetes/installation.ts";
 import { startKube } from "../support/kubernetes/kube.ts";
-import { deployFolder, type Manifest, parseManifests, renderChart } from "../support/kubernetes/manifests.ts";
+import { deployFolder, type Manifest, renderChart, withOperatorsObjects } from "../support/kubernetes/manifests.ts";
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { startBroker, until } from "../support/processes/broker_process.ts";
 import { run } from "../support/processes/command_line.ts";
@@ -17,7 +17,9 @@ const options = { ignore: !hasKubeTools() };
 
 /** Returns the pod and the network policy of a component. */
 async function render(component: "broker" | "standby", values: Manifest) {
-  const own = parseManifests(await renderChart(values)).filter(({ metadata }) => metadata.name === `kaas-${component}`);
+  const own = withOperatorsObjects(await renderChart(values)).filter(({ metadata }) =>
+    metadata.name === `kaas-${component}`
+  );
   const { metadata: { labels }, spec: pod } = own.find(({ spec }) => spec?.template).spec.template;
   return { labels, pod, container: pod.containers[0], policy: own.find(({ kind }) => kind === "NetworkPolicy").spec };
 }
@@ -34,6 +36,9 @@ Deno.test("A standby reaches the volume and the store as the brokers do, and not
     for (const name of ["serviceAccountName", "securityContext", "nodeSelector", "volumes"]) {
       assert.deepEqual(standby.pod[name], broker.pod[name], name);
     }
+    // The operator also writes the defaults of the API server.
+    for (const probe of ["livenessProbe", "readinessProbe"]) standby.container[probe].httpGet.scheme = "HTTP";
+    standby.container.ports[0].protocol = "TCP";
     for (const name of ["envFrom", "securityContext", "volumeMounts", "livenessProbe", "readinessProbe"]) {
       assert.deepEqual(standby.container[name], broker.container[name], name);
     }

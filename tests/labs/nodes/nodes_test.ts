@@ -9,40 +9,99 @@ import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
 import { chosenCases } from "../cases.ts";
-import { BOOTSTRAP, canRunLab, KubeLab, output, PATIENCE_MS } from "./lab/kube_lab.ts";
+import { BOOTSTRAP, canRunLab, KubeLab, PATIENCE_MS } from "./lab/kube_lab.ts";
 
-const FIRST_RELEASE = "cb908dcd";
 const PARTITIONS = 12;
 const EVEN = [4, 4, 4];
+/** Where DNS has no cache, brokers need not wait for one. */
+const broker = { settings: { "broker.rejoin.delay.ms": 0 } };
+const scram = { tls: true, authentication: { type: "scram-sha-512" } };
+const outside = {
+  name: "outside",
+  port: 9094,
+  type: "nodeport",
+  nodePort: 31000,
+  bootstrap: { nodePort: 30999 },
+  ...scram,
+};
+
+/** Where a client runs, and how it gets in. */
+interface Access {
+  readonly bootstrap?: string;
+  readonly wrapper?: readonly string[];
+  readonly settings?: Readonly<Record<string, string>>;
+}
+
+interface Load extends Access {
+  readonly topic?: string;
+  readonly mayBeCutOff?: boolean;
+}
 
 /** Runs `meanwhile` beside an idempotent Java producer. Returns the offset of each acknowledged record. */
 async function underLoad(
   lab: KubeLab,
   meanwhile: (progress: () => Promise<void>) => Promise<void>,
-  { bootstrap = BOOTSTRAP, wrapper = lab.inside, settings = {} } = {},
+  { bootstrap = BOOTSTRAP, wrapper = lab.inside, settings, topic = "orders", mayBeCutOff = false }: Load = {},
 ): Promise<number[][]> {
-  await lab.kaas(`topics create orders --partitions ${PARTITIONS}`);
   const client = ClientProcess.start("kafka-clients-4.4", bootstrap, wrapper)!;
   try {
-    const config = { "delivery.timeout.ms": String(PATIENCE_MS), "request.timeout.ms": "10000", ...settings };
-    const writer = client.write({ topic: "orders", partitions: PARTITIONS, config, everyMs: 200, idempotent: true });
+    const patience = String(PATIENCE_MS);
+    const config = {
+      "delivery.timeout.ms": patience,
+      "max.block.ms": patience,
+      "request.timeout.ms": "10000",
+      ...settings,
+    };
+    const writer = client.write({ topic, partitions: PARTITIONS, config, everyMs: 100, idempotent: true, mayBeCutOff });
     const progress = () => goesOn([writer], "progress");
     await progress();
     await meanwhile(progress);
-    await progress();
+    if (!mayBeCutOff) await progress();
     return (await client.stop(writer)).offsets;
   } finally {
     await client.close();
   }
 }
 
-async function verify(lab: KubeLab, offsets: number[][]): Promise<void> {
-  const client = ClientProcess.start("kafka-clients-4.4", BOOTSTRAP, lab.inside)!;
-  await verifyLog(client, "orders", offsets).finally(() => client.close());
+async function verify(
+  lab: KubeLab,
+  offsets: number[][],
+  { bootstrap = BOOTSTRAP, wrapper = lab.inside, settings, topic = "orders", mayBeCutOff }: Load = {},
+): Promise<void> {
+  const client = ClientProcess.start("kafka-clients-4.4", bootstrap, wrapper)!;
+  await verifyLog(client, topic, offsets, { settings, wasCutOff: mayBeCutOff }).finally(() => client.close());
+}
+
+async function createTopics(lab: KubeLab, ...topics: string[]): Promise<void> {
+  for (const topic of topics) await lab.kaas(`topics create ${topic} --partitions ${PARTITIONS}`);
+}
+
+/** Returns the access of a user who reaches only the nodes. */
+async function fromOutside(lab: KubeLab, user: string): Promise<Access> {
+  const node = await lab.kubectl("get", "pod/kaas-broker-0", "--output=jsonpath={.status.hostIP}");
+  const settings = {
+    "security.protocol": "SASL_SSL",
+    "sasl.mechanism": "SCRAM-SHA-512",
+    "sasl.jaas.config": await lab.secret(user, "sasl.jaas.config"),
+    "ssl.truststore.type": "PEM",
+    "ssl.truststore.certificates": await lab.secret("kaas-cluster-ca-cert", "ca.crt"),
+  };
+  return { bootstrap: `${node}:${outside.bootstrap.nodePort}`, wrapper: lab.outside, settings };
+}
+
+/** Checks that all three brokers are ready, and that none lets a client in without TLS. */
+async function assertClosed(lab: KubeLab): Promise<void> {
+  const counts = "--output=jsonpath={.status.updatedReplicas} {.status.readyReplicas}";
+  assert.equal(await lab.kubectl("get", "statefulset/kaas-broker", counts), "3 3");
+  await Promise.all(
+    [0, 1, 2].map((id) => assert.rejects(lab.kaas("topics list --timeout 3s --bootstrap localhost:9092", id))),
+  );
 }
 
 async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
+  using _cache = lab.cacheDns();
   await lab.install({});
+  await createTopics(lab, "orders");
   const offsets = await underLoad(lab, async (progress) => {
     await lab.restartBrokers();
     await lab.untilLed("orders", EVEN);
@@ -61,54 +120,78 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
   await verify(lab, offsets);
 }
 
-async function servesOutsiders(lab: KubeLab): Promise<void> {
-  const outside = {
-    name: "outside",
-    port: 9094,
-    type: "nodeport",
-    nodePort: 31000,
-    tls: true,
-    bootstrap: { nodePort: 30999 },
-  };
-  await lab.install({ brokersBy: "operator", listeners: [{ name: "plain", port: 9092 }, outside] });
-  const authority = await lab.kubectl("get", "secret/kaas-cluster-ca-cert", "--output=jsonpath={.data.ca\\.crt}");
-  const node = await lab.kubectl("get", "pod/kaas-broker-0", "--output=jsonpath={.status.hostIP}");
-  const settings = {
-    "security.protocol": "SSL",
-    "ssl.truststore.type": "PEM",
-    "ssl.truststore.certificates": atob(authority),
-  };
-  await verify(
-    lab,
-    await underLoad(lab, () => lab.restartBrokers(), { bootstrap: `${node}:30999`, wrapper: lab.outside, settings }),
-  );
+async function securesAtOnce(lab: KubeLab): Promise<void> {
+  await lab.install({ broker });
+  await createTopics(lab, "orders");
+  const offsets = await underLoad(lab, async () => {
+    await lab.install({ broker, secure: true, listeners: [{ name: "tls", port: 9092, ...scram }, outside] });
+    await assertClosed(lab);
+  }, { mayBeCutOff: true });
+  const administrator = await fromOutside(lab, "kaas-admin");
+  await verify(lab, offsets, { ...administrator, mayBeCutOff: true });
 }
 
-async function needsNoFlags(lab: KubeLab): Promise<void> {
-  await lab.install({ secure: true });
-  await lab.kaas("topics create orders");
+async function securesInSteps(lab: KubeLab): Promise<void> {
+  await lab.install({ broker });
+  await createTopics(lab, "orders", "payments");
+  const closed = [{ name: "tls", port: 9093, ...scram }, outside];
+  const listeners = [{ name: "plain", port: 9092 }, ...closed];
+  const orders = await underLoad(lab, () => lab.install({ broker, listeners }));
+  await verify(lab, orders);
+
+  const acls = [{ resource: { type: "topic", name: "payments" }, operations: ["Read", "Write"] }];
+  await lab.apply({
+    apiVersion: "kaas.dev/v1alpha1",
+    kind: "KafkaUser",
+    metadata: { name: "alice", labels: { "kaas.dev/cluster": "kaas" } },
+    spec: { authentication: scram.authentication, authorization: { type: "simple", acls } },
+  });
+  await lab.kubectl("wait", "--for=condition=Ready", "kafkauser/alice", `--timeout=${PATIENCE_MS}ms`);
+  const alice = { ...await fromOutside(lab, "alice"), topic: "payments" };
+  const payments = await underLoad(lab, () => lab.install({ broker, secure: true, listeners: closed }), alice);
+  await assertClosed(lab);
+  await verify(lab, payments, alice);
+  await assert.rejects(verify(lab, orders, { ...alice, topic: "orders" }), /TopicAuthorization/);
+}
+
+async function tellsHelm(lab: KubeLab): Promise<void> {
+  const install = (broker: object) => lab.install({ secure: true, broker });
+  const misspelled = { settings: { "log.retention.mss": 1 } };
+  const refusal =
+    /KafkaCluster\/kaas\/kaas not ready. status: Failed, message: spec.config: log.retention.mss: unknown/;
+  await assert.rejects(install(misspelled), refusal);
+  await install({});
+  await assertClosed(lab);
+  const brokers = () => lab.kubectl("get", "statefulset/kaas-broker", "--output=jsonpath={.metadata.generation}");
+  const before = await brokers();
+  await assert.rejects(
+    install({ settings: { "log.retention.ms": "long" } }),
+    /log.retention.ms: "long" is not accepted/,
+  );
+  assert.equal(await brokers(), before);
+
+  // Commands need no flags in the container of a secure broker.
+  await createTopics(lab, "orders");
   // A busy machine makes the volume slow.
   assert.match(await lab.kaas("health", 1).catch(String), /The cluster is (healthy|degraded)/);
-  await assert.rejects(lab.kaas("topics list --timeout 3s --bootstrap localhost:9092"));
   assert.doesNotMatch(await lab.kubectl("events"), /BrokersMissing/);
+
+  await install({ replicas: 0 });
+  assert.equal(await lab.kubectl("get", "pods", "--selector=app.kubernetes.io/component=broker", "--output=name"), "");
 }
 
-async function restores(lab: KubeLab, brokersBy: string): Promise<void> {
+async function restores(lab: KubeLab): Promise<void> {
   const available = '--output=jsonpath={.items[?(@.status.phase=="Available")].metadata.name}';
   const [volumeName] = (await lab.kubectl("get", "persistentvolumes", available)).split(" ");
   const install = async (more = {}) => {
     const spec = { volumeName, accessModes: ["ReadWriteMany"], resources: { requests: { storage: "1Gi" } } };
-    const path = `${lab.folder}/claim.json`;
-    Deno.writeTextFileSync(
-      path,
-      JSON.stringify({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "second" }, spec }),
-    );
     await lab.kubectl("patch", `persistentvolume/${volumeName}`, '--patch={"spec":{"claimRef":null}}');
     await lab.kubectl("create", "namespace", "kaas");
-    await lab.kubectl("apply", "-f", path);
-    await lab.install({ brokersBy, backup: { claimName: "second", ...more } });
+    await lab.apply({ apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "second" }, spec });
+    await lab.install({ broker, backup: { claimName: "second", ...more } });
   };
   await install();
+  await createTopics(lab, "orders");
   const offsets = await underLoad(lab, (progress) => progress());
   await lab.kaas("backup run");
   await lab.uninstall();
@@ -121,37 +204,18 @@ async function restores(lab: KubeLab, brokersBy: string): Promise<void> {
   await until(async () => /holds a cluster/.test(await restoreLog()), "the next start", PATIENCE_MS);
   assert.match(await lab.kaas("topics list", 1), /later/);
   await lab.kubectl("rollout", "status", "deployment/kaas-controller", `--timeout=${PATIENCE_MS}ms`);
-}
 
-async function upgradesAndRollsBack(lab: KubeLab): Promise<void> {
-  const checkout = await Deno.makeTempDir({ dir: lab.folder });
-  await output("sh", "-ec", `git archive ${FIRST_RELEASE} | tar -xC ${checkout}`);
-  await lab.loadImage("old", checkout);
-  await lab.install({ image: { tag: "old" } }, checkout);
-  const offsets = await underLoad(lab, async (progress) => {
-    await lab.install({});
-    // One broker with all partitions uses a write-ahead log.
-    await lab.kubectl("scale", "statefulset/kaas-broker", "--replicas=1");
-    const isLogged = async () => /write-ahead log/.test(await lab.kaas("inspect-partition /data/orders/0"));
-    await until(isLogged, "a write-ahead log", PATIENCE_MS);
-    await progress();
-    await lab.kubectl("scale", "statefulset/kaas-broker", "--replicas=0");
-    await lab.kubectl("wait", "--for=delete", "pod", "--selector=app.kubernetes.io/component=broker", "--timeout=5m");
-    await lab.kubectl("exec", "deployment/kaas-controller", "--", "kaas", "downgrade", "--data", "/data");
-    await lab.run("exec", "helm", "rollback", "kaas", "--namespace=kaas", "--force-conflicts");
-    await lab.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
-    assert.match(await lab.kubectl("get", "pod/kaas-broker-0", "--output=yaml"), /kaas:old/);
-  });
-  await verify(lab, offsets);
+  await lab.helm("uninstall", "kaas", "--wait");
+  await lab.kubectl("wait", "--for=delete", "pod", "--selector=kaas.dev/cluster", `--timeout=${PATIENCE_MS}ms`);
+  assert.equal(await lab.kubectl("get", "all,poddisruptionbudgets,kafkaclusters", "--output=name"), "");
 }
 
 const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
+  "helm --wait names a wrong setting, and otherwise waits for the brokers": tellsHelm,
   "a topic stays spread and served through a rolling restart, and while a node is cut off": survivesRestartAndCut,
-  "a client outside reaches a nodeport listener over TLS, through a rolling restart": servesOutsiders,
-  "commands need no flags in the container of a secure broker": needsNoFlags,
-  "one value of the chart restores a lost volume": (lab) => restores(lab, "chart"),
-  "one field of a KafkaCluster restores a lost volume": (lab) => restores(lab, "operator"),
-  "an upgrade from 0.1.0 and a rollback lose nothing": upgradesAndRollsBack,
+  "one upgrade turns on secure and an external listener, and loses no acknowledged record": securesAtOnce,
+  "two upgrades do so without cutting a client off": securesInSteps,
+  "one value restores a lost volume, and an uninstallation leaves no brokers": restores,
 };
 
 const ignore = !canRunLab() || clientCommand("kafka-clients-4.4") === null;
@@ -159,7 +223,7 @@ const ignore = !canRunLab() || clientCommand("kafka-clients-4.4") === null;
 Deno.test("Kubernetes with real nodes", { ignore, sanitizeOps: false, sanitizeResources: false }, async (test) => {
   await using lab = new KubeLab();
   await lab.up();
-  await lab.loadImage("new");
+  await lab.loadImage();
   for (const [at, [name, run]] of chosenCases(cases).entries()) {
     if (at > 0) await lab.uninstall();
     if (!await test.step(name, () => run(lab))) console.error(await lab.describe());

@@ -10,11 +10,12 @@ export const committed = { "isolation.level": "read_committed" };
  * Resolves when no transaction of a partition is without its marker any more. Markers are written after the outcome stands,
  * and the one for a group's offsets may come before those for the records.
  */
-export async function allEnded(reader: ClientProcess, topic: string, partition: number): Promise<void> {
-  const place = { topic, partition, at: "latest" } as const;
+export async function allEnded(reader: ClientProcess, topic: string, partition: number, config = {}): Promise<void> {
+  const place = { topic, partition, at: "latest", config } as const;
   await until(
     async () => {
-      const stable = await reader.start<{ offset: number }>("offset", { ...place, config: committed }).result;
+      const stable = await reader.start<{ offset: number }>("offset", { ...place, config: { ...config, ...committed } })
+        .result;
       return stable.offset === (await reader.offset(place)).offset;
     },
     `the transactions of ${topic}-${partition} to have ended`,

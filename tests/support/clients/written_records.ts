@@ -17,30 +17,35 @@ export async function goesOn(commands: readonly Running<unknown>[], name: Client
 /**
  * Each record of a partition is there once, and where it was acknowledged (null: it does not matter where). Only a producer
  * that is not idempotent may find its records in another order: it has several requests on their way.
+ * @param options.settings of the reader
+ * @param options.wasCutOff whether records without an acknowledgement may follow
  */
 export async function verifyLog(
   client: ClientProcess,
   topic: string,
   offsets: readonly (readonly (number | null)[])[],
+  { settings = {}, wasCutOff = false } = {},
 ): Promise<void> {
+  const config = { ...settings, ...committed };
   for (const [partition, acknowledged] of offsets.entries()) {
-    await allEnded(client, topic, partition);
+    await allEnded(client, topic, partition, settings);
     const { offset: end } = await client.start<{ offset: number }>("offset", {
       topic,
       partition,
       at: "latest",
-      config: committed,
+      config,
     })
       .result;
-    const { records, position } = await client.start<Consumed>("consume", {
+    const { records: all, position } = await client.start<Consumed>("consume", {
       topic,
       partition,
       from: 0,
       keysOnly: true,
-      config: committed,
+      config,
       untilPosition: end,
       timeoutMs: 120_000,
     }).result;
+    const records = wasCutOff ? all.slice(0, acknowledged.length) : all;
     const keys = records.map(([, key]) => Number(key));
     const inOrder = topic === "plain" ? keys.toSorted((a, b) => a - b) : keys;
     assert.deepEqual(inOrder, acknowledged.map((_, i) => i), `${topic}/${partition}, read to ${position} of ${end}`);

@@ -9,7 +9,8 @@ import { outputOf } from "./tools.ts";
 const text = readSource("deploy/README.md");
 const commands = Array.from(
   text.replace(/^```.*?^```/gms, "").matchAll(/^ {4}((?:kubectl|helm|kaas) (?:.*\\\n)*.*)/gm),
-  ([, command]) => command,
+  // Without nodes, no pod becomes ready.
+  ([, command]) => command.replace(" --wait", ""),
 );
 /** Commands that need running pods. */
 const needsNodes = / (rollout status|run|exec|--kube-context) /;

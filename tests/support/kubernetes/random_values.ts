@@ -6,7 +6,7 @@ import type { Manifest } from "./manifests.ts";
 /** Includes words that YAML does not read as strings, and names near the length limits. */
 const words = [
   ...["", "no", "true", "null", "123", "1e3", "a.b", "a: b", "#x", "orders", "x-1", "data", "/export/a b", "10Gi"],
-  ...["a".repeat(40), "a".repeat(45), "a".repeat(46), `sha256:${"0".repeat(64)}`],
+  ...["a".repeat(40), "a".repeat(41), `sha256:${"0".repeat(64)}`],
 ];
 
 const expressions = { matchExpressions: [{ key: "zone", operator: "In", values: ["a"] }] };
@@ -14,7 +14,7 @@ const podTerm = { topologyKey: "zone", labelSelector: expressions };
 
 /** Samples of what the schema leaves open, mostly because Kubernetes defines it. */
 const samples: Record<string, Manifest[]> = {
-  settings: [{ "log.retention.ms": 86400000 }, { "auto.create.topics.enable": false }, { "num.partitions": "x" }],
+  settings: [{ "log.retention.ms": 86400000 }, { "auto.create.topics.enable": false }, { "num.partitions": "6" }],
   resources: [{ limits: { cpu: 2 } }, { requests: { cpu: 0.25, memory: "100Mi" } }],
   nodeAffinity: [{ requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms: [expressions] } }],
   podAffinity: [{ requiredDuringSchedulingIgnoredDuringExecution: [podTerm] }],

@@ -148,6 +148,8 @@ export interface WriteCommand {
   readonly config?: Readonly<Record<string, unknown>>;
   readonly everyMs?: number;
   readonly idempotent?: boolean;
+  /** Never waits for an acknowledgement, and ends with the records that have got one. */
+  readonly mayBeCutOff?: boolean;
   /** Each round is a transaction. */
   readonly transactionalId?: string;
 }

@@ -24,7 +24,7 @@ export function canRunLab(): boolean {
   return canRun;
 }
 
-/** Three nodes for pods, and CoreDNS with a cache of 30 s. Taken down on disposal, or when this process dies. */
+/** Three nodes for pods. Taken down on disposal, or when this process dies. */
 export class KubeLab implements AsyncDisposable {
   readonly #name = crypto.randomUUID().slice(0, 6);
   /** The test runner's signals must not reach the lab's processes. */
@@ -42,8 +42,14 @@ export class KubeLab implements AsyncDisposable {
   async up(): Promise<void> {
     await this.run("up", "4");
     await this.kubectl("cordon", CLIENT_NODE);
-    const corefile = `${this.folder}/Corefile`;
-    Deno.writeTextFileSync(corefile, Deno.readTextFileSync(corefile).replace("reload", "cache 30\nreload"));
+  }
+
+  /** Gives CoreDNS a cache of 30 s, until the result is disposed of. */
+  cacheDns(): Disposable {
+    const path = `${this.folder}/Corefile`;
+    const corefile = Deno.readTextFileSync(path);
+    Deno.writeTextFileSync(path, corefile.replace("reload", "cache 30\nreload"));
+    return { [Symbol.dispose]: () => Deno.writeTextFileSync(path, corefile) };
   }
 
   /** Returns the prefix of a command that runs on a node. */
@@ -60,46 +66,46 @@ export class KubeLab implements AsyncDisposable {
     return this.run("exec", "kubectl", "--namespace=kaas", ...args);
   }
 
+  helm(...args: string[]): Promise<string> {
+    return this.run("exec", "helm", "--namespace=kaas", ...args);
+  }
+
+  /** Creates or changes an object. */
+  async apply(object: object): Promise<void> {
+    const path = `${this.folder}/object.json`;
+    Deno.writeTextFileSync(path, JSON.stringify(object));
+    await this.kubectl("apply", "-f", path);
+  }
+
+  /** Returns a value of a Secret, once that exists. */
+  async secret(name: string, key: string): Promise<string> {
+    await this.kubectl("wait", "--for=create", `secret/${name}`, `--timeout=${PATIENCE_MS}ms`);
+    return await this.kubectl("get", `secret/${name}`, `--output=go-template={{index .data "${key}" | base64decode}}`);
+  }
+
   /** Runs `kaas` in the container of a broker. */
   kaas(command: string, broker = 0): Promise<string> {
     return this.kubectl("exec", `kaas-broker-${broker}`, "--container=broker", "--", "kaas", ...command.split(" "));
   }
 
-  /** Loads an image without a shell, with this Deno and the bundle of a checkout. `deno compile` would need a download. */
-  async loadImage(tag: string, checkout = "."): Promise<void> {
+  /** Loads an image without a shell, with this Deno and the bundle of kaas. `deno compile` would need a download. */
+  async loadImage(): Promise<void> {
     const work = await Deno.makeTempDir({ dir: this.folder });
     const bundling = `import { bundle } from "./deploy/build/bundle.ts"; await bundle("${work}/dist")`;
-    await output("env", "-C", checkout, Deno.execPath(), "eval", bundling);
+    await output(Deno.execPath(), "eval", bundling);
     const words = ["deno", "run", ...runtimeFlags, "/usr/local/bin/dist/main.js"].map((word) => `"${word}"`);
     const launcher = new URL("launcher.c", import.meta.url).pathname;
     await output("cc", `-DCOMMAND=${words}`, "-o", `${work}/kaas`, launcher);
-    await this.run("image", `kaas:${tag}`, `${work}/kaas`, Deno.execPath(), `${work}/dist`);
+    await this.run("image", "kaas:lab", `${work}/kaas`, Deno.execPath(), `${work}/dist`);
   }
 
-  /** Installs or upgrades the chart, and waits for three brokers. */
-  async install(values: { broker?: object; [name: string]: unknown }, checkout = "."): Promise<void> {
+  /** Installs or upgrades the chart, and lets Helm wait. @throws with Helm's message */
+  async install(values: { broker?: object; [name: string]: unknown }): Promise<void> {
     const path = `${this.folder}/values.json`;
-    const resources = { requests: { cpu: "100m" } };
-    Deno.writeTextFileSync(
-      path,
-      JSON.stringify({ image: { tag: "new" }, ...values, broker: { checkVolume: false, resources, ...values.broker } }),
-    );
-    const chart = `${checkout}/deploy/helm/kaas`;
-    await this.run(
-      "exec",
-      "helm",
-      "upgrade",
-      "--install",
-      "kaas",
-      chart,
-      "--namespace=kaas",
-      "--create-namespace",
-      "--force-conflicts",
-      "-f",
-      path,
-    );
-    await this.kubectl("wait", "--for=create", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
-    await this.#rolledOut();
+    const broker = { checkVolume: false, resources: { requests: { cpu: "100m" } }, ...values.broker };
+    Deno.writeTextFileSync(path, JSON.stringify({ image: { tag: "lab" }, ...values, broker }));
+    const flags = ["--install", "--create-namespace", "--wait", `--timeout=${PATIENCE_MS}ms`, `--values=${path}`];
+    await this.helm("upgrade", "kaas", "deploy/helm/kaas", ...flags);
   }
 
   /** Deletes the namespace, and empties the volume of the brokers. */
@@ -111,7 +117,7 @@ export class KubeLab implements AsyncDisposable {
 
   async restartBrokers(): Promise<void> {
     await this.kubectl("rollout", "restart", "statefulset/kaas-broker");
-    await this.#rolledOut();
+    await this.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
   }
 
   nodeOf(broker: number): Promise<string> {
@@ -141,17 +147,13 @@ export class KubeLab implements AsyncDisposable {
       "--tail=40",
       "--ignore-errors",
     ];
-    const commands = [["get", "pods", "--output=wide"], ["events", "--types=Warning"], logs];
+    const commands = [["get", "pods,kafkaclusters", "--output=wide"], ["events", "--types=Warning"], logs];
     return (await Array.fromAsync(commands, (args) => this.kubectl(...args).catch(String))).join("\n");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#reaper.stdin.close();
     await this.#reaper.status;
-  }
-
-  async #rolledOut(): Promise<void> {
-    await this.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
   }
 }
 

@@ -87,13 +87,13 @@ Deno.test("A cluster's objects are made once, and its status says how they are",
   await world.make(spec);
   const set = (await world.set())!;
   assert.equal((await world.status()).controller, "me");
-  assert.deepEqual([await world.reason("Ready"), await world.reason("Progressing")], ["BrokersMissing", "Replacing"]);
+  assert.deepEqual([await world.reason("Ready"), await world.reason("Reconciling")], ["BrokersMissing", "Replacing"]);
   const revision = { currentRevision: "r", updateRevision: "r", updatedReplicas: 1 };
   const status = { ...revision, replicas: 1, readyReplicas: 1, observedGeneration: set.metadata.generation };
   await world.api.replaceStatus(statefulSets, { ...set, status });
   world.brokers = [{ nodeId: 0, alive: true, draining: false, duties: 3, someDuties: [] }];
   await world.pass(6000);
-  assert.deepEqual([await world.reason("Ready"), await world.reason("Progressing")], ["Ready", "Done"]);
+  assert.deepEqual([await world.reason("Ready"), await world.reason("Reconciling")], ["Ready", "Done"]);
   const { replicas, brokers, observedGeneration } = await world.status();
   assert.deepEqual([replicas, brokers, observedGeneration], [1, 1, 1]);
   world.kube.requests.length = 0;
@@ -143,6 +143,20 @@ Deno.test("Without an image nothing is made, and the controller's own one will d
   await told.make(without);
   assert.match(JSON.stringify(await told.set()), /"image":"kaas:own"/);
   await told.operator.stop();
+});
+
+Deno.test("A wrong setting stalls a cluster, unless another version of the controller is to judge it", async () => {
+  const world = new World(spec.image);
+  const config = { "nonsense.setting": 1 };
+  await world.make({ ...spec, config });
+  const stalled = (await world.status()).conditions?.find(({ type }) => type === "Stalled");
+  assert.equal(stalled?.status, "True");
+  assert.match(stalled.message, /nonsense.setting: unknown setting/);
+  await world.edit({ ...spec, config, image: "kaas:2" });
+  assert.deepEqual([await world.reason("Accepted"), await world.reason("Stalled")], ["InvalidSpec", undefined]);
+  await world.edit(spec);
+  assert.deepEqual([await world.reason("Accepted"), await world.reason("Stalled")], ["Accepted", undefined]);
+  await world.operator.stop();
 });
 
 Deno.test("How topics are looked after is read from the cluster, and told when it changes, once", async () => {

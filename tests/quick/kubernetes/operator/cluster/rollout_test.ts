@@ -28,21 +28,21 @@ function look(rollout: Rollout, view: Partial<RolloutView>): Record<string, stri
   return Object.fromEntries(verdicts.map(({ type, status, reason }) => [type, `${status} ${reason}`]));
 }
 
-const settled = { Ready: "True Ready", Progressing: "False Done", RolloutBlocked: "False NotBlocked" };
+const settled = { Ready: "True Ready", Reconciling: "False Done", RolloutBlocked: "False NotBlocked" };
 
 Deno.test("A cluster is ready when all pods are, and all brokers have a session", () => {
   const rollout = new Rollout();
   assert.deepEqual(look(rollout, {}), settled);
-  const starting = { ...settled, Ready: "False BrokersMissing", Progressing: "True Starting" };
+  const starting = { ...settled, Ready: "False BrokersMissing", Reconciling: "True Starting" };
   assert.deepEqual(look(rollout, { brokers: [broker(0), broker(1, { alive: false })] }), starting);
   assert.deepEqual(look(rollout, { set: setOf({ readyReplicas: 1 }) }), starting);
   const nothing = { set: undefined, brokers: [], generation: 0, replicas: 0 };
-  assert.deepEqual(look(rollout, nothing), { ...settled, Ready: "False Hibernated" });
+  assert.deepEqual(look(rollout, nothing), { ...settled, Ready: "True Hibernated" });
 });
 
 Deno.test("Pods are being replaced from the moment that something else was applied", () => {
   const rollout = new Rollout();
-  const replacing = { ...settled, Progressing: "True Replacing" };
+  const replacing = { ...settled, Reconciling: "True Replacing" };
   assert.deepEqual(look(rollout, { generation: 2 }), replacing, "before the watch shows it");
   assert.deepEqual(look(rollout, { generation: 2, set: setOf({ observedGeneration: 1 }, 2) }), replacing);
   const other = setOf({ updateRevision: "r2", updatedReplicas: 1 }, 2);

@@ -1,6 +1,7 @@
 package kaas.tests;
 
 import java.nio.charset.StandardCharsets;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
@@ -16,7 +17,8 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
 /**
  * The command `write`: one producer that stays open and writes a record to each partition of a topic every few
  * milliseconds, until it is stopped. With a transactional id each such round is a transaction. The first error that the
- * client does not get over by itself ends the command.
+ * client does not get over by itself ends the command. With `mayBeCutOff`, it never waits for an acknowledgement, and tells
+ * only the records that have got one.
  */
 final class Write {
   private static final int progressEvery = 10;
@@ -42,6 +44,7 @@ final class Write {
   Object run() throws Exception {
     int partitions = (int) request.number("partitions", 1);
     boolean isTransactional = request.has("transactionalId");
+    boolean mayBeCutOff = request.flag("mayBeCutOff");
     List<List<Future<RecordMetadata>>> sent = new ArrayList<>();
     for (int partition = 0; partition < partitions; partition++) sent.add(new ArrayList<>());
     try (KafkaProducer<byte[], byte[]> producer =
@@ -56,8 +59,13 @@ final class Write {
         if (isTransactional) producer.commitTransaction();
         int awaited = isTransactional ? round : round - roundsInFlight;
         if (awaited < 0) continue;
+        if (mayBeCutOff && !sent.stream().allMatch(ofPartition -> ofPartition.get(awaited).isDone())) continue;
         for (List<Future<RecordMetadata>> ofPartition : sent) ofPartition.get(awaited).get();
         if (awaited % progressEvery == 0) events.emit("progress", "acked", (long) awaited * partitions);
+      }
+      if (mayBeCutOff) {
+        for (List<Future<RecordMetadata>> ofPartition : sent) ofPartition.removeIf(future -> !future.isDone());
+        producer.close(Duration.ZERO);
       }
     }
     List<Object> offsets = new ArrayList<>();
