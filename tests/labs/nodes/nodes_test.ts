@@ -1,7 +1,4 @@
-/**
- * The chart on real nodes, with every acknowledgement checked. A lab is slow to start, so its cases are the steps of one
- * test.
- */
+/** The chart on real nodes, with every acknowledgement checked. */
 
 import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";

@@ -37,7 +37,7 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
 
 /** Checks the settings as broker 0 would at startup. */
 function settingProblems({ cluster, checkSettings }: OperatorContext, spec: ClusterSpec): string[] {
-  const flags: Record<string, string[]> = { "node-id": ["0"] };
+  const flags: Record<string, string[]> = {};
   for (const flag of brokerFlags(cluster, spec)) {
     const [, name, value] = /^--([^=]+)=(.*)$/s.exec(flag)!;
     (flags[name] ??= []).push(value.replaceAll("$(POD_INDEX)", "0").replaceAll(/\$\(\w+\)/g, "pod"));

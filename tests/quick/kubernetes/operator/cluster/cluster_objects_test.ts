@@ -52,6 +52,7 @@ Deno.test("Brokers are told who they are by their pod's number, and clients are 
     .named("StatefulSet", "events-broker").spec.template.spec.containers[0];
   assert.deepEqual(container.args, [
     "broker",
+    "--node-id=$(POD_INDEX)",
     "--data=/data",
     "--health-listen=0.0.0.0:9980",
     "--listen=PLAIN=0.0.0.0:9092",
@@ -59,10 +60,7 @@ Deno.test("Brokers are told who they are by their pod's number, and clients are 
     "--set=log.retention.ms=5",
     "--set=x=$$(HOME)",
   ]);
-  const index = container.env.findIndex(({ name }: { name: string }) => name === "POD_INDEX");
-  const nodeId = container.env.findIndex(({ name }: { name: string }) => name === "KAAS_NODE_ID");
-  assert.ok(index >= 0 && index < nodeId, "a variable is known to those after it only");
-  assert.equal(container.env[nodeId].value, "$(POD_INDEX)");
+  assert.ok(container.env.some(({ name }: { name: string }) => name === "POD_INDEX"));
 });
 
 Deno.test("Pods fit the restricted Pod Security Standard, and have time to hand over", () => {
