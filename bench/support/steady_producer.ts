@@ -11,7 +11,7 @@ import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import type { ClusterMember } from "./brokers.ts";
 import { pause } from "./tools.ts";
 
-/** A broker that is silent for so long is given up. */
+/** If the leader is silent for so long, another broker is asked who leads. */
 const MAX_WAIT_MS = 500;
 
 /** See the file's head. */
@@ -60,14 +60,15 @@ export class SteadyProducer {
     let client = await RawClient.connect(this.leader.port);
     while (!this.#stopped) {
       const records = buildBatch({ timestamp: Date.now(), records: [{ value: new Uint8Array(100) }] });
-      const reply = await orNull(this.#send(client, records));
+      const sending = this.#send(client, records);
+      const reply = await orNull(sending) ?? await this.#unlessReplaced(sending);
       if (reply?.errorCode === 0) {
         this.#acks.push(performance.now());
         continue;
       }
       client.close();
-      if (reply === null) await this.#find(this.leaderId);
-      else if (reply.currentLeader.leaderId >= 0) this.leaderId = reply.currentLeader.leaderId;
+      const hint = reply === null ? this.leaderId : reply.currentLeader.leaderId;
+      if (hint >= 0) this.leaderId = hint;
       else {
         await pause(1);
         await this.#find();
@@ -95,15 +96,31 @@ export class SteadyProducer {
     return reply.responses[0].partitionResponses[0];
   }
 
-  /** Asks for the leader until there is one, and another one than `lost`. */
-  async #find(lost = -1): Promise<void> {
-    // A broker that has just answered is alive, which the others need not be.
-    const member = lost < 0 && this.leaderId >= 0 ? this.leader : this.members.find(({ nodeId }) => nodeId !== lost)!;
-    for (;;) {
-      this.leaderId = (await leadersOf(member, this.topic)).get(this.partition) ?? -1;
-      if (this.leaderId >= 0 && this.leaderId !== lost) return;
+  /** Resolves to the reply of a leader that is only slow, or to null once `leaderId` names its successor. */
+  async #unlessReplaced<Reply>(sending: Promise<Reply>): Promise<Reply | null> {
+    let reply: Reply | null = null;
+    sending.then((late) => reply = late, () => {});
+    const other = this.members.find(({ nodeId }) => nodeId !== this.leaderId)!;
+    while (reply === null) {
+      const leaderId = await this.#leaderKnownTo(other);
+      if (leaderId >= 0 && leaderId !== this.leaderId) {
+        this.leaderId = leaderId;
+        return null;
+      }
       await pause(1);
     }
+    return reply;
+  }
+
+  /** Asks for the leader until there is one. */
+  async #find(): Promise<void> {
+    // A broker that has just answered is alive, which the others need not be.
+    const member = this.leaderId >= 0 ? this.leader : this.members[0];
+    while ((this.leaderId = await this.#leaderKnownTo(member)) < 0) await pause(1);
+  }
+
+  async #leaderKnownTo(member: ClusterMember): Promise<number> {
+    return (await leadersOf(member, this.topic)).get(this.partition) ?? -1;
   }
 }
 
