@@ -45,7 +45,10 @@ jobs:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     needs: quick
     uses: ./.github/workflows/task.yaml
-    with: { task: "test:release" }
+    with:
+      task: test:release
+      # The node lab needs cgroup v1. The repository's variable LAB_RUNNER names a machine that has it.
+      runner: ${{ vars.LAB_RUNNER || 'ubuntu-24.04' }}
 
   soak:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -5,10 +5,11 @@ on:
   workflow_call:
     inputs:
       task: { description: The task and its arguments, type: string, required: true }
+      runner: { description: The label of the machine, type: string, default: ubuntu-24.04 }
 
 jobs:
   run:
-    runs-on: ubuntu-24.04
+    runs-on: ${{ inputs.runner }}
     timeout-minutes: 180
     # The labs and the tests that mount file systems need root on Debian.
     container:
