@@ -6,7 +6,7 @@ import type { Job } from "./job.ts";
 /** `full` is `quick` and `rest`. */
 export type Tier = "quick" | "rest" | "full" | "release" | "soak";
 
-/** The one lab that is also part of `full`. */
+/** The one lab that is part of `full`, and not of `release`. */
 const DEFAULT_NFS = "tests/labs/nfs/default_mount_test.ts";
 
 const CLUSTER_SWARM = "tests/quick/cluster/simulation/cluster_swarm_test.ts";
@@ -95,7 +95,7 @@ function isIn(tier: Tier, file: string): boolean {
     case "full":
       return suiteOf(file) !== "labs" || file === DEFAULT_NFS;
     case "release":
-      return suiteOf(file) === "labs" || imports(file, "tests/support/full_size.ts");
+      return !isIn("full", file) || imports(file, "tests/support/full_size.ts");
     case "soak":
       return imports(file, "tests/support/seeds.ts");
   }

@@ -235,7 +235,7 @@ Deno.test("Only the edges touch the machine, the time and chance", () => {
 });
 
 Deno.test("Only lib/deno_internals uses Deno's private parts, and each of its files has a test", () => {
-  const privateUse = /"_handle"|"internal"\)|Deno\.internal|\._[a-z]|Symbol\.species|getOwnPropertySymbols/;
+  const privateUse = /"_handle"|Deno, "internal"|Deno\.internal|\._[a-z]|Symbol\.species|getOwnPropertySymbols/;
   const users = code.filter((path) => privateUse.test(readSource(path)));
   assert.deepEqual(users, sourceFiles("lib/deno_internals"));
   const tests = users.map((path) => path.replace("lib/", "tests/quick/").replace(".ts", "_test.ts"));
