@@ -1,6 +1,8 @@
 /** Networks that fail while every broker keeps the volume. */
 
 import assert from "node:assert/strict";
+import { brokerName } from "../../../../lib/cluster/membership/broker_record.ts";
+import { SCHEMA_SHARDS } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const SESSION_MS = 10_000;
@@ -39,9 +41,13 @@ class Network {
     return cluster.nodeIds().filter((id) => cluster.isListed(id));
   }
 
-  /** The partitions and shards of each broker. */
+  /** The partitions and shards of each broker. The registry's single shard may be with any broker that has others. */
   get duties(): number[] {
-    return [...this.world.processes.keys()].map((nodeId) => this.assignmentAt(nodeId).dutyCount);
+    return [...this.world.processes.keys()].map((nodeId) => {
+      const assignment = this.assignmentAt(nodeId);
+      const hasRegistry = assignment.entryOf(SCHEMA_SHARDS, 0)?.broker === brokerName(nodeId);
+      return hasRegistry && assignment.dutyCount > 1 ? assignment.dutyCount - 1 : assignment.dutyCount;
+    });
   }
 
   async assertNothingMoves(meanwhile: () => Promise<unknown>): Promise<void> {

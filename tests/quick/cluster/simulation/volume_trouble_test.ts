@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { SCHEMA_SHARDS } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { workerId } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
@@ -14,6 +15,9 @@ import { forEachSeed, isReplay } from "../../../support/seeds.ts";
 import { ClusterWorld, commitOffset, type WorldOptions } from "./cluster_world.ts";
 
 const SESSION_MS = 3000;
+
+/** A batch of this size is synced in its own segment, and not in the write-ahead log. */
+const BYPASSING_WAL_BYTES = 80_000;
 
 /** Brokers with the topic `healthy`. Their number follows from the seed. */
 class World extends ClusterWorld {
@@ -55,14 +59,14 @@ class World extends ClusterWorld {
     return this.reads > before;
   }
 
-  /** The epochs of the sessions, the controller, and the coordinators. */
+  /** The epochs of the sessions, the controller, and the shards that have a journal. The registry has none here. */
   epochs(): number[] {
     const nodes = this.nodeIds.map((nodeId) => this.processes.get(nodeId)!.node!);
     const { controllerEpoch, coordinators = [] } = nodes[0].assignment.latest!;
     return [
       ...nodes.map(({ membership }) => membership.brokerEpoch),
       controllerEpoch,
-      ...coordinators.map(({ epoch }) => epoch),
+      ...coordinators.filter(({ topic }) => topic !== SCHEMA_SHARDS).map(({ epoch }) => epoch),
     ];
   }
 
@@ -125,7 +129,7 @@ simulation("More hung partitions than threads hold up no others", {}, async (wor
   await world.create("sick", count);
   const epochs = world.epochs();
   world.trouble.hangs = /\/sick/;
-  assert.equal(await world.write("sick", count), 0);
+  assert.equal(await world.write("sick", count, { bytes: BYPASSING_WAL_BYTES }), 0);
   await world.goesOn(epochs, { writes: true });
   await world.pass(30_000); // the controller rereads all topics
   await world.create("new", 3);
