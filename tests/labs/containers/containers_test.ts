@@ -11,7 +11,7 @@ import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { readSource } from "../../support/source/source_files.ts";
 import { output } from "../nodes/lab/kube_lab.ts";
 
-const PACKAGES = ["podman", "netavark", "aardvark-dns", "iptables", "iproute2", "debootstrap", "kcat"];
+const PACKAGES = ["podman", "runc", "netavark", "aardvark-dns", "iptables", "iproute2", "debootstrap", "kcat"];
 /** A busy machine makes the volume slow. */
 const SERVING = /The cluster is (healthy|degraded)/;
 
@@ -45,11 +45,11 @@ class Podman implements AsyncDisposable {
       `${folder}/storage.conf`,
       `storage = { driver = "overlay", graphroot = "${folder}/storage", runroot = "${folder}/run" }`,
     );
-    // The default limits of podman can exceed those of the test.
+    // The default limits of podman can exceed those of the test. Its default runtime, crun, refuses hybrid cgroups.
     Deno.writeTextFileSync(
       `${folder}/containers.conf`,
       `containers = { default_ulimits = ["nofile=4096:4096", "nproc=4096:4096"] }
-      engine = { cgroup_manager = "cgroupfs", events_logger = "file", tmp_dir = "${folder}/tmp" }
+      engine = { runtime = "runc", cgroup_manager = "cgroupfs", events_logger = "file", tmp_dir = "${folder}/tmp" }
       network = { network_backend = "netavark", network_config_dir = "${folder}/networks" }`,
     );
     await output("ip", "netns", "add", this.#namespace);
