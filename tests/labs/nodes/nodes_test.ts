@@ -120,10 +120,12 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
 async function securesAtOnce(lab: KubeLab): Promise<void> {
   await lab.install({ broker });
   await createTopics(lab, "orders");
+  // A producer that bootstraps again forgets the topic, and then blocks in `send`, where it cannot be stopped.
+  const settings = { "metadata.recovery.strategy": "none" };
   const offsets = await underLoad(lab, async () => {
     await lab.install({ broker, secure: true, listeners: [{ name: "tls", port: 9092, ...scram }, outside] });
     await assertClosed(lab);
-  }, { mayBeCutOff: true });
+  }, { settings, mayBeCutOff: true });
   const administrator = await fromOutside(lab, "kaas-admin");
   await verify(lab, offsets, { ...administrator, mayBeCutOff: true });
 }
