@@ -43,7 +43,6 @@ export const SIDE_FILES = [
   "recovery-checkpoint.json",
   CLEANER_CHECKPOINT_NAME,
 ] as const;
-export type SideFileName = (typeof SIDE_FILES)[number];
 
 /** A segment's identity. */
 export interface SegmentName {
