@@ -9,7 +9,6 @@ import type { ListenerTls } from "../security/tls/listener_tls.ts";
 import type { Platform } from "../volume/platform.ts";
 import type { Cluster } from "./partitions/cluster_view.ts";
 
-
 /**
  * Returns a set of connections for each use. Responses on a connection keep their order, so requests that must not wait
  * for one another have separate sets. Whoever uses a set closes it.

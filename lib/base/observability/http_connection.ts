@@ -9,9 +9,12 @@ import { Buffer } from "node:buffer";
 import { type IncomingMessage, Server, type ServerResponse } from "node:http";
 import { Duplex } from "node:stream";
 import { createSecureContext, type SecureContext, TLSSocket } from "node:tls";
+import { yieldToEventLoop } from "../clock.ts";
 import type { HttpHandler, HttpRequest, HttpTls, TextResponse } from "./http_handler.ts";
 
 const READ_BYTES = 16 * 1024;
+/** `node:http` parses all requests in its input at once, so it gets this much at a time. */
+const PARSE_BYTES = 1024;
 
 /** Parses the sockets that it is given, and has no port of its own. */
 class Parser extends Server {
@@ -43,19 +46,35 @@ export interface HttpConnectionOptions extends HttpHandler {
 export class HttpConnection {
   /** The requests whose responses have not left yet. The first is being answered. */
   readonly #pending: { readonly request: IncomingMessage; readonly response: ServerResponse }[] = [];
-  readonly #tcp: Duplex;
-  /** What `node:http` reads and writes: `#tcp`, or its decrypted side. */
+  /** What `node:http` reads and writes. */
   readonly #plain: Duplex;
+  /** Resolves when all input so far has been parsed. */
+  #parsed = Promise.resolve();
+  #isAnswering = false;
   #onInputConsumed = () => {};
 
   constructor(socket: Deno.Conn, private readonly options: HttpConnectionOptions) {
-    this.#tcp = streamOf(socket, () => this.#untilInputIsConsumed());
-    this.#plain = options.tls ? decrypted(this.#tcp, options.tls) : this.#tcp;
-    for (const stream of new Set([this.#tcp, this.#plain])) {
+    // A paused TLS socket would go on decrypting into memory, so the wait for the parser is below TLS.
+    const tcp = streamOf(socket, () => this.#parsed);
+    const source = options.tls ? decrypted(tcp, options.tls, () => this.close()) : tcp;
+    this.#plain = new Duplex({
+      read() {},
+      // `node:http` ends some responses with an empty write, which a TLS socket would never finish.
+      write: (bytes, _encoding, done) => void (bytes.length > 0 ? source.write(bytes, done) : done()),
+      final: (done) => void source.end(done),
+      destroy(error, done) {
+        source.destroy();
+        tcp.destroy();
+        done(error);
+      },
+    });
+    source.on("data", (bytes) => this.#parsed = this.#parsed.then(() => this.#parse(bytes)));
+    source.on("end", () => this.#parsed.then(() => this.#plain.push(null)));
+    this.#plain.on("resume", () => this.#onInputConsumed());
+    for (const stream of new Set([tcp, source, this.#plain])) {
       for (const event of ["error", "close"]) stream.on(event, () => this.close());
     }
-    this.#plain.on("resume", () => this.#onInputConsumed());
-    this.#tcp.once("close", options.onClose);
+    tcp.once("close", options.onClose);
     connections.set(this.#plain, this);
     parser.emit("connection", this.#plain);
   }
@@ -68,16 +87,17 @@ export class HttpConnection {
   /** Closes the socket at once. */
   close(): void {
     this.#plain.destroy();
-    this.#tcp.destroy();
   }
 
   /** Called by `node:http` with each request. */
   receive(request: IncomingMessage, response: ServerResponse): void {
-    if (this.#pending.push({ request, response }) === 1) void this.#answerPending();
+    this.#pending.push({ request, response });
+    if (!this.#isAnswering) void this.#answerPending();
     this.options.onActivity();
   }
 
   async #answerPending(): Promise<void> {
+    this.#isAnswering = true;
     while (this.#pending.length > 0 && !this.#plain.destroyed) {
       const [{ request, response }] = this.#pending;
       await this.#answer(request, response).catch(() => this.close());
@@ -86,7 +106,9 @@ export class HttpConnection {
       this.#pending.shift();
       this.#onInputConsumed();
       this.options.onActivity();
+      if (this.#pending.length > 0) await yieldToEventLoop();
     }
+    this.#isAnswering = false;
   }
 
   /** Resolves when the response has left, or the connection has closed. */
@@ -113,10 +135,13 @@ export class HttpConnection {
     };
   }
 
-  /** `node:http` pauses its socket while a body is unread. TLS would go on decrypting into memory, so the wait is below TLS. */
-  async #untilInputIsConsumed(): Promise<void> {
-    while (this.#pending.length > 1 || this.#plain.isPaused()) {
-      await new Promise<void>((resolve) => this.#onInputConsumed = resolve);
+  /** Passes input to `node:http`, but not while a request waits for its turn, or a body for its reader. */
+  async #parse(bytes: Uint8Array): Promise<void> {
+    for (let at = 0; at < bytes.length; at += PARSE_BYTES) {
+      while (this.#pending.length > 1 || this.#plain.isPaused()) {
+        await new Promise<void>((resolve) => this.#onInputConsumed = resolve);
+      }
+      if (!this.#plain.destroyed) this.#plain.push(bytes.subarray(at, at + PARSE_BYTES));
     }
   }
 }
@@ -150,27 +175,14 @@ async function sendStream(reply: Response, response: ServerResponse, closed: Pro
 }
 
 /** Returns the plain side of a client's connection, before the handshake. */
-function decrypted(tcp: Duplex, { identity, policy }: HttpTls): Duplex {
+function decrypted(tcp: Duplex, { identity, policy }: HttpTls, refuse: () => void): TLSSocket {
   const { cert, key } = identity;
   const secureContext = secureContexts.get(identity) ?? createSecureContext({ cert, key, ...policy.versions });
   secureContexts.set(identity, secureContext);
   const socket = new TLSSocket(tcp, { isServer: true, secureContext });
-  const plain = new Duplex({
-    read() {},
-    // `node:http` ends some responses with an empty write, which a TLS socket would never finish.
-    write: (bytes, _encoding, done) => void (bytes.length > 0 ? socket.write(bytes, done) : done()),
-    final: (done) => void socket.end(done),
-    destroy(error, done) {
-      socket.destroy();
-      done(error);
-    },
+  return socket.once("secure", () => {
+    if (policy.unwanted.includes(socket.getCipher().standardName)) refuse();
   });
-  socket.once("secure", () => {
-    if (policy.unwanted.includes(socket.getCipher().standardName)) plain.destroy();
-  });
-  socket.on("data", (bytes) => plain.destroyed || plain.push(bytes));
-  for (const event of ["end", "error", "close"]) socket.on(event, () => plain.destroy());
-  return plain;
 }
 
 /** Gives a Deno socket the interface of a Node.js stream, which closes when its writer has ended. */

@@ -9,6 +9,7 @@
  * connection of the address with the most, busy or not.
  */
 
+import { hasClientLeft } from "../accept_errors.ts";
 import { type Clock, finishesWithin, sleep, until } from "../clock.ts";
 import type { HttpConnection } from "./http_connection.ts";
 import type { HttpHandler, HttpTls } from "./http_handler.ts";
@@ -99,8 +100,8 @@ class LimitedServer implements HttpServer {
         if (!await this.#waitForRoom(socket)) continue;
         await this.#serve(socket);
         unserved.move();
-      } catch {
-        await sleep(this.options.clock, RETRY_MS, signal).catch(() => {});
+      } catch (error) {
+        if (!hasClientLeft(error)) await sleep(this.options.clock, RETRY_MS, signal).catch(() => {});
       }
     }
   }

@@ -18,6 +18,7 @@ import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts
 import { DamagedFileError, type FileReplacer } from "../../volume/disk/json_file.ts";
 import { FencedError } from "../../volume/fence.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
+import { UnknownFormatError } from "../../volume/state/format_version.ts";
 import { HeldLease, LeaseHeldError, type LeaseOptions, type ObservedLease, observeLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, isNewerAssignment } from "../membership/assignment.ts";
@@ -210,7 +211,9 @@ export class Controller {
       return await HeldLease.acquire({ ...this.options.lease, ...this.#leaseFile, incarnation });
     } catch (error) {
       if (error instanceof LeaseHeldError) return "held";
-      this.#report("cannot campaign for controller", error);
+      // The process exits when it fails to start its next session.
+      if (error instanceof UnknownFormatError) this.#stopped = true;
+      else this.#report("cannot campaign for controller", error);
       return null;
     }
   }

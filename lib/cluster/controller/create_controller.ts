@@ -8,7 +8,8 @@ import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { type LeaseRecord, parseLease } from "../lease/lease.ts";
+import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
 import { type AssignmentFile, lastAssignment } from "../membership/assignment_file.ts";
@@ -85,7 +86,11 @@ export function watchBrokers(view: VolumeView): LeaseWatch<BrokerRecord> {
     clock,
     folder: brokersFolder(dataFolder),
     durationMs,
-    parse: parseBrokerRecord,
+    parse(json) {
+      const record = parseBrokerRecord(json);
+      // A broker that cannot read the volume's format must never lead, whatever its lease says.
+      return formatOf(record) < FORMAT_VERSION ? { ...record, released: true } : record;
+    },
     isGone: (record) => isGone(view, record.nodeId, record),
   });
 }
@@ -120,7 +125,8 @@ export function createController(
           options.remembered?.()?.controllerEpoch ?? 0,
         ),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
-      extraFields: () => ({ election: election?.name }),
+      extraFields: () => ({ election: election?.name, formatVersion: FORMAT_VERSION }),
+      afterWrite: () => requireKnownFormat(disk, dataFolder),
       async holderIsGone(lease) {
         // We won this election, so its previous winner is no longer active.
         if (election !== undefined && lease.election === election.name && election.isCertain) return true;

@@ -14,7 +14,7 @@ import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
-import { type LeaseRecord, parseLease } from "../lease/lease.ts";
+import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseMarks } from "../lease/lease_marks.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
 import { brokersFolder } from "../membership/membership.ts";
@@ -46,21 +46,23 @@ export class OlderVersionError extends Error {
  */
 export async function raiseFormat(volume: Volume, format: number): Promise<void> {
   const { disk, dataFolder } = volume;
-  if (await requireKnownFormat(disk, dataFolder, format) === format) return;
+  const present = await requireKnownFormat(disk, dataFolder, format);
+  if (present === format) return;
+  const clusterFolder = `${dataFolder}/__cluster`;
   const folders = [brokersFolder(dataFolder), controllersFolder(dataFolder)];
   const watches = folders.map((folder) => new LeaseWatch({ ...volume, folder, parse: parseLease }));
+  watches.push(new LeaseWatch({ ...volume, folder: clusterFolder, names: /^controller\.lease$/, parse: parseLease }));
   // An announcement would keep the processes of a running cluster from starting again.
   await awaitOlderSessions(volume, watches, format);
 
   await createMarker(disk, announcementPath(dataFolder, format));
   const leases = watches.flatMap((watch) => watch.observations());
-  if (leases.some(({ record }) => formatOf(record) < FIRST_ANNOUNCED_FORMAT)) {
-    await lockOutEarlyVersions(volume, folders);
-  }
-  await disk.syncFolder(`${dataFolder}/__cluster`);
+  const oldest = Math.min(present ?? format, ...leases.map(({ record }) => formatOf(record)));
+  if (oldest < FIRST_ANNOUNCED_FORMAT) await lockOutEarlyVersions(volume, folders);
+  await disk.syncFolder(clusterFolder);
   await awaitOlderSessions(volume, watches, format);
 
-  const file = new JsonFile(disk, `${dataFolder}/__cluster/cluster.json`, (json) => json);
+  const file = new JsonFile(disk, `${clusterFolder}/cluster.json`, (json) => json);
   const { value } = await file.read();
   if (value !== undefined) await file.write(unfenced(disk), { ...value, formatVersion: format });
 }
@@ -95,8 +97,4 @@ async function lockOutEarlyVersions({ disk, dataFolder }: Volume, folders: reado
   }
   for (const lease of leases) await new LeaseMarks(disk, lease).claimLockOutEpoch();
   for (const folder of new Set(leases.map(folderOf))) await disk.syncFolder(folder);
-}
-
-function formatOf({ formatVersion = 1 }: LeaseRecord): number {
-  return formatVersion;
 }

@@ -59,6 +59,11 @@ export function parseLease(json: unknown): LeaseRecord {
   return leaseSchema.parse(json);
 }
 
+/** Returns the highest data format that the holder of a lease can read. */
+export function formatOf({ formatVersion = 1 }: LeaseRecord): number {
+  return formatVersion;
+}
+
 /** Another process holds the lease. */
 export class LeaseHeldError extends Error {
   override readonly name = "LeaseHeldError";

@@ -27,8 +27,9 @@ export interface Observation<Record> {
 export interface LeaseWatchOptions<Record> {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** Holds one lease in each of its `.json` files. */
   readonly folder: string;
+  /** The names of the leases in `folder`. Default: all `.json` files. */
+  readonly names?: RegExp;
   /** The least duration assumed for a lease that could never be read. */
   readonly durationMs: number;
   parse(json: unknown): Record;
@@ -64,9 +65,9 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   /** Reads all leases. @throws {DiskError} if they cannot be listed; the view is then unchanged */
   async observe(): Promise<void> {
-    const { disk, clock, folder, parse } = this.options;
+    const { disk, clock, folder, parse, names = /^[^.].*\.json$/ } = this.options;
     const entries = await listIfExists(disk, folder);
-    const listed = entries.filter(({ name }) => /^[^.].*\.json$/.test(name));
+    const listed = entries.filter(({ name }) => names.test(name));
     const before = new Map(Array.from(this.#seen, ([path, { record }]) => [path, record]));
     const records = new Map(
       await Promise.all(listed.map(async ({ name }) => {

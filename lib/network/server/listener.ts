@@ -6,6 +6,7 @@
  * backoff until closed connections free some.
  */
 
+import { hasClientLeft } from "../../base/accept_errors.ts";
 import { Backoff } from "../../base/async/retry.ts";
 import { type Clock, sleep, yieldToEventLoop } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
@@ -15,8 +16,6 @@ import type { ListenerInfo } from "./handler.ts";
 import { listenOn } from "./listener_sockets.ts";
 
 const ACCEPT_BACKOFF = { minMs: 10, maxMs: 1000 };
-/** The errors of accepting a connection that its client has given up meanwhile. */
-const CLIENT_LEFT = [Deno.errors.ConnectionAborted, Deno.errors.ConnectionReset, Deno.errors.NotConnected];
 /** Accept failures are logged at most this often. */
 const LOG_INTERVAL_MS = 10_000;
 /** In a burst of connections, the listener yields to open connections after this many accepts. */
@@ -94,7 +93,7 @@ export class BrokerListener {
         socket = await acceptor.accept();
       } catch (error) {
         if (signal.aborted) return;
-        if (CLIENT_LEFT.some((kind) => error instanceof kind)) continue;
+        if (hasClientLeft(error)) continue;
         if (clock.monotonicMs() >= loggedAtMs + LOG_INTERVAL_MS) {
           loggedAtMs = clock.monotonicMs();
           logger.error("connections cannot be accepted", { listener: this.info.name, error });

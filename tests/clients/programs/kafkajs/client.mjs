@@ -237,6 +237,7 @@ async function administer(request) {
     switch (request.op) {
       case "createTopic": {
         const created = await admin.createTopics({
+          timeout: 60_000,
           topics: [{
             topic: request.topic,
             numPartitions: request.partitions ?? 1,

@@ -105,6 +105,20 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     assert.equal(count, 1);
   });
 
+  Deno.test(`${scheme}: other work runs between pipelined requests`, async () => {
+    let hasYielded = true;
+    const turns: boolean[] = [];
+    await using client = await connected(settings, () => {
+      turns.push(hasYielded);
+      hasYielded = false;
+      setImmediate(() => hasYielded = true);
+      return Promise.resolve(textOf("ok"));
+    });
+    client.socket.write(GET.repeat(100));
+    await until(() => turns.length === 100, "the requests");
+    assert.ok(turns.every(Boolean));
+  });
+
   Deno.test(`${scheme}: a body stays in the socket until the handler reads it`, async () => {
     const reading = Promise.withResolvers<void>();
     await using client = await connected(settings, async ({ body }) => {

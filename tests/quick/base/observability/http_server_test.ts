@@ -15,12 +15,18 @@ class Port {
   nowMs = 0;
   requests = 0;
   readonly reports: string[] = [];
+  /** Of all timers of the server, in ms. */
+  readonly delays: number[] = [];
   /** Requests for `/held` wait for this. */
   held = Promise.withResolvers<void>();
   readonly #sockets: net.Socket[] = [];
   readonly server = serveHttp({
     name: "the port",
-    clock: { ...systemClock, monotonicMs: () => this.nowMs },
+    clock: {
+      ...systemClock,
+      monotonicMs: () => this.nowMs,
+      schedule: (delayMs, fire) => (this.delays.push(delayMs), systemClock.schedule(delayMs, fire)),
+    },
     hostname: "127.0.0.1",
     port: 0,
     maxConnections: () => LIMIT,
@@ -174,6 +180,18 @@ Deno.test("A flood that goes on holds newcomers up only once", async () => {
     await port.crowd(get("/held"));
     await assertAnswered([await port.connect(get("/"))]);
   }
+});
+
+Deno.test("Connections that are reset before they are accepted cause no pause", async () => {
+  await using port = new Port();
+  const busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
+  await until(() => port.requests === LIMIT, "the requests");
+  const reset = await port.crowd("");
+  await Promise.all(reset.map((socket) => once(socket.resetAndDestroy(), "close")));
+  const probe = await port.connect(get("/"));
+  port.held.resolve();
+  await assertAnswered([...busy, probe]);
+  assert.ok(port.delays.every((delayMs) => delayMs < 100), `${port.delays}`);
 });
 
 Deno.test("A server stops while newcomers wait", async () => {
