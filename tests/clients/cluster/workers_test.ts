@@ -6,6 +6,7 @@ import { connect } from "node:net";
 import { readAssignment } from "../../../lib/admin/operations/volume.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { brokerIdByName, nodeIdOf } from "../../../lib/cluster/membership/broker_record.ts";
+import { SCHEMA_SHARDS } from "../../../lib/cluster/membership/shard_layout.ts";
 import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
 import {
   alterClientQuotasRequest,
@@ -44,15 +45,17 @@ async function admin(...args: string[]): Promise<string> {
   return out;
 }
 
-/** Waits until exactly these nodes have the partitions, the group shards and the transaction shards. */
+/** Waits until exactly these nodes have the partitions, the group shards and the transaction shards, and one of them the registry. */
 function ledBy({ dataFolder }: { dataFolder: string }, nodeIds: number[]): Promise<void> {
   return until(
     async () => {
       const { partitions, coordinators = [] } = (await readAssignment(dataFolder))!;
-      return [partitions, ...Map.groupBy(coordinators, ({ topic }) => topic).values()].every((entries) =>
-        entries.every(({ moveTo }) => moveTo === undefined) &&
-        new Set(entries.map(({ broker }) => nodeIdOf(broker))).symmetricDifference(new Set(nodeIds)).size === 0
-      );
+      return [partitions, ...Map.groupBy(coordinators, ({ topic }) => topic).values()].every((entries) => {
+        const leaders = new Set(entries.map(({ broker }) => nodeIdOf(broker)));
+        const wantedCount = entries[0]?.topic === SCHEMA_SHARDS ? 1 : nodeIds.length;
+        return entries.every(({ moveTo }) => moveTo === undefined) &&
+          leaders.isSubsetOf(new Set(nodeIds)) && leaders.size === wantedCount;
+      });
     },
     `everything to be led by ${nodeIds}`,
     60_000,
