@@ -72,7 +72,7 @@ function load(cluster: TestCluster, topic: string, partitions: number) {
 
 async function showsOneBroker(broker: BrokerProcess): Promise<void> {
   const table = await admin("brokers", "--bootstrap", broker.bootstrap);
-  assert.match(table, new RegExp(`^.*WORKERS\\n +0 +up +\\d+ +3 +12 .* 0 ${SECOND} ${THIRD}\\n$`));
+  assert.match(table, new RegExp(`^.*WORKERS\\n +0 +up +\\d+ +3 +13 .* 0 ${SECOND} ${THIRD}\\n$`));
   assert.match(await admin("cluster", "--bootstrap", broker.bootstrap), /1 broker up of 1 known/);
   assert.match(
     await admin("configs", "describe", `--broker=${THIRD}`, "--bootstrap", broker.bootstrap),
