@@ -88,7 +88,7 @@ function documentedSettings(client: string): string[] {
 /** Gives each broker a node of its own, and puts the controllers beside the clients. */
 async function installKaas(lab: KubeLab): Promise<void> {
   await lab.up();
-  await lab.loadImage("new");
+  await lab.loadImage();
   const topologyKey = "kubernetes.io/hostname";
   await lab.install({
     broker: {

@@ -136,7 +136,7 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
   Deno.test(`${scheme}: a client whose body is refused learns why, and can go on`, async () => {
     await using client = await connected(
       settings,
-      async (request) => textOf(await bodyOf(request, (size) => size < 100, () => {}) ?? "too large"),
+      async (request) => textOf(await bodyOf(request, (size) => size < 100, "the bound on bodies") ?? "too large"),
     );
     client.socket.write(`${post(4 * MIB)}${"x".repeat(4 * MIB)}${post(5)}small`);
     await client.expect(/too large.*small$/s);
