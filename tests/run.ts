@@ -27,8 +27,8 @@ const options = {
   flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(rest|pauses|(jobs|minutes)=\d+)$/.test(arg)),
   pauses: args.includes("--pauses") || tier === "soak",
 };
-// Tests in real time often wait, so more of them run than there are cores. A lab has several machines of its own.
-const concurrency = numberOf("--jobs") ?? (tier === "release" ? cores : cores + 2);
+// Tests in real time often wait, so more of them run than there are cores. Two labs would starve each other.
+const concurrency = numberOf("--jobs") ?? (tier === "release" ? 1 : cores + 2);
 const repeatsUntilMs = tier === "soak" ? (numberOf("--minutes") ?? 60) * 60_000 : 0;
 const results: Result[] = [];
 
