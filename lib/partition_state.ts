@@ -6,6 +6,7 @@
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
  *     <leader epoch>-<node>-<folder>-<WAL>-<member>.wal     empty; the newest records may be in that write-ahead log
+ *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
@@ -60,6 +61,9 @@ export interface WalPointer {
   readonly memberId: number;
 }
 
+/** A segment that lacks records of a damaged WAL. They return if the WAL's files are put back. */
+export interface AwaitedWal extends WalPointer, SegmentName {}
+
 /** One file of a folder; `size` in bytes. */
 export interface NamedFile {
   readonly name: string;
@@ -93,6 +97,8 @@ export interface PartitionState {
   /** Highest epoch of any segment; −1 when there is none. The manifest may know a higher one. */
   readonly epoch: number;
   readonly walPointers: readonly WalPointer[];
+  /** Without those whose segment has left the volume. */
+  readonly awaitedWals: readonly AwaitedWal[];
   /** The side files that exist. */
   readonly sideFiles: readonly NamedFile[];
   /** Index files without a .log file. */
@@ -132,6 +138,22 @@ export function parseWalPointer(name: string): WalPointer | null {
   return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), folderId, walId, memberId: Number(memberId) };
 }
 
+export function awaitedWalName(awaited: AwaitedWal): string {
+  return `${walPointerName(awaited)}.awaited-${awaited.baseOffset}`;
+}
+
+/** The inverse of {@link awaitedWalName}. Returns null for any other name. */
+export function parseAwaitedWal(name: string): AwaitedWal | null {
+  const match = /^(.+)\.awaited-(0|[1-9]\d{0,15})$/.exec(name);
+  const pointer = match && parseWalPointer(match[1]);
+  return pointer && { ...pointer, baseOffset: Number(match[2]) };
+}
+
+/** Returns the WALs that a takeover would read: those of the pending pointers, and those that are awaited. */
+export function neededWals(state: PartitionState): WalPointer[] {
+  return [...pendingWalPointers(state), ...state.awaitedWals];
+}
+
 /** Returns the pointers whose entries a takeover would replay. A segment of a higher epoch is begun after the replay. */
 export function pendingWalPointers(state: PartitionState): WalPointer[] {
   return state.walPointers.filter(({ epoch }) => epoch >= state.epoch);
@@ -152,6 +174,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   const bySegment = new Map<string, SegmentFiles>();
   const kept = { sideFiles: [] as NamedFile[], cutAside: [] as NamedFile[], temporaries: [] as NamedFile[] };
   const walPointers: WalPointer[] = [];
+  const awaitedWals: AwaitedWal[] = [];
   const foreign: string[] = [];
   for (const file of files) {
     const parsed = parseSegmentFileName(file.name);
@@ -164,6 +187,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
       kept.sideFiles.push(file);
     } else if (isCutAside(file.name)) kept.cutAside.push(file);
     else if (parseWalPointer(file.name)) walPointers.push(parseWalPointer(file.name)!);
+    else if (parseAwaitedWal(file.name)) awaitedWals.push(parseAwaitedWal(file.name)!);
     else if (isTemporaryName(file.name)) kept.temporaries.push(file);
     else if (file.name !== BEGUN_NAME) foreign.push(file.name);
   }
@@ -171,11 +195,15 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   const hasRecords = ({ files }: SegmentFiles) => files.has("log") || files.has("remote");
   const segments = classify(all.filter(hasRecords));
   const orphans = all.filter((segment) => !hasRecords(segment)).flatMap((segment) => [...segment.files.values()]);
+  const live = segments.filter((segment) => segment.live);
+  const isOnVolume = ({ epoch, baseOffset }: SegmentName) =>
+    live.some((segment) => segment.epoch === epoch && segment.baseOffset === baseOffset && !segment.isRemote);
   return {
     segments,
-    live: segments.filter((segment) => segment.live),
+    live,
     epoch: segments.reduce((highest, segment) => Math.max(highest, segment.epoch), -1),
     walPointers,
+    awaitedWals: awaitedWals.filter(isOnVolume),
     sideFiles: kept.sideFiles.sort(byName),
     orphans: orphans.sort(byName),
     cutAside: kept.cutAside.sort(byName),

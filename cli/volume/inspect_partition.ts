@@ -4,6 +4,7 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
+import { repairAdviceAt } from "../../lib/base/advice.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
@@ -31,7 +32,7 @@ export function inspectPartitionCommand(context: CommandContext, endWith: SetExi
     .description("Show segments, offsets and what a takeover would do, from file names and sizes alone.")
     .argument("<PARTITION>", "TOPIC/PARTITION, such as orders/3, or the path of a partition's folder")
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
-    .option("--verify", "open the segments too and check every batch")
+    .option("--verify", "open the segments and the write-ahead log too, and check every batch")
     .option("--json", "print one JSON object instead of tables")
     .addHelpText("after", "\nExits with 1 when --verify finds corruption.")
     .action(async (partition, options) => {
@@ -131,7 +132,7 @@ function sayText(
   saySection(terminal, "leftovers", inspection.leftovers);
   saySection(terminal, "findings", inspection.findings);
   saySection(terminal, "a takeover would", inspection.takeover);
-  if (verification !== null) sayVerification(terminal, verification);
+  if (verification !== null) sayVerification(terminal, inspection.folder, verification);
 }
 
 function segmentTable({ segments }: PartitionInspection): string {
@@ -166,11 +167,15 @@ function saySection(terminal: Terminal, title: string, lines: readonly string[])
   terminal.out(`\n${title}\n${lines.map((line) => `  ${line}\n`).join("")}`);
 }
 
-function sayVerification(terminal: Terminal, verification: PartitionVerification): void {
-  const { batches, records, bytes, logEndOffset, damages, flawedBatches, gaps, vanished } = verification;
+function sayVerification(terminal: Terminal, folder: string, verification: PartitionVerification): void {
+  const { batches, records, bytes, logEndOffset, damages, flawedBatches, gaps, walLosses, vanished } = verification;
   saySection(terminal, "verification", [
     `valid: ${batches} batches, ${records} records, ${bytes} bytes; the segments end at offset ${logEndOffset}`,
     ...gaps.map((gap) => `GAP: offsets ${gap.firstOffset} to ${gap.endOffset - 1} are in no batch`),
+    ...walLosses.map(({ offsets, paths }) =>
+      `LOST: ${offsets}: the write-ahead log is missing or damaged at ${paths.join(", ")}; ` +
+      `put it back before the broker's next start, or ${repairAdviceAt(folder)}`
+    ),
     ...vanished.map((stem) => `${stem} was removed during verification`),
     ...damages.map((damage) =>
       `${damage.isCorruption ? "CORRUPT" : "unfinished write"}: ${damage.segment}.log at byte ${damage.position}, ` +
@@ -188,6 +193,7 @@ function flawText({ segment, position, firstOffset, endOffset, reason, blocksCon
     `or drop everything before that with delete-records --before-offset ${endOffset}`;
 }
 
-function isCorrupt({ damages, flawedBatches, gaps }: PartitionVerification): boolean {
-  return damages.some((damage) => damage.isCorruption) || flawedBatches.length > 0 || gaps.length > 0;
+function isCorrupt({ damages, flawedBatches, gaps, walLosses }: PartitionVerification): boolean {
+  return damages.some((damage) => damage.isCorruption) ||
+    [flawedBatches, gaps, walLosses].some(({ length }) => length > 0);
 }

@@ -1,5 +1,5 @@
 /**
- * `kaas admin repair`: finds damaged control files that brokers cannot restore by themselves, says what a repair would
+ * `kaas admin repair`: finds damaged control files and write-ahead logs that brokers cannot restore by themselves, says what a repair would
  * lose, and repairs them with the operator's consent. Safe while brokers run.
  */
 
@@ -15,7 +15,7 @@ import { usedDataFolderOf } from "./data_folder.ts";
 /** Creates the command. */
 export function repairCommand({ terminal, environment, giveUp, confirm }: CommandContext) {
   return new Command("repair")
-    .description("Repair damaged control files that brokers cannot restore by themselves.")
+    .description("Repair damaged control files and write-ahead logs that brokers cannot restore by themselves.")
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .option("--cluster-id <ID>", "the cluster id to restore, if the volume has lost it")
     .option("--yes", "do not ask for confirmation")
@@ -28,10 +28,12 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
         const damages = await findDamage({ disk: realDisk, random: systemRandom, dataFolder: data, clusterId });
         if (damages.length === 0) return terminal.out("Nothing needs a repair.\n");
         for (const { files, effect } of damages) terminal.out(`Damaged: ${files.join(", ")}\n  ${effect}\n`);
-        if (!yes && !confirm("Repair?")) {
+        const repairs = damages.flatMap(({ repair }) => repair ?? []);
+        if (repairs.length > 0 && !yes && !confirm("Repair?")) {
           throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
         }
-        for (const damage of damages) await damage.repair();
+        for (const repair of repairs) await repair();
+        if (repairs.length < damages.length) throw new CommandFailure("damage remains; its way out is named above");
         terminal.out("Repaired. Running brokers continue by themselves.\n");
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;

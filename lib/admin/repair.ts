@@ -1,4 +1,4 @@
-/** Finds the damage to control files whose repair may lose something, so that a person has to decide. */
+/** Finds the damage to control files and write-ahead logs whose repair may lose something, so that a person has to decide. */
 
 import type { Random } from "../base/clock.ts";
 import { silentLogger } from "../base/observability/logger.ts";
@@ -23,15 +23,8 @@ import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
 import { Witness } from "../volume/state/witness.ts";
-
-/** Damaged files, and how to repair them. */
-interface Damage {
-  readonly files: readonly string[];
-  /** What the repair does and loses, for the operator. */
-  readonly effect: string;
-  /** Resolves when the repair is durable. @throws {DiskError} */
-  repair(): Promise<void>;
-}
+import type { Damage } from "./damage.ts";
+import { WalDamageSearch } from "./wal_damage.ts";
 
 interface Search {
   readonly disk: Disk;
@@ -152,7 +145,7 @@ async function damagedJournal(
   }];
 }
 
-/** Finds the partitions whose folder, location or share state is lost. */
+/** Finds the partitions whose folder, location share state or newest records are lost. */
 async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damage[]> {
   const folders = await DataFolders.known(disk, home, silentLogger).catch((error) => {
     // A broker restores these files when it starts.
@@ -161,6 +154,7 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
   if (!folders) return [];
   const counts = await assignedCounts(disk, home);
   const damages: Damage[] = [];
+  const wals = new WalDamageSearch(disk, home);
   for (const { name: topic, isFolder } of await disk.list(home)) {
     const topicId = isFolder ? (await idFile(disk, `${home}/${topic}`).read()).value?.topicId : undefined;
     if (topicId === undefined) continue;
@@ -168,9 +162,11 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
     const assigned = Array.from({ length: counts.get(topicId) ?? 0 }, (_, index) => String(index));
     for (const name of new Set([...assigned, ...listed])) {
       damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
+      const location = await folders.locate(`${home}/${topic}/${name}`, topicId).catch(ignoreDiskError);
+      if (location) await wals.examine(`${topic}/${name}`, location.directory);
     }
   }
-  return damages;
+  return [...damages, ...await wals.damages(folders.paths)];
 }
 
 async function lostPartition(disk: Disk, folders: DataFolders, home: string, topicId: string): Promise<Damage[]> {

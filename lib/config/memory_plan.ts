@@ -87,8 +87,8 @@ function sizesAt(scale: number) {
     frameBytes: scale * 64 * MIB,
     /** The size to which a new batch may decompress. */
     producedBatchBytes: Math.floor(scale * 128 * MIB),
-    /** The largest file of a write-ahead log. Its batches stay in memory until their write-back. */
-    walFileBytes: scale * 128 * MIB,
+    /** The largest set of files in a write-ahead log. Its batches stay in memory until their write-back. */
+    walSetBytes: scale * 128 * MIB,
     /** The blocks of remote segments that are kept for readers. */
     remoteCacheBytes: cacheBytes,
     /** The parts of an increment that are uploaded at a time. Each is in memory on two threads. */

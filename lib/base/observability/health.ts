@@ -125,13 +125,15 @@ export function brokerProblems(
     readonly sinceExpiryMs: number;
     readonly lostFiles: number;
     readonly damagedSegments: number;
+    /** The number of partitions that lack records of a damaged write-ahead log. */
+    readonly awaitingWal: number;
     /** One line for each partition whose remote segments cannot be read, or that cannot be healed now. */
     readonly storeFailures: readonly string[];
     readonly folders: readonly FolderHealth[];
   },
   withDetails: boolean,
 ) {
-  const { stalled, sinceExpiryMs, lostFiles, damagedSegments, storeFailures } = state;
+  const { stalled, sinceExpiryMs, lostFiles, damagedSegments, awaitingWal, storeFailures } = state;
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
@@ -153,6 +155,12 @@ export function brokerProblems(
       `${counted(lostFiles, "control file")} lost: ${repairAdvice(state.folders[0].path)}`,
   );
   add("damage", damagedSegments > 0 && `${counted(damagedSegments, "segment")} damaged`);
+  add(
+    "damage",
+    awaitingWal > 0 &&
+      `${counted(awaitingWal, "partition")} may have lost records with a damaged write-ahead log: ` +
+        repairAdvice(state.folders[0].path),
+  );
   add(
     "store",
     storeFailures.length > 0 &&

@@ -21,7 +21,7 @@ import { Demotion } from "./demotion.ts";
 import { Healer } from "./healer.ts";
 import { CoordinatorCalls } from "./snapshots/coordinator_calls.ts";
 import { Jobs } from "./snapshots/jobs.ts";
-import type { JournalOwners } from "./snapshots/members.ts";
+import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
 import { SnapshotMember } from "./snapshots/snapshot_member.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -64,7 +64,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
   const { config, savedSettings, nodeId, clusterId, dataFolder, folders, spaces, session, cluster } = options;
   const { topics, topicStore, storage, coordinators, stores, remote, links, exported } = options;
   const { partitions, resources, suspects, changes } = storage;
-  const { cutGate } = changes;
+  const { barrier } = changes;
   const { groups, transactions } = coordinators;
   const clusterFiles = { disk, dataFolder, nodeId, config, savedSettings };
   const healer = new Healer({ disk, clock, logger, config, dataFolder, stores, suspects });
@@ -80,7 +80,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     topics,
     partitions,
     coordinators,
-    cutGate,
+    barrier,
     snapshotStore,
     healer,
   });
@@ -166,7 +166,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
   }
   const scheduler = backupScheduler({ ...platform, config, dataFolder, partitions, remote, healer, exported, create });
   const drain = async () => await scheduler.backups()?.drain();
-  const demotion = new Demotion({ ...platform, config, dataFolder, stores, cutGate, drain });
+  const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, drain });
 
   exported.add(() => maintenance.metrics());
   const closeLinks = () => [links.snapshots, links.increments].forEach((one) => one.close());

@@ -41,7 +41,7 @@ import { IncrementMember } from "./increments/increment_member.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import { MetadataChanges } from "./increments/metadata_changes.ts";
 import type { Progress } from "./snapshots/jobs.ts";
-import type { JournalOwners } from "./snapshots/members.ts";
+import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 
@@ -118,7 +118,7 @@ export class Backups {
     const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
     const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, links } = options;
     const isKeeper = () => this.#isKeeper;
-    this.member = new IncrementMember({ clock, random, config, session, coordinators, changes, stores });
+    this.member = new IncrementMember({ random, config, session, coordinators, changes, stores });
     const archiver = this.#archiver = new Archiver({
       disk,
       clock,
@@ -146,7 +146,7 @@ export class Backups {
       stores,
       snapshots: {
         store: snapshots.store,
-        take: (params) => snapshots.take({ ...params, timing: archiver }),
+        take: (params) => snapshots.take({ ...params, increments: archiver }),
         heal: (suspects, acceptsLosses) => snapshots.heal(suspects, acceptsLosses),
       },
       chain: archiver,
@@ -204,7 +204,7 @@ export class Backups {
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
     // Increments wait for the state, so no failure postpones the next try.
     await this.#load().catch(() => {});
-    if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.cutGate.isClosed) return;
+    if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.barrier.isFrozen) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) {
       this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
       // The next backup or sweep reports a failure.

@@ -11,7 +11,7 @@ import { type BackupState, backupStateFile, repositoryUrl } from "../../backup/b
 import { backupFolder, demotionMark } from "../../backup/paths.ts";
 import { promotionKey } from "../../backup/repository/promotions.ts";
 import type { Stores } from "../../backup/store_work.ts";
-import { CutGate } from "../../base/async/cut_gate.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
@@ -33,7 +33,7 @@ interface DemotionOptions extends Platform {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
   readonly stores: Stores;
-  readonly cutGate: CutGate;
+  readonly barrier: CommitBarrier;
   /** On the controller, resolves to the number of the increment that has all that the frozen cluster has acknowledged. */
   drain(): Promise<number | undefined>;
 }
@@ -60,28 +60,28 @@ export class Demotion implements Component {
 
   /** @throws {Error} if another site has taken over, unless that site still waits for the last increment */
   async start(): Promise<void> {
-    const { clock, config, cutGate } = this.options;
+    const { clock, config, barrier } = this.options;
     const hasUrl = config.get("backup.url") !== null;
     await (hasUrl ? this.#checkVolume() : this.#checkMark()).catch(ignoreDiskError);
     // The store is asked again in a second, and a failure of the store is the backups' to report.
     await finishesWithin(clock, START_MS, this.#checkStore().catch(() => {}));
-    if (cutGate.isClosed && !this.#isAwaited) throw new Error(this.#reason);
+    if (barrier.isFrozen && !this.#isAwaited) throw new Error(this.#reason);
     if (!hasUrl) return;
     this.#timers.push(
       onTicks(clock, POLL_MS, () => this.#checkVolume().catch(ignoreDiskError)),
       onTicks(
         clock,
-        () => cutGate.isClosed ? POLL_MS / 4 : POLL_MS,
+        () => barrier.isFrozen ? POLL_MS / 4 : POLL_MS,
         () => this.#checkStore().then(() => this.#drain()).catch(() => {}),
       ),
     );
   }
 
   stop(): void {
-    const { cutGate, dataFolder } = this.options;
+    const { barrier, dataFolder } = this.options;
     for (const timer of this.#timers) timer.cancel();
     this.#state = undefined;
-    cutGate.abort(new FencedError(dataFolder, "another site has been promoted"));
+    barrier.abort(new FencedError(dataFolder, "another site has been promoted"));
   }
 
   get #reason(): string {
@@ -117,9 +117,9 @@ export class Demotion implements Component {
   }
 
   #freeze(): void {
-    const { clock, logger, cutGate } = this.options;
-    if (cutGate.isClosed) return;
-    cutGate.close();
+    const { clock, logger, barrier } = this.options;
+    if (barrier.isFrozen) return;
+    barrier.freeze();
     logger.warn("another site is being promoted; acknowledging nothing more");
     this.#timers.push(clock.schedule(MAX_FROZEN_MS, () => this.#ended.resolve(this.#reason)));
   }

@@ -124,6 +124,7 @@ export class BrokerHealth implements HealthSource {
       sinceExpiryMs: nowMs - membership.expiredAtMs,
       lostFiles: lostFiles.size + topics.lostConfigCount,
       damagedSegments: [...partitions.all()].reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0),
+      awaitingWal: [...partitions.all()].filter(({ openLog }) => openLog?.awaitsWal).length,
       storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
         openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
       ),

@@ -1,6 +1,6 @@
 /** Connects a broker's partitions to their memory and write-ahead logs, and to its session, its topics and its data folders. */
 
-import type { CutGate } from "../../base/async/cut_gate.ts";
+import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -34,7 +34,7 @@ export interface CreateStorageOptions {
   readonly membership: Membership;
   readonly topicStore: FolderTopicStore;
   readonly topics: Topics;
-  readonly cutGate: CutGate;
+  readonly barrier: CommitBarrier;
   readonly batchThread: BatchThread;
   readonly yielder: Yielder;
   readonly remote?: RemoteReader;
@@ -56,15 +56,16 @@ export interface PartitionStorage {
 export async function createStorage(platform: Platform, options: CreateStorageOptions): Promise<PartitionStorage> {
   const { disk, clock, logger } = platform;
   const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
-  const { cutGate, batchThread, yielder, remote } = options;
+  const { barrier, batchThread, yielder, remote } = options;
   // Each data folder has its own tails and write-ahead log.
   const sizes = bufferSizes(config, folders?.paths.length);
   const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
-  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, resources, maxFileBytes: sizes.walFileBytes });
+  const maxSetBytes = sizes.walSetBytes;
+  const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, maxSetBytes });
   const states = new PartitionStates(clock);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
-  const changes = new PartitionChanges<Partition>(clock, cutGate);
+  const changes = new PartitionChanges<Partition>(clock, barrier);
   const stalls = new StallBackoff(clock, membership);
   if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
   const partitions = new Partitions({
@@ -83,7 +84,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     firstLeaderEpoch: (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     isPresent: (name, topicId) => topicStore.isPresent({ name, topicId }),
     folders,
-    mayLead: () => membership.confirm(),
+    barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
   return { partitions, resources, wals, states, moves, suspects, changes };

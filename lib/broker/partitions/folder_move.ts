@@ -144,9 +144,9 @@ async function copyAndClose(options: FolderMoveOptions, source: string, copy: Fo
 /** Completes the copy of a log that could not be opened or written back. The WAL stays behind in the old data folder. */
 async function replayIntoCopy({ clock }: FolderMoveOptions, origin: string, fence: Fence): Promise<void> {
   const { state } = await readPartitionFolder(fence.disk, fence.folder);
-  const { isWhole } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
+  const { loss } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
   // Only a takeover keeps the offsets of damaged records from being used again.
-  if (!isWhole) throw new MoveAbandoned("its write-ahead log is damaged");
+  if (loss !== null) throw new MoveAbandoned("its write-ahead log is damaged");
   await fence.remove(state.walPointers.map((pointer) => `${fence.folder}/${walPointerName(pointer)}`));
 }
 

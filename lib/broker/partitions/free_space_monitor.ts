@@ -1,6 +1,8 @@
 /** Watches the free space of a broker's data folders, and keeps their ballast. */
 
 import type { Component } from "../../base/lifecycle.ts";
+import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
+import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import { brokerIdOf, workerOf } from "../../cluster/membership/worker_ids.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
@@ -11,6 +13,7 @@ export interface FreeSpaceMonitorOptions {
   readonly nodeId: number;
   /** How many workers the broker has now. */
   readonly workers: number;
+  readonly brokers: LeaseWatch<BrokerRecord>;
   readonly spaces: readonly FolderSpace[];
   readonly folders?: DataFolders;
   readonly partitions: Partitions;
@@ -18,12 +21,13 @@ export interface FreeSpaceMonitorOptions {
 }
 
 export function freeSpaceMonitor(
-  { nodeId, workers, spaces, folders, partitions, resources }: FreeSpaceMonitorOptions,
+  { nodeId, workers, brokers, spaces, folders, partitions, resources }: FreeSpaceMonitorOptions,
 ): Component {
   const start = (space: FolderSpace) =>
     space.start({
       nodeId,
       isRetired: (other) => brokerIdOf(other) === nodeId && workerOf(other) >= workers,
+      downNodeIds: () => brokers.observations().filter(({ alive }) => !alive).map(({ record }) => record.nodeId),
       isMounted: async () => await folders?.isUsable(space.folder) ?? true,
       unwrittenBytes: () => resources.unwrittenBytes(space.folder),
       loggedBytes: () => resources.loggedBytes(space.folder),

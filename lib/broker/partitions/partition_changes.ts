@@ -1,6 +1,6 @@
 /** Which partitions of a broker may have changes that are not in the store. A quiet partition costs an increment nothing. */
 
-import { CutGate } from "../../base/async/cut_gate.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { Clock } from "../../base/clock.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
 
@@ -19,18 +19,18 @@ export class PartitionChanges<Partition extends PartitionId> {
   /** No change is older, except in partitions that an increment has left out. Unknown before the first increment. */
   #oldestMs = -Infinity;
 
-  constructor(private readonly clock: Clock, readonly cutGate: CutGate) {}
+  constructor(private readonly clock: Clock, readonly barrier: CommitBarrier) {}
 
   /** The previous leader may have left changes. */
   lead(partition: Partition): void {
-    this.cutGate.cutIfDue();
+    this.barrier.cutIfDue();
     this.#led.add(partition);
     this.checksum += checksumOf(partition);
     this.add(partition);
   }
 
   drop(partition: Partition): void {
-    this.cutGate.cutIfDue();
+    this.barrier.cutIfDue();
     if (this.#led.delete(partition)) this.checksum -= checksumOf(partition);
     this.#changed.delete(partition);
     this.#unconfirmed.delete(partition);

@@ -21,6 +21,7 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { NamedTimings } from "../../base/observability/timings.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
+import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { LogBackup } from "../../storage/log/log_damage.ts";
@@ -80,8 +81,8 @@ export interface PartitionsOptions {
   readonly states?: PartitionStates;
   /** Records the time of each step of opening and closing a log. */
   readonly steps?: NamedTimings;
-  /** Returns whether this broker's session is valid. Without one it leads nothing. */
-  mayLead?(): boolean | Promise<boolean>;
+  /** The broker's barrier. Without a session, the broker leads nothing. */
+  readonly barrier?: CommitBarrier | undefined;
   /** Called when the partition needs a new leader epoch. Repeated periodically while requests for it arrive. */
   onStalled?(partition: Partition): void;
   /** Set if the cluster has backups. */
@@ -239,13 +240,18 @@ export class Partition implements ReadablePartition {
     return this.#log;
   }
 
+  /** The log if it is open and healthy. A shortcut to {@link log}, for callers that have checked the session. */
+  get servingLog(): PartitionLog | null {
+    return this.#closed || this.#log?.stalled !== null || this.isHung ? null : this.#log;
+  }
+
   /**
    * Returns the log, opening it if needed; synchronously if it is already open. Errors: NOT_LEADER_OR_FOLLOWER while
    * opening or after closing, KAFKA_STORAGE_ERROR if it could not be opened or is hung.
    * @param user background work does not suggest that other partitions are about to be used
    */
   log(user: "request" | "background" = "request"): PartitionLog | ErrorCode | Promise<PartitionLog | ErrorCode> {
-    const mayLead = !this.#closed && (this.options.mayLead?.() ?? true);
+    const mayLead = !this.#closed && (this.options.barrier?.confirmSession() ?? true);
     if (mayLead === false) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
     if (mayLead !== true) return mayLead.then(() => this.log(user));
     if (this.isHung) return ErrorCode.KAFKA_STORAGE_ERROR;
@@ -427,7 +433,7 @@ export class Partition implements ReadablePartition {
         defersCheckpoint,
         backup: this.#logBackup(),
         walAccess: this.#walAccess(directory),
-        mayLead: this.options.mayLead,
+        barrier: this.options.barrier,
         onStep: (step) => this.#stepStartMs = this.options.steps?.of(step).recordSince(this.#stepStartMs) ?? 0,
         onRecovering: () =>
           this.#recordUnlessStalled("recovering", "scanning the log from the previous leader's last checkpoint"),
@@ -484,7 +490,6 @@ export class Partition implements ReadablePartition {
     return {
       offsets: () => backup.offsetsOf(topicId, this.index),
       onSuspect: () => backup.suspects.add(this),
-      cutGate: backup.changes.cutGate,
       onSharesChanged: () => backup.changes.add(this),
     };
   }

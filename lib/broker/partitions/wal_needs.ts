@@ -2,10 +2,10 @@
 
 import { directoryBelow } from "../../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../../cluster/topics/topic_store.ts";
-import { partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
+import { neededWals, partitionStateOf } from "../../partition_state.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
-import { DOUBT_KEPT_MS, type EntriesNeeded, type LeftEntries } from "../../storage/wal/wal_folder.ts";
+import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_folder.ts";
 import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
@@ -39,19 +39,19 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
     });
   }
 
-  async function hasPointer(directory: string, { walId, memberId, ageMs }: LeftEntries): Promise<boolean> {
+  async function hasPointer(directory: string, { walId, memberId }: LeftEntries): Promise<boolean> {
     const entries = await disk.list(directory).catch(ignoreNotFound);
-    if (entries === undefined) return ageMs < DOUBT_KEPT_MS;
+    // A missing folder may be put back.
+    if (entries === undefined) return true;
     const state = partitionStateOf(entries.map(({ name }) => ({ name, size: 0 })));
-    return pendingWalPointers(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
+    return neededWals(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
   }
 
   async function areNeeded(entries: LeftEntries): Promise<boolean> {
     const { topic: name, topicId, index } = entries;
     const topic = { name, topicId };
     const fate = await once(fates, topicId, () => fateOf(topic));
-    if (fate === "purged") return false;
-    if (fate === "lost") return entries.ageMs < DOUBT_KEPT_MS;
+    if (fate === "purged" || fate === "lost") return fate === "lost";
     const home = `${fate === "deleted" ? store.deleted.folderOf(topic) : `${dataFolder}/${name}`}/${index}`;
     const directory = walDataFolder === dataFolder ? home : directoryBelow(walDataFolder, home, topicId);
     if (fate === "deleted") {

@@ -3,18 +3,24 @@
  * the lowest live node those of the nodes that are down. While nothing is left, the volume is not asked.
  */
 
+import { mapLimited } from "../../base/async/map_limited.ts";
 import { KeyedMutex } from "../../base/async/mutex.ts";
 import { onTicks, type Timer } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { hasWalFiles, WalFolder, walFolderOf } from "../../storage/wal/wal_folder.ts";
+import { neededWals, partitionStateOf } from "../../partition_state.ts";
+import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
+import { WalFolder } from "../../storage/wal/wal_folder.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
+import type { Partition } from "./partitions.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 const SWEEP_INTERVAL_MS = 10_000;
+const OPENED_AT_ONCE = 4;
 
 export interface WalSweeperOptions extends WalNeedsOptions {
   readonly dataFolders: readonly string[];
@@ -46,9 +52,23 @@ export class WalSweeper {
     });
   }
 
+  /**
+   * Opens the partitions that need a WAL, so that the health shows a loss before a client meets it. For a broker that has
+   * just started. A sweep finds such partitions only if the WAL's files are still there.
+   */
+  async openDependents(): Promise<void> {
+    const { disk, partitions } = this.options;
+    const openIfDependent = async (partition: Partition) => {
+      if (partition.state !== "unopened" || this.#timers.length === 0) return;
+      const files = (await disk.list(await partition.located())).map(({ name }) => ({ name, size: 0 }));
+      if (neededWals(partitionStateOf(files)).length > 0) await partition.opened();
+    };
+    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfDependent(one).catch(ignoreDiskError));
+  }
+
   /** Sweeps once more, while partitions can still be opened. */
   async stop(): Promise<void> {
-    for (const timer of this.#timers) timer.cancel();
+    for (const timer of this.#timers.splice(0)) timer.cancel();
     await this.sweepNow();
   }
 
@@ -89,13 +109,12 @@ export class WalSweeper {
     const own = nodeId === membership.nodeId ? wals.in(dataFolder) : undefined;
     if (own?.hasLeftovers) return await own.sweep(walNeeds(options, dataFolder));
     if (this.#emptyAt.get(path) === epoch) return;
-    if (await hasWalFiles(disk, path)) {
+    if (allFilesOf(await readWalFolder(disk, path)).length > 0) {
       if (own) await own.sweep(walNeeds(options, dataFolder));
       else {
         // With the ended session's epoch, this fence yields to the node as soon as that returns.
         await using folder = await WalFolder.acquire(options, path, epoch);
-        await folder.sweep(folder.files, walNeeds(options, dataFolder));
-        if (folder.files.length > 0) return;
+        if (await folder.sweep(() => true, walNeeds(options, dataFolder))) return;
       }
     }
     this.#emptyAt.set(path, epoch);

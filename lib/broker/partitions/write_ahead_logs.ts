@@ -1,6 +1,7 @@
 /** The write-ahead logs of this broker's current session, one in each data folder. */
 
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
+import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_ahead_log.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
@@ -9,8 +10,9 @@ import type { Platform } from "../../volume/platform.ts";
 export interface WriteAheadLogsOptions {
   readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
+  readonly barrier: CommitBarrier;
   readonly resources: FolderResources;
-  readonly maxFileBytes: number;
+  readonly maxSetBytes: number;
 }
 
 /** The write-back counts as behind for this long after commits have waited for it. */
@@ -27,7 +29,7 @@ export class WriteAheadLogs implements MembershipListener {
 
   /** Returns the WAL of a data folder, which has no files before it is needed; undefined between sessions. */
   in(dataFolder: string): WriteAheadLog | undefined {
-    const { guardedDisk, membership: { nodeId, record }, resources: { handles } } = this.options;
+    const { guardedDisk, barrier, membership: { nodeId, record }, resources: { handles } } = this.options;
     if (this.current.has(dataFolder) || record === null) return this.current.get(dataFolder);
     const space = guardedDisk?.spaceAt(dataFolder);
     const wal = new WriteAheadLog({
@@ -36,7 +38,8 @@ export class WriteAheadLogs implements MembershipListener {
       nodeId,
       brokerEpoch: record.epoch,
       handles,
-      limits: { ...WAL_LIMITS, maxFileBytes: this.options.maxFileBytes },
+      barrier,
+      limits: { ...WAL_LIMITS, maxSetBytes: this.options.maxSetBytes },
       counters: this.#countersOf(dataFolder),
       roomBytes: () => space?.roomBytes ?? Infinity,
     });

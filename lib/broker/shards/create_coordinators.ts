@@ -1,6 +1,6 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
-import { CutGate } from "../../base/async/cut_gate.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import {
@@ -38,7 +38,7 @@ export interface CreateCoordinatorsOptions {
   readonly partitions: Partitions;
   readonly authorizer: Authorizer;
   readonly memory: MemoryBudget;
-  readonly cutGate: CutGate;
+  readonly barrier: CommitBarrier;
   /** Collects the journals that need a repair. */
   readonly lostFiles: Set<string>;
 }
@@ -58,7 +58,7 @@ export function createCoordinators(
   options: CreateCoordinatorsOptions,
 ): Coordinators {
   const { config, dataFolder, guardedDisk, membership: session, cluster, links } = options;
-  const { topics, deleted, partitions, authorizer, memory, cutGate, lostFiles } = options;
+  const { topics, deleted, partitions, authorizer, memory, barrier, lostFiles } = options;
   const { nodeId } = session;
   const shardOptions = (kind: string): OwnedShardsOptions => ({
     disk,
@@ -66,7 +66,7 @@ export function createCoordinators(
     clock,
     logger,
     session,
-    cutGate,
+    barrier,
     lostFiles,
     memory: memory.coordinators,
     witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),
@@ -91,7 +91,7 @@ export function createCoordinators(
     deleted,
     writeMarkers: (participants, marker) =>
       writeMarkers(
-        { partitions, topics, groups, verificationGuards, clock, session, cluster, nodeId, links },
+        { partitions, topics, groups, verificationGuards, clock, cluster, nodeId, links },
         participants,
         marker,
       ),

@@ -2,7 +2,7 @@
  * The coordinator shards that this broker owns. A shard whose state cannot be read or written is reported, and
  * reassigned under a new epoch.
  */
-import { CutGate } from "../../base/async/cut_gate.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
@@ -29,7 +29,7 @@ export interface OwnedShardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly session: Session;
-  readonly cutGate?: CutGate;
+  readonly barrier?: CommitBarrier;
   readonly memory?: MemoryPool;
   readonly guardedDisk?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */
@@ -112,7 +112,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       epoch,
       folder,
       clock: this.options.clock,
-      cutGate: this.options.cutGate,
+      barrier: this.options.barrier,
       witness: this.options.witnessOf?.(shard),
       beforeLargeLoad: () => turn ??= this.#turnToLoad(shard, coordinator),
       onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
@@ -135,8 +135,8 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       const folder = this.options.folderOf(shard);
       this.options.logger.error("failed to save coordinator state", { folder, error: errorText(error) });
     });
-    // An entry at a closed gate waits for good, and the last increment needs an owner for each shard.
-    const isStuck = () => this.isHung(shard) || this.options.cutGate?.isClosed === true;
+    // An entry of a frozen broker waits for good, and the last increment needs an owner for each shard.
+    const isStuck = () => this.isHung(shard) || this.options.barrier?.isFrozen === true;
     const ending = unlessHung(this.options.clock, isStuck, Promise.all([before, stopped])).then(
       (isStopped) => {
         if (!isStopped) this.#abandoned.add(coordinator);

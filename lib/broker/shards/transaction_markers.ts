@@ -17,7 +17,7 @@ import type { TransactionContext } from "./transaction_context.ts";
 /** The parts of the broker needed to end a transaction locally. */
 export type MarkerContext = Pick<
   TransactionContext,
-  "partitions" | "topics" | "groups" | "verificationGuards" | "clock" | "session"
+  "partitions" | "topics" | "groups" | "verificationGuards" | "clock"
 >;
 
 const WRITE_MARKERS_VERSION = 2;
@@ -86,7 +86,7 @@ function isDeleted(
 }
 
 async function writeMarker(
-  { partitions, topics, verificationGuards, clock, session }: MarkerContext,
+  { partitions, topics, verificationGuards, clock }: MarkerContext,
   participant: TopicPartition,
   marker: SentMarker,
 ): Promise<ErrorCode> {
@@ -108,9 +108,7 @@ async function writeMarker(
   verificationGuards.trip(participant, marker.producerId);
   // Sync regardless of `flush.*`: the coordinator forgets the partition next, so a lost marker is never resent.
   const syncing = log.sync();
-  const errorCode = await partition.unlessHung(syncing) ? await syncing : ErrorCode.KAFKA_STORAGE_ERROR;
-  if (errorCode !== ErrorCode.NONE) return errorCode;
-  return await session.confirm() ? ErrorCode.NONE : ErrorCode.NOT_LEADER_OR_FOLLOWER;
+  return await partition.unlessHung(syncing) ? await syncing : ErrorCode.KAFKA_STORAGE_ERROR;
 }
 
 async function endRemotely(

@@ -95,6 +95,8 @@ const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 const UUID_LENGTH = 36;
 /** An unfinished topic or a tombstone is removed after this long. Allows for clock skew. */
 const MAX_STAGING_MS = 60 * 60 * 1000;
+/** After a start, tombstones stay this long: the sweep of a crashed broker's write-ahead log needs them, however old. */
+const TOMBSTONE_GRACE_MS = 4 * 60_000;
 /** Number of folders that a scan reads concurrently. */
 const SCANNED_AT_ONCE = 64;
 const FILLED_AT_ONCE = 8;
@@ -114,6 +116,7 @@ const assignedSchema = z.object({
 export class FolderTopicStore {
   readonly deleted: DeletedTopics;
   readonly #options: TopicStoreOptions;
+  readonly #createdMs: number;
   /** Coalesced, because many topics may be created or deleted at once, and many partitions of one topic opened. */
   readonly #syncs = new CoalescedTask((folder) => this.#options.disk.syncFolder(folder));
   readonly #listings = new CoalescedTask((folder) => this.#options.disk.list(folder));
@@ -128,6 +131,7 @@ export class FolderTopicStore {
   #removals = new Set<Promise<void>>();
 
   constructor(options: TopicStoreOptions) {
+    this.#createdMs = options.clock.monotonicMs();
     this.#options = options;
     this.deleted = new DeletedTopics(options);
     this.#staged = new Barrier(options.clock);
@@ -373,6 +377,7 @@ export class FolderTopicStore {
   }
 
   async #sweepTombstones(): Promise<void> {
+    if (this.#options.clock.monotonicMs() - this.#createdMs < TOMBSTONE_GRACE_MS) return;
     const ids = await this.deletedIds();
     if (ids.length === 0) return;
     // Without its tombstone, a deleted topic would stay in the backups as a lost topic.

@@ -14,7 +14,8 @@
  *   has failed.
  *
  * The completed state need not be durable before the response: a coordinator that loads the prepared state writes the
- * markers again, and the producer's next transaction follows the completion in the journal.
+ * markers again. So the completion is saved only after a pause, unless the producer's next transaction has replaced it
+ * by then. That transaction would otherwise wait for the completion's sync, and then for its own.
  */
 
 import { Backoff } from "../../base/async/retry.ts";
@@ -99,12 +100,15 @@ interface TransactionEntry {
   readonly unsaved: Set<string>;
   /** Set while markers are being written. */
   finishing: Promise<void> | null;
+  /** Set while the completion waits to be saved. */
+  completing: Timer | null;
   /** When the ongoing transaction times out, in monotonic ms. */
   deadlineMs: number;
 }
 
 /** How long EndTxn and a stop wait for the markers. They then succeed anyway, because the outcome is final. */
 const END_TIMEOUT_MS = 1000;
+const COMPLETION_PAUSE_MS = 50;
 const MARKER_BACKOFF = { minMs: 50, maxMs: 2000 };
 /** Failing markers are reported after this many retries. A normal partition move finishes well before. */
 const REPORTED_RETRIES = 4;
@@ -164,6 +168,7 @@ export class TransactionCoordinator {
   /** Flushes changes and stops serving. The shard's next owner completes any prepared transactions. */
   async stop(): Promise<void> {
     await this.loaded;
+    for (const entry of this.#entries.values()) if (entry.completing !== null) this.#save(entry);
     this.#refusal = ErrorCode.NOT_COORDINATOR;
     this.#stopping.abort();
     this.#memory.close();
@@ -361,6 +366,8 @@ export class TransactionCoordinator {
   }
 
   #save(entry: TransactionEntry): void {
+    entry.completing?.cancel();
+    entry.completing = null;
     this.#keep(entry);
     if (this.#journal === null) return;
     const saving = this.#journal.append([transactionEntry(entry.transaction)]).then(
@@ -435,7 +442,8 @@ export class TransactionCoordinator {
     }
     if (this.#journal?.failure != null) return;
     transaction.complete(clock.wallMs());
-    this.#save(entry);
+    if (this.#stopping.signal.aborted) this.#save(entry);
+    else entry.completing = clock.schedule(COMPLETION_PAUSE_MS, () => this.#save(entry));
   }
 
   async #load(options: JournalOptions): Promise<void> {
@@ -526,7 +534,7 @@ export class TransactionCoordinator {
 }
 
 function newEntry(transaction: Transaction): TransactionEntry {
-  return { transaction, saving: null, unsaved: new Set(), finishing: null, deadlineMs: Infinity };
+  return { transaction, saving: null, unsaved: new Set(), finishing: null, completing: null, deadlineMs: Infinity };
 }
 
 function refusedIdentity(errorCode: ErrorCode): IdentityReply {

@@ -113,21 +113,23 @@ export const cloneTopicResponse = response(917, "CloneTopic", {});
 /** Between brokers; see `lib/broker/backup/snapshots/snapshot_member.ts`. */
 export const snapshotStepRequest = request(918, "SnapshotStep", {
   step: string(),
-  id: string(),
-  topics: array(string()).nullable(),
-  rolls: bool(),
+  id: string().default(""),
+  topics: array(string()).nullable().default(null),
+  rolls: bool().default(false),
   /** Whether a partition that cannot be saved is left out. */
-  skipsOffline: bool(),
+  skipsOffline: bool().default(true),
   /** These two are for the step `heal`. */
-  suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })),
-  acceptsLosses: bool(),
-  /** For the step `hold`: a `CutWindow`, or 0 to hold until the step `release`. */
-  fromMs: float64(),
-  untilMs: float64(),
+  suspects: array(struct({ topic: string(), partition: int32(), offset: int64() })).default([]),
+  acceptsLosses: bool().default(false),
+  /** For the step `cut`: a `CutWindow`, or 0 to hold until the step `release`. */
+  fromMs: float64().default(0),
+  untilMs: float64().default(0),
   /** For the step `save`: the keys of the partitions to leave out. */
-  unchanged: array(string()),
+  unchanged: array(string()).default([]),
 });
 export const snapshotStepResponse = response(918, "SnapshotStep", {
+  /** For the step `clock`. */
+  monotonicMs: float64(),
   /** The partitions and shards that were cut. */
   cuts: array(struct({ key: string(), version: string() })),
   heldMs: float64(),
@@ -162,8 +164,6 @@ export const incrementStepRequest = request(928, "IncrementStep", {
   leftOut: array(string()).default([]),
 });
 export const incrementStepResponse = response(928, "IncrementStep", {
-  // clock
-  monotonicMs: float64(),
   // cut
   checksum: int64(),
   isFrozen: bool(),
@@ -180,7 +180,6 @@ export const incrementStepResponse = response(928, "IncrementStep", {
 export const EMPTY_INCREMENT_REPLY: ValueOf<typeof incrementStepResponse> = {
   errorCode: 0,
   errorMessage: null,
-  monotonicMs: 0,
   checksum: 0,
   isFrozen: false,
   logs: [],

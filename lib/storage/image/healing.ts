@@ -18,6 +18,7 @@ import { basename } from "node:path";
 import type { ErrorCode } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { parseAwaitedWal } from "../../partition_state.ts";
 import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
@@ -371,6 +372,7 @@ class Healing {
       }
       await sync.exclusively(async () => {
         if (state.stalled !== null) return;
+        if (this.backup === undefined) await this.#stopAwaitingWals();
         await state.fence.replace(await this.#sideFiles());
         for (const healed of this.#healed.toReversed()) await putInPlace(state, healed, temporaries.get(healed));
         state.stall("healed", "segments were healed from the backup");
@@ -380,6 +382,15 @@ class Healing {
       if (state.phase !== "closed") state.stall(stallKindOf(error), "segments could not be healed", error);
       throw error;
     }
+  }
+
+  /** A salvaged segment has no places for the records that were given up. */
+  async #stopAwaitingWals(): Promise<void> {
+    const { disk, fence, folder } = this.#state;
+    const isSalvaged = (name: string) =>
+      this.#replaced.some(({ baseOffset }) => baseOffset === parseAwaitedWal(name)?.baseOffset);
+    const names = (await disk.list(folder)).map(({ name }) => name).filter(isSalvaged);
+    await fence.remove(names.map((name) => `${folder}/${name}`));
   }
 
   async #sideFiles(): Promise<Replacement[]> {

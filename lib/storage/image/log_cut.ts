@@ -36,10 +36,10 @@ export class LogCut implements Disposable {
   readonly #pinned = Promise.withResolvers<void>();
   readonly #disposed = Promise.withResolvers<void>();
 
-  constructor(private readonly parts: CutParts, released: Promise<void>) {
+  constructor(private readonly parts: CutParts) {
     const { leaderEpoch: epoch, logStartOffset, logEndOffset, segments, producers, active } = parts.state;
     this.version = `${epoch} ${logStartOffset} ${logEndOffset} ${segments.changes} ${parts.shares.version}`;
-    this.#shares = parts.shares.cut(released).catch(() => null);
+    this.#shares = parts.shares.snapshot().catch(() => null);
     this.#end = {
       epoch,
       logEndOffset,

@@ -3,12 +3,10 @@
 import { contains } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
-import { buildBatch } from "../../protocol/records/record.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
-import { checkRecords, wholeSegment } from "../segment/record_check.ts";
-import { MAX_SEGMENT_OFFSETS } from "../segment/segment.ts";
+import { checkRecords, closingBatch, wholeSegment } from "../segment/record_check.ts";
 
 export interface DamagedSegment {
   readonly segment: { readonly baseOffset: number; readonly endOffset: number };
@@ -51,15 +49,7 @@ export async function salvage(
       await append(bytes.subarray(start, start + sizeInBytes(bytes, start)));
     });
     await skipTo(segment.endOffset);
-    // An empty batch shows that the segment is whole. Where no index could hold its offset, the batch lies behind
-    // the end: three offsets from the last, since no flipped bit gives that distance.
-    const isTooFar = segment.endOffset - segment.baseOffset > MAX_SEGMENT_OFFSETS;
-    const last = buildBatch({
-      records: [],
-      baseOffset: segment.endOffset - 1 + (isTooFar ? 3 : 0),
-      lastOffsetDelta: 0,
-    });
-    if (offset < segment.endOffset) await append(last);
+    if (offset < segment.endOffset) await append(closingBatch(segment.baseOffset, segment.endOffset));
     await file.sync();
   } finally {
     await file.close();

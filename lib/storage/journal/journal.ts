@@ -12,8 +12,7 @@
  */
 
 import { repairAdviceAt } from "../../base/advice.ts";
-import { CutGate } from "../../base/async/cut_gate.ts";
-import { Gate } from "../../base/async/gate.ts";
+import { CommitBarrier } from "../commit_barrier.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
@@ -63,8 +62,8 @@ interface OwnerOptions extends JournalLocation, ReadOptions {
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
   mayAcknowledge?(): boolean | Promise<boolean>;
-  /** Entries pass this gate before they are acknowledged. */
-  readonly cutGate?: CutGate | undefined;
+  /** The broker's barrier. */
+  readonly barrier?: CommitBarrier | undefined;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
   /** Returns an entry that becomes durable together with a state that has lost entries. */
@@ -115,7 +114,6 @@ export class Journal {
   readonly #options: OwnerOptions;
   readonly #live: JournalState;
   readonly #mark: number;
-  readonly #gate = new Gate();
   #appliedCount = 0;
   /** The last applied entries, while somebody calls {@link changesSince}. */
   #recent: { records: JournalRecord[]; bytes: number } | null = null;
@@ -232,9 +230,8 @@ export class Journal {
     });
   }
 
-  /** Captures the durable entries. No further append is acknowledged before `released` resolves. */
-  cut(released: Promise<void>): JournalCut {
-    this.#gate.hold(released);
+  /** Captures the durable entries. */
+  cut(): JournalCut {
     const { epoch } = this.#options;
     const records = this.#live.snapshot();
     const isEmpty = this.#live.size === 0 && this.feed.endOffset === 0;
@@ -283,13 +280,10 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
-        // An empty round is part of a takeover, which must also finish behind a closed gate.
-        const cutGate = entries.length > 0 ? this.#options.cutGate : undefined;
-        while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
-        for (const entry of entries) this.#apply(entry);
-        if (entries.length > 0) this.#noteSynced();
-        this.onChange?.();
-        for (const { resolve } of this.#queue.splice(0, finished)) resolve();
+        const publish = () => this.#publish(entries, finished);
+        // An empty round is part of a takeover, which must also finish in a frozen broker.
+        if (entries.length === 0 || this.#options.barrier === undefined) publish();
+        else await this.#options.barrier.pass(publish);
         if (this.#isSnapshotDue()) await this.#compact();
       } catch (error) {
         this.#fail(
@@ -299,6 +293,14 @@ export class Journal {
       }
     }
     this.#loop = null;
+  }
+
+  /** Makes durable entries visible, and resolves the first `finished` appends of the queue. */
+  #publish(entries: readonly JournalRecord[], finished: number): void {
+    for (const entry of entries) this.#apply(entry);
+    if (entries.length > 0) this.#noteSynced();
+    this.onChange?.();
+    for (const { resolve } of this.#queue.splice(0, finished)) resolve();
   }
 
   #apply(record: JournalRecord): void {

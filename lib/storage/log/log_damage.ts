@@ -1,6 +1,5 @@
 /** The segments of a log that wait to be healed from the backup. Whoever meets damage reports it here. */
 
-import { CutGate } from "../../base/async/cut_gate.ts";
 import { contains, type OffsetRange } from "../../base/offset_range.ts";
 import type { Segment } from "../segment/segment.ts";
 
@@ -10,8 +9,6 @@ export interface LogBackup {
   offsets(): Promise<OffsetRange | undefined>;
   /** Asks for a call of `PartitionLog.heal`. */
   onSuspect(): void;
-  /** Records and share state pass this gate before they become visible. */
-  readonly cutGate?: CutGate;
   onSharesChanged?(): void;
 }
 

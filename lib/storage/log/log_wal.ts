@@ -1,16 +1,31 @@
 /**
  * A log's use of its broker's write-ahead log.
  *
- * Invariant: the log's folder durably has a pointer to the WAL before the first entry, and keeps that pointer until
- * the segments have all entries. A log that never uses the WAL has no pointer.
+ * Invariants:
+ * - The log's folder durably has a pointer to the WAL before an entry, and keeps that pointer until the segments have all
+ *   entries. A log that has been quiet for a while has no pointer.
+ * - A piece begins where the durable bytes and the pieces in flight end. Commits complete in order, so a durable piece
+ *   makes the log durable up to its end, whatever a sync of the segment is doing meanwhile.
  */
 
+import { Mutex } from "../../base/async/mutex.ts";
+import { finishesWithin } from "../../base/clock.ts";
 import { segmentStem, walPointerName } from "../../partition_state.ts";
 import { baseOffset, HEADER_BYTES } from "../../protocol/records/batch.ts";
 import type { Segment } from "../segment/segment.ts";
 import { encodeLabel, MAX_BATCHES_BYTES, type WalLabel } from "../wal/wal_entry.ts";
-import type { WalMember, WriteAheadLog } from "../wal/write_ahead_log.ts";
+import type { CommittedPiece, WalMember } from "../wal/wal_member.ts";
+import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
+import type { GroupCommit } from "./group_commit.ts";
 import type { LogState } from "./log_state.ts";
+
+/** A write-back or the removal of a pointer that takes longer is left behind. */
+const STUCK_MS = 2000;
+/**
+ * A quiet log keeps its pointer this long. The time grows whenever the log needs a pointer again, so that a log with
+ * regular pauses does not wait for a new pointer after each.
+ */
+const POINTER_KEPT = { minMs: 15_000, maxMs: 16 * 60_000, factor: 4 };
 
 /** The WAL that a log may use, and how the log is known there. */
 export interface WalAccess {
@@ -18,95 +33,163 @@ export interface WalAccess {
   readonly label: WalLabel;
 }
 
-/** The batches of a segment that were committed to the WAL since the last write-back. */
-interface LoggedRange {
-  readonly segment: Segment;
-  readonly start: number;
-  end: number;
-  endOffset: number;
+interface LogWalParts extends WalAccess {
+  readonly state: LogState;
+  readonly commit: GroupCommit;
+  /** Syncs the segments. Never rejects. */
+  flush(): Promise<unknown>;
 }
 
 export class LogWal implements WalMember {
   readonly id: number;
   readonly label: Uint8Array;
+  readonly #state: LogState;
   readonly #wal: WriteAheadLog;
-  #pointerPath: string | null = null;
+  readonly #commit: GroupCommit;
+  readonly #flush: () => Promise<unknown>;
+  /** The segment that the positions refer to. */
+  #segment: Segment;
+  /** Below this position, the segment's file is synced. */
+  #flushedPosition = 0;
+  /** Below this position, the bytes are synced in the file or in the WAL. */
+  #durablePosition = 0;
+  /** Below this position, the bytes are durable or in a commit. */
+  #takenPosition = 0;
+  /** The end offset of the last piece, and when it was taken (monotonic). */
+  #takenOffset = 0;
+  #takenAtMs = 0;
+  #isQueued = false;
+  #isWriteBackLate = false;
   #isLeaving = false;
-  #logged: LoggedRange | null = null;
+  #hasFailed = false;
+  #hasPointer = false;
+  /** Set while the folder may have the pointer. */
+  #pointerPath: string | null = null;
+  #pointerKeptMs = 0;
+  readonly #pointerChanges = new Mutex();
 
-  constructor(private readonly state: LogState, { wal, label }: WalAccess, readonly writeBack: () => Promise<unknown>) {
-    this.#wal = wal;
+  constructor({ state, wal, label, commit, flush }: LogWalParts) {
     this.id = wal.newMemberId();
     this.label = encodeLabel(label);
+    this.#state = state;
+    this.#wal = wal;
+    this.#commit = commit;
+    this.#flush = flush;
+    this.#segment = state.active;
   }
 
   get hasPointer(): boolean {
-    return this.#pointerPath !== null;
+    return this.#hasPointer;
   }
 
-  /** Returns whether the active segment's new batches should be committed to the WAL. */
-  admits(): boolean {
-    const { sizeBytes, readableBytes, file } = this.state.active;
-    const bytes = sizeBytes - readableBytes;
-    return bytes > 0 && bytes <= MAX_BATCHES_BYTES && file.isSynced && !this.#isLeaving && this.#wal.admits(this);
+  get flushedOffset(): number {
+    return this.#state.flushedOffset;
   }
 
-  /**
-   * Resolves to true when the batches appended so far are durable in the WAL, and to false if the WAL has not taken them.
-   * @throws {DiskError} if the pointer cannot be created
-   */
-  async commit(): Promise<boolean> {
-    const { active, logEndOffset: endOffset } = this.state;
-    const { baseOffset: segmentBase, writtenBytes, readableBytes: position, sizeBytes } = active;
-    const followsWriteBack = position === writtenBytes;
-    const piece = {
-      memberId: this.id,
-      segmentBase,
-      position,
-      length: sizeBytes - position,
-      endOffset,
-      followsWriteBack,
-    };
-    active.beginCommit();
-    if (!this.hasPointer) await this.#createPointer();
-    if (!this.hasPointer || !await this.#wal.commit(this, active, piece)) return false;
-    active.logged(sizeBytes);
-    if (followsWriteBack) this.#logged = null;
-    this.#logged ??= { segment: active, start: position, end: 0, endOffset: 0 };
-    this.#logged.end = sizeBytes;
-    this.#logged.endOffset = endOffset;
+  /** Asks the WAL to commit the appends so far. Returns false if the log has to sync its segment instead. */
+  request(): boolean {
+    if (!this.#hasSmallPiece()) return false;
+    if (this.#isQueued) return true;
+    if (!this.#pointerChanges.isIdle || !this.#wal.admits(this, this.#commit.isRunning)) return false;
+    this.#isQueued = true;
+    if (this.#hasPointer) this.#wal.enqueue(this);
+    else void this.#pointerChanges.run(() => this.#createPointerAndEnqueue());
     return true;
+  }
+
+  takePiece(nowMs: number): CommittedPiece | null {
+    if (!this.#hasPointer || !this.#hasSmallPiece()) {
+      this.refused();
+      return null;
+    }
+    const segment = this.#segment;
+    const position = this.#takenPosition;
+    const endOffset = this.#state.logEndOffset;
+    if (position === this.#durablePosition) segment.markFollowsSync(position);
+    this.#isQueued = false;
+    this.#takenPosition = segment.sizeBytes;
+    this.#takenOffset = endOffset;
+    this.#takenAtMs = nowMs;
+    return {
+      member: this,
+      memberId: this.id,
+      label: null,
+      segment,
+      segmentBase: segment.baseOffset,
+      position,
+      length: segment.sizeBytes - position,
+      endOffset,
+      followsWriteBack: position === this.#flushedPosition,
+    };
+  }
+
+  committed({ segment, position, length, endOffset }: CommittedPiece): void {
+    const state = this.#state;
+    if (this.#hasFailed) return;
+    if (state.mayHaveSuccessor) return this.#commit.fail(state.refusal()!);
+    if (segment === this.#segment) this.#durablePosition = Math.max(this.#durablePosition, position + length);
+    segment.logged(position + length);
+    state.raiseDurableOffset(endOffset);
+    this.#commit.advanceTo(endOffset);
+  }
+
+  commitFailed(): void {
+    this.#takenPosition = this.#durablePosition;
+    this.#commit.request();
+  }
+
+  refused(): void {
+    this.#isQueued = false;
+    this.#commit.request();
+  }
+
+  fail(error: unknown): void {
+    this.#commit.fail(this.#state.stallForCommit(error));
+  }
+
+  async writeBack(): Promise<void> {
+    const flushing = this.#flush();
+    if (await finishesWithin(this.#state.clock, STUCK_MS, flushing)) return;
+    this.#isWriteBackLate = true;
+    void flushing.then(() => this.#isWriteBackLate = false);
+  }
+
+  dropPointerIfIdle(nowMs: number, hasWalFailed: boolean): Promise<unknown> | null {
+    const isIdle = !this.#isQueued && this.flushedOffset >= this.#takenOffset;
+    const isDue = hasWalFailed || nowMs - this.#takenAtMs >= this.#pointerKeptMs;
+    return isIdle && isDue ? finishesWithin(this.#state.clock, STUCK_MS, this.removePointer()) : null;
+  }
+
+  /** Notes that a segment's file is synced below `position`. @param tookMs the time of the write and the sync */
+  synced(segment: Segment, position: number, tookMs: number): void {
+    this.#follow(segment);
+    const bytes = position - this.#flushedPosition;
+    if (bytes > 0 && bytes <= MAX_BATCHES_BYTES) this.#wal.pipeline.noteSync(tookMs);
+    this.#flushedPosition = position;
+    this.#durablePosition = Math.max(this.#durablePosition, position);
+    this.#takenPosition = Math.max(this.#takenPosition, position);
   }
 
   /** Returns whether a segment has acknowledged batches that wait for their write-back. */
   awaitsWriteBack(segment: Segment): boolean {
-    return this.#logged?.segment === segment;
+    return this.#segment === segment && this.#durablePosition > this.#flushedPosition;
   }
 
   /**
-   * Makes a new segment of the batches whose write-back has found the file `lostPath` gone. They may have been
-   * acknowledged long after the loss. Durable when it resolves. @throws {DiskError}
+   * Acknowledges nothing more, and makes a new segment of the batches whose write-back has found the file `lostPath`
+   * gone. They may have been acknowledged long after the loss. Durable when it resolves. @throws {DiskError}
    */
   async rescue(lostPath: string): Promise<void> {
-    const { fence, folder, leaderEpoch, highWatermark } = this.state;
-    if (this.#logged?.segment.logPath !== lostPath || this.#logged.endOffset !== highWatermark) return;
-    const { segment, start, end } = this.#logged;
+    const { fence, folder, leaderEpoch } = this.#state;
+    const segment = this.#segment;
+    this.#hasFailed = true;
+    if (segment.logPath !== lostPath || !this.awaitsWriteBack(segment)) return;
+    const range = { start: this.#flushedPosition, end: this.#durablePosition };
     const read = (position: number, into: Uint8Array) => segment.read(segment.file, position, into);
     const header = new Uint8Array(HEADER_BYTES);
-    if (await read(start, header) < HEADER_BYTES) return;
-    await fence.copy({ read }, `${folder}/${segmentStem(leaderEpoch, baseOffset(header))}.log`, { start, end });
+    if (await read(range.start, header) < HEADER_BYTES) return;
+    await fence.copy({ read }, `${folder}/${segmentStem(leaderEpoch, baseOffset(header))}.log`, range);
     await fence.sync();
-  }
-
-  /** See {@link WriteAheadLog.withdraw}. */
-  withdraw(): void {
-    this.#wal.withdraw(this);
-  }
-
-  /** See {@link WriteAheadLog.synced}. */
-  synced(): void {
-    this.#logged = null;
-    this.#wal.synced(this);
   }
 
   /** Sends all later commits to the segment. */
@@ -114,19 +197,61 @@ export class LogWal implements WalMember {
     this.#isLeaving = true;
   }
 
-  /** Removes the pointer, once the log has left and been flushed. A crash may bring it back. @throws {DiskError} */
-  async removePointer(): Promise<void> {
-    if (this.#pointerPath !== null) await this.state.fence.remove([this.#pointerPath]);
-    this.#pointerPath = null;
+  /** Removes the pointer, once the segments have all entries. A crash may bring it back, and a failure leaves it. */
+  removePointer(): Promise<void> {
+    return this.#pointerChanges.run(async () => {
+      const path = this.#pointerPath;
+      this.#setPointer(false);
+      this.#pointerPath = null;
+      if (path === null || this.#state.phase === "closed") return;
+      await this.#state.fence.remove([path]).catch((error) => this.#state.tolerate("file could not be removed", error));
+    });
   }
 
-  async #createPointer(): Promise<void> {
-    const { fence, folder, leaderEpoch: epoch } = this.state;
-    const address = await this.#wal.address();
-    if (address === null || this.state.phase === "closed") return;
-    const path = `${folder}/${walPointerName({ ...address, epoch, memberId: this.id })}`;
-    await fence.create(path);
-    await fence.sync();
-    this.#pointerPath = path;
+  /** Leaves the WAL without writing. Resolves when no change of the pointer is in flight. */
+  close(): Promise<void> {
+    this.leave();
+    this.#setPointer(false);
+    return this.#pointerChanges.settled;
+  }
+
+  /** Returns whether the batches that no commit has yet may go to the WAL. */
+  #hasSmallPiece(): boolean {
+    const { active, isRolling, stalled } = this.#state;
+    if (isRolling || stalled !== null || this.#isLeaving || this.#isWriteBackLate) return false;
+    this.#follow(active);
+    const bytes = active.sizeBytes - this.#takenPosition;
+    return bytes > 0 && bytes <= MAX_BATCHES_BYTES && active.isInMemory(this.#takenPosition);
+  }
+
+  #follow(segment: Segment): void {
+    if (segment === this.#segment) return;
+    this.#segment = segment;
+    this.#flushedPosition = 0;
+    this.#durablePosition = 0;
+    this.#takenPosition = 0;
+  }
+
+  async #createPointerAndEnqueue(): Promise<void> {
+    const { fence, folder, leaderEpoch: epoch } = this.#state;
+    try {
+      const address = await this.#wal.address();
+      if (address === null || this.#isLeaving) return this.refused();
+      this.#pointerPath = `${folder}/${walPointerName({ ...address, epoch, memberId: this.id })}`;
+      await fence.create(this.#pointerPath);
+      await fence.sync();
+    } catch (error) {
+      return this.fail(error);
+    }
+    if (this.#isLeaving) return this.refused();
+    const { minMs, maxMs, factor } = POINTER_KEPT;
+    this.#pointerKeptMs = Math.min(Math.max(factor * this.#pointerKeptMs, minMs), maxMs);
+    this.#setPointer(true);
+    this.#wal.enqueue(this);
+  }
+
+  #setPointer(hasPointer: boolean): void {
+    this.#hasPointer = hasPointer;
+    this.#wal.setPointing(this, hasPointer);
   }
 }

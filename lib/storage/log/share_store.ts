@@ -5,12 +5,12 @@
  * Invariant: stored state covers only synced records, so a crash never leaves state for offsets that are used again.
  */
 
-import { Gate } from "../../base/async/gate.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { SHARE_PREFIX } from "../../partition_state.ts";
 import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { array, int16, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
+import { FencedError } from "../../volume/fence.ts";
 import { entryType } from "../journal/entry_type.ts";
 import { Journal, type JournalEntry } from "../journal/journal.ts";
 import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
@@ -50,7 +50,6 @@ const NO_ENTRIES = { snapshot: () => [], get: () => undefined };
 export class ShareStore {
   /** Counts the durable changes. */
   version = 0;
-  readonly #gate = new Gate();
   /** What the journal has. Null until an existing journal has been read. */
   #entries: Pick<Journal, "snapshot" | "get"> | null;
   /**
@@ -66,7 +65,6 @@ export class ShareStore {
   constructor(
     private readonly log: LogState,
     private readonly sync: () => Promise<ErrorCode>,
-    private readonly mayLead?: () => boolean | Promise<boolean>,
   ) {
     this.#entries = log.fence.entries.some(({ name }) => name.startsWith(SHARE_PREFIX)) ? null : NO_ENTRIES;
   }
@@ -103,12 +101,6 @@ export class ShareStore {
     return stored && shareOf(groupId, stored);
   }
 
-  /** Like {@link snapshot}. No further change is acknowledged before `released` resolves. */
-  cut(released: Promise<void>): Promise<Iterable<StoredShare>> {
-    this.#gate.hold(released);
-    return this.snapshot();
-  }
-
   /**
    * Replaces or removes a group's state; durable when it resolves. One call at a time for each group. A failure stalls
    * the log, because only a takeover can tell what the volume has kept.
@@ -122,18 +114,19 @@ export class ShareStore {
       }
       this.#overrides.set(groupId, this.get(groupId));
       await journal.append([shareEntry.encode({ groupId }, share && { ...share, leaderEpoch: this.log.leaderEpoch })]);
+      await this.log.barrier.pass(() => {
+        this.#overrides.delete(groupId);
+        this.version++;
+        this.log.damage.backup?.onSharesChanged?.();
+      });
     } catch (error) {
-      if (!(error instanceof KafkaError)) throw error;
+      if (!(error instanceof KafkaError || error instanceof FencedError)) throw error;
       if (this.#isClosed) throw new KafkaError(ErrorCode.NOT_LEADER_OR_FOLLOWER);
-      const kind = this.mayLead?.() === false ? "superseded" : stallKindOf(error.cause);
-      this.log.stall(kind, "share state could not be written", error.cause);
+      const cause = error instanceof KafkaError ? error.cause : error;
+      const kind = this.log.barrier.confirmSession() === false ? "superseded" : stallKindOf(cause);
+      this.log.stall(kind, "share state could not be written", cause);
       throw new KafkaError(this.log.refusal()!);
     }
-    const { cutGate, damage } = this.log;
-    while (cutGate?.holds() || this.#gate.opened !== null) await (cutGate?.opened ?? this.#gate.opened);
-    this.#overrides.delete(groupId);
-    this.version++;
-    damage.backup?.onSharesChanged?.();
   }
 
   /** Finishes the saves that have begun, and closes the journal. Never throws. */
@@ -164,7 +157,7 @@ export class ShareStore {
       folder,
       prefix: SHARE_PREFIX,
       epoch,
-      mayAcknowledge: async () => await this.mayLead?.() !== false && this.log.phase !== "closed",
+      mayAcknowledge: () => this.log.phase !== "closed",
       onRepaired: (path) => logger.warn("replaced damaged share state", { path }),
     }, hasExisted);
     // The journal has no handle before its first append, so a failure here leaves none open.

@@ -165,7 +165,7 @@ export class MemoryTail {
     this.#memory.addPending(-bytes);
   }
 
-  /** Lets `change` alter the unwritten append at `position`. */
+  /** Lets `change` alter the append at `position`, which must be in memory. */
   alter(position: number, change: (bytes: Uint8Array, start: number) => void): void {
     const chunk = this.#chunks[this.#chunkIndexAt(position)];
     change(chunk.bytes, position - chunk.position);

@@ -2,7 +2,9 @@
 
 import type { OffsetRange } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, roundedMaxTimestamp, sizeInBytes } from "../../protocol/records/batch.ts";
+import { buildBatch } from "../../protocol/records/record.ts";
 import { type BatchVisitor, scanPastDamage, type ScanRange, type ScanSource } from "./batch_scan.ts";
+import { MAX_SEGMENT_OFFSETS } from "./segment.ts";
 
 export interface RecordCheck {
   /** The offsets whose bytes are damaged or missing, ascending. Those that compaction has removed are no gap. */
@@ -32,6 +34,14 @@ export async function checkRecords(
   });
   if (stop !== "past-end-offset" && expectedOffset < range.endOffset) damagedUpTo(range.endOffset);
   return { gaps, maxTimestamp };
+}
+
+/** Returns an empty batch which shows that a segment is whole, although its records end before `endOffset`. */
+export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
+  // Where no index could hold its offset, the batch lies behind the end: three offsets from the last, since no flipped bit
+  // gives that distance.
+  const isTooFar = endOffset - segmentBase > MAX_SEGMENT_OFFSETS;
+  return buildBatch({ records: [], baseOffset: endOffset - 1 + (isTooFar ? 3 : 0), lastOffsetDelta: 0 });
 }
 
 /** Returns the range for a check of all `sizeBytes` of a segment. */

@@ -1,20 +1,20 @@
 /**
- * The bytes of a WAL file: entries, one after the other. An entry is a piece of a segment file, with its position there.
+ * The bytes of a WAL file: entries, one after the other. An entry is a piece of a segment file with its position there,
+ * or the table of a commit (`commit_table.ts`).
  *
  *      0 uint32  WAL id           random, so that no record can pass for an entry
  *      4 uint32  CRC-32C of the rest of the header
- *      8 uint32  CRC-32C of the label and the batches
- *     12 int16   flags            1: begins a commit; 2: follows a write-back
- *     14 int16   label length     0, except in a member's first entry in the file
+ *      8 uint32  CRC-32C of the label and the body
+ *     12 int16   flags            1: begins a commit; 2: follows a write-back; 4: is a table
+ *     14 int16   label length     0, except in files of kaas 0.2.0, which have no tables
  *     16 int32   member id
- *     20 int32   length of the batches
+ *     20 int32   length of the body
  *     24 int32   position in the segment
  *     28 int64   base offset of the segment
  *     36 int64   offset after the batches
- *     44         label, batches
+ *     44         label, body      the body is whole batches, or the table
  *
- * A commit is written only after the commit before it is synced. So bad bytes in front of a commit's beginning are
- * damage, and any others are an unfinished write.
+ * A file gets a commit only after its previous commit is synced. So bad bytes in front of a commit's beginning are damage.
  */
 
 import {
@@ -32,11 +32,12 @@ import type { ScanSource } from "../segment/batch_scan.ts";
 export const ENTRY_HEADER_BYTES = 44;
 /** A larger commit is worth a sync of its own, and is not written twice. */
 export const MAX_BATCHES_BYTES = 64 * 1024;
-/** Header, label and batches are always smaller than this. */
+/** Header, label and body are always smaller than this. */
 export const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
 
 const BEGINS_COMMIT = 1;
 const FOLLOWS_WRITE_BACK = 2;
+const IS_TABLE = 4;
 const SCANNED_BYTES = 1024 * 1024;
 
 /** The partition of a member. Only sweeps need it: a takeover knows the member id from its pointer. */
@@ -61,8 +62,9 @@ export interface SegmentPiece {
 export interface WalEntry extends SegmentPiece {
   /** Where the entry begins in the WAL file. */
   readonly filePosition: number;
+  readonly isTable: boolean;
   readonly label: WalLabel | null;
-  /** The whole entry, which ends with its `length` bytes of batches; null if those are damaged. */
+  /** The whole entry, which ends with its body of `length` bytes; null if that is damaged. */
   readonly bytes: Uint8Array | null;
 }
 
@@ -78,20 +80,38 @@ export function encodeLabel({ topic, topicId, index }: WalLabel): Uint8Array {
   return new TextEncoder().encode(`${topic}/${index}/${topicId}`);
 }
 
-/** Completes the entry at `start` of a commit's bytes, whose batches are in place already. */
-export function writeEntry(bytes: Uint8Array, start: number, walId: number, label: Uint8Array, piece: SegmentPiece) {
+/** Completes the entry at `start` of a commit's bytes, whose batches are in place already. Returns the entry's end. */
+export function writePiece(bytes: Uint8Array, start: number, walId: number, piece: SegmentPiece): number {
+  return writeHeader(bytes, start, walId, piece, piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0);
+}
+
+/** Writes an entry with a table at `start` of a commit's bytes. Returns the entry's end. */
+export function writeTable(bytes: Uint8Array, start: number, walId: number, table: Uint8Array): number {
+  bytes.set(table, start + ENTRY_HEADER_BYTES);
+  const noPiece = { memberId: 0, segmentBase: 0, position: 0, length: table.length, endOffset: 0 };
+  return writeHeader(bytes, start, walId, noPiece, IS_TABLE);
+}
+
+function writeHeader(
+  bytes: Uint8Array,
+  start: number,
+  walId: number,
+  piece: Omit<SegmentPiece, "followsWriteBack">,
+  flags: number,
+): number {
   const body = start + ENTRY_HEADER_BYTES;
-  bytes.set(label, body);
+  const end = body + piece.length;
   writeInt32(bytes, start, walId);
-  writeInt32(bytes, start + 8, crc32c(bytes, body, body + label.length + piece.length));
-  writeInt16(bytes, start + 12, (start === 0 ? BEGINS_COMMIT : 0) | (piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0));
-  writeInt16(bytes, start + 14, label.length);
+  writeInt32(bytes, start + 8, crc32c(bytes, body, end));
+  writeInt16(bytes, start + 12, start === 0 ? flags | BEGINS_COMMIT : flags);
+  writeInt16(bytes, start + 14, 0);
   writeInt32(bytes, start + 16, piece.memberId);
   writeInt32(bytes, start + 20, piece.length);
   writeInt32(bytes, start + 24, piece.position);
   writeInt64(bytes, start + 28, piece.segmentBase);
   writeInt64(bytes, start + 36, piece.endOffset);
   writeInt32(bytes, start + 4, crc32c(bytes, start + 8, body));
+  return end;
 }
 
 /**
@@ -166,6 +186,7 @@ function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalE
   const isIntact = end <= bytes.length && readUint32(bytes, start + 8) === crc32c(bytes, body, end);
   return {
     filePosition,
+    isTable: (readInt16(bytes, start + 12) & IS_TABLE) !== 0,
     followsWriteBack: (readInt16(bytes, start + 12) & FOLLOWS_WRITE_BACK) !== 0,
     memberId: readInt32(bytes, start + 16),
     length: end - labelEnd,
@@ -177,7 +198,7 @@ function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalE
   };
 }
 
-function decodeLabel(bytes: Uint8Array): WalLabel {
+export function decodeLabel(bytes: Uint8Array): WalLabel {
   const [topic, index, topicId] = new TextDecoder().decode(bytes).split("/");
   return { topic, topicId, index: Number(index) };
 }

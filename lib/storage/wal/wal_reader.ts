@@ -9,128 +9,218 @@
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { WalPointer } from "../../partition_state.ts";
-import { DiskError, isGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { type DiskError, isGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { KnownCommits, laneOf, tableIn } from "./commit_table.ts";
 import type { SegmentPiece, WalEntry } from "./wal_entry.ts";
-import { readWalFolder, scanWalFile, type WalFile, walFilePath, walFolderOf } from "./wal_folder.ts";
+import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileName, walFolderOf } from "./wal_files.ts";
 
 /** A WAL that no takeover has asked for in this time leaves the memory. */
 const KEPT_MS = 10_000;
 
+export interface WalSource {
+  readonly disk: ReadOnlyDisk;
+  readonly dataFolder: string;
+  /** Without a clock, what was read stays in memory for as long as the reader. */
+  readonly clock?: Clock | undefined;
+}
+
 export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "position" | "endOffset"> {
-  /** Null if they are damaged. */
-  readonly batches: Uint8Array | null;
+  readonly batches: Uint8Array;
 }
 
 /** What a WAL has of one log. */
 export interface LoggedTail {
-  /** In log order. */
+  /** The intact pieces, in log order. The last ones may follow a torn commit. */
   readonly pieces: readonly LoggedPiece[];
-  /** False if later entries may have been lost. */
+  /** The offset below which the log was synced; 0 if the WAL does not tell. */
+  readonly syncedOffset: number;
+  /** False if entries past that offset may have been synced, and lost. */
   readonly isEndKnown: boolean;
+  /** The paths of the files, or of the folder, whose damage may have taken entries of this log. */
+  readonly damagedPaths: readonly string[];
+  /** Set if one of those files exists, but cannot be read. */
+  readonly readError: DiskError | undefined;
 }
 
 export class WalReader {
   readonly #wals = new Map<string, ReadWal>();
 
   /** Returns the entries that a partition's pointer refers to. No handle stays open. @throws {DiskError} */
-  async read(
-    { disk, clock, dataFolder }: { readonly disk: ReadOnlyDisk; readonly clock: Clock; readonly dataFolder: string },
-    pointer: WalPointer,
-  ): Promise<LoggedTail> {
+  async read({ disk, clock, dataFolder }: WalSource, pointer: WalPointer): Promise<LoggedTail> {
     const folder = walFolderOf(dataFolder, pointer.nodeId);
     const key = `${folder}/${pointer.walId}`;
-    const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer.walId);
+    const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer);
     this.#wals.set(key, wal);
     try {
-      await wal.catchUp(disk);
-      return wal.tailOf(pointer);
+      return await wal.tailOf(disk, pointer.memberId);
     } finally {
       wal.expiry?.cancel();
-      wal.expiry = clock.schedule(KEPT_MS, () => this.#wals.delete(key));
+      wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
     }
   }
 }
 
-interface ReadMember {
-  /** By end offset, because an entry may be read twice. */
-  readonly pieces: Map<number, LoggedPiece>;
-  /** The rank of the member's last entry. */
-  lastRank: number;
+/** A commit of a WAL. In a file of kaas 0.2.0, the position of an entry stands in for the number. */
+interface CommitId {
+  readonly sequence: number;
+  readonly number: number;
+}
+
+/** The entries of one log, by end offset, because an entry may be read twice. */
+class ReadMember {
+  readonly pieces = new Map<number, LoggedPiece>();
+  /** The entries that the tables name. */
+  readonly commits = new Map<number, CommitId>();
+  /** The entries that end below this offset have been written back. */
+  #firstEndOffset = 0;
+
+  addRow(endOffset: number, commit: CommitId): void {
+    if (endOffset >= this.#firstEndOffset) this.commits.set(endOffset, commit);
+  }
+
+  addPiece({ segmentBase, position, length, endOffset, followsWriteBack, bytes }: WalEntry): void {
+    if (bytes === null || endOffset < this.#firstEndOffset) return;
+    this.pieces.set(endOffset, { segmentBase, position, endOffset, batches: bytes.slice(-length) });
+    if (!followsWriteBack) return;
+    this.#firstEndOffset = endOffset;
+    for (const entries of [this.pieces, this.commits]) {
+      for (const earlier of entries.keys()) if (earlier < endOffset) entries.delete(earlier);
+    }
+  }
 }
 
 /** One WAL, as far as it has been read. */
 class ReadWal {
-  expiry: Timer | null = null;
-  #folderId: string | null = null;
+  expiry: Timer | undefined;
+  /** The files that the manifest lists; null if the manifest is lost. */
+  #listed: readonly WalFile[] | null = null;
   readonly #members = new Map<number, ReadMember>();
-  /** Where reading goes on in each file, by path. */
+  /** By sequence number. Files of kaas 0.2.0 have no tables, and their entries count as synced. */
+  readonly #sets = new Map<number, KnownCommits>();
+  /** Where reading goes on in each file, by name; Infinity if the file is complete. */
   readonly #positions = new Map<string, number>();
-  /** The rank of the last loss that may concern any member. */
-  #lossRank = -1;
+  /** Where a file of kaas 0.2.0 has last lost entries, by sequence number. */
+  readonly #lossPositions = new Map<number, number>();
+  #readErrors: DiskError[] = [];
+  /** The last synced commit whose members are unknown. */
+  #lastUnknown: CommitId | undefined;
+  #tableCount = 0;
   readonly #reading = new Mutex();
   #questions = 0;
   #answered = 0;
 
-  constructor(private readonly folder: string, private readonly walId: string) {}
+  constructor(private readonly folder: string, private readonly id: Pick<WalPointer, "folderId" | "walId">) {}
 
-  /** Reads what is new. Callers that arrive during a read share the next read. */
-  catchUp(disk: ReadOnlyDisk): Promise<void> {
+  /** Reads what is new, and answers. Callers that arrive during a read share the next read. */
+  tailOf(disk: ReadOnlyDisk, memberId: number): Promise<LoggedTail> {
     const question = ++this.#questions;
     return this.#reading.run(async () => {
-      if (this.#answered >= question) return;
-      const asked = this.#questions;
-      await this.#readFiles(disk, new Set());
-      this.#answered = asked;
+      if (this.#answered < question) {
+        const asked = this.#questions;
+        await this.#catchUp(disk);
+        this.#answered = asked;
+      }
+      return this.#answer(this.#members.get(memberId) ?? new ReadMember());
     });
   }
 
-  tailOf({ folderId, memberId }: WalPointer): LoggedTail {
-    const member = this.#members.get(memberId);
+  async #catchUp(disk: ReadOnlyDisk): Promise<void> {
+    const tableCount = this.#tableCount;
+    await this.#readFiles(disk, new Set());
+    for (const commits of this.#sets.values()) commits.expectDurable();
+    // A living writer may have added a commit to a file that was read before the table that calls the commit durable.
+    if (this.#tableCount > tableCount) await this.#readFiles(disk, new Set());
+    this.#lastUnknown = undefined;
+    for (const [{ sequence }] of setsOf(this.#listed ?? [])) {
+      const number = this.#sets.get(sequence)?.lastUnknown() ?? this.#lossPositions.get(sequence);
+      if (number !== undefined) this.#lastUnknown = { sequence, number };
+    }
+  }
+
+  #answer({ pieces, commits }: ReadMember): LoggedTail {
+    const unknown = this.#lastUnknown;
+    const synced = [...commits].filter(([, { sequence, number }]) =>
+      this.#sets.get(sequence)?.wasSynced(number) ?? true
+    );
+    const lost = synced.filter(([endOffset]) => !pieces.has(endOffset)).map(([, commit]) => commit);
+    if (unknown !== undefined) lost.push(unknown);
+    const damagedPaths = this.#listed === null ? [this.folder] : [...new Set(lost.map((one) => this.#pathOf(one)))];
+    const followsUnknown = unknown === undefined || synced.some(([, commit]) => isAfter(commit, unknown));
     return {
-      pieces: [...member?.pieces.values() ?? []].sort((a, b) => a.endOffset - b.endOffset),
-      isEndKnown: folderId === this.#folderId && this.#lossRank <= (member?.lastRank ?? -1),
+      pieces: [...pieces.values()].sort((a, b) => a.endOffset - b.endOffset),
+      syncedOffset: synced.reduce((highest, [endOffset]) => Math.max(highest, endOffset), 0),
+      isEndKnown: this.#listed !== null && followsUnknown,
+      damagedPaths,
+      readError: this.#readErrors.find(({ path }) => damagedPaths.includes(path)),
     };
   }
 
-  /** @param missed the files that were gone after an earlier read of the manifest */
+  #pathOf({ sequence, number }: CommitId): string {
+    const file = this.#listed?.find((file) => file.sequence === sequence && [null, laneOf(number)].includes(file.lane));
+    return file ? `${this.folder}/${walFileName(file)}` : this.folder;
+  }
+
+  /** @param missed the files that were gone after an earlier listing */
   async #readFiles(disk: ReadOnlyDisk, missed: Set<string>): Promise<void> {
-    const { folder } = this;
-    const { folderId, files } = await readWalFolder(disk, folder);
-    this.#folderId = folderId;
-    for (const file of files.filter(({ walId }) => walId === this.walId)) {
-      const path = walFilePath(folder, file);
-      const position = this.#positions.get(path) ?? 0;
-      if (position === file.bytes) continue;
-      try {
-        const scan = await scanWalFile(disk, { folder, file, position }, (entry) => this.#add(file, entry));
-        this.#positions.set(path, scan.resumePosition);
-        if (scan.lossPosition !== null) this.#lost(file, scan.lossPosition);
-      } catch (error) {
+    const { manifests, found } = await readWalFolder(disk, this.folder);
+    const isOfWal = ({ walId }: WalFile) => walId === this.id.walId;
+    const listed = manifests.find(({ folderId }) => folderId === this.id.folderId)?.files.filter(isOfWal);
+    this.#listed = listed ?? null;
+    this.#readErrors = [];
+    for (const commits of this.#sets.values()) commits.lostLanes.clear();
+    for (const set of setsOf([...listed ?? [], ...found.filter(isOfWal)])) {
+      const outcomes = await Promise.allSettled(set.map((file) => this.#readFile(disk, file)));
+      for (const [at, outcome] of outcomes.entries()) {
+        if (outcome.status === "fulfilled") continue;
+        const name = walFileName(set[at]);
         // The folder's owner may have replaced or removed the file meanwhile.
-        if (isGone(error) && !missed.has(path)) return await this.#readFiles(disk, missed.add(path));
-        if (!(error instanceof DiskError && error.kind === "not-found")) throw error;
-        this.#lost(file, position);
+        if (isGone(outcome.reason) && !missed.has(name)) return await this.#readFiles(disk, missed.add(name));
+        if (!isFileLost(outcome.reason)) throw outcome.reason;
+        if (listed?.includes(set[at])) this.#noteLost(set[at], outcome.reason);
       }
     }
   }
 
-  #add(file: WalFile, entry: WalEntry): void {
-    const { memberId, segmentBase, position, length, endOffset, bytes } = entry;
-    let member = this.#members.get(memberId);
-    if (member === undefined) this.#members.set(memberId, member = { pieces: new Map(), lastRank: -1 });
-    if (entry.followsWriteBack) {
-      for (const earlier of member.pieces.keys()) if (earlier < endOffset) member.pieces.delete(earlier);
-    }
-    member.pieces.set(endOffset, { segmentBase, position, endOffset, batches: bytes?.slice(-length) ?? null });
-    member.lastRank = Math.max(member.lastRank, rankOf(file, entry.filePosition));
+  async #readFile(disk: ReadOnlyDisk, file: WalFile): Promise<void> {
+    const name = walFileName(file);
+    const position = this.#positions.get(name) ?? 0;
+    if (position === Infinity) return;
+    const isComplete = file.lane === null ? Boolean(file.bytes) : this.#commitsOf(file.sequence).isClosed;
+    const scan = await scanWalFile(disk, { folder: this.folder, file, position }, (entry) => this.#add(file, entry));
+    this.#positions.set(name, isComplete ? Infinity : scan.resumePosition);
+    if (file.lane === null && scan.lossPosition !== null) this.#lossPositions.set(file.sequence, scan.lossPosition);
   }
 
-  #lost(file: WalFile, position: number): void {
-    this.#lossRank = Math.max(this.#lossRank, rankOf(file, position));
+  #noteLost({ sequence, lane }: WalFile, error: DiskError): void {
+    if (lane === null) this.#lossPositions.set(sequence, Infinity);
+    else this.#commitsOf(sequence).lostLanes.add(lane);
+    if (error.kind !== "not-found") this.#readErrors.push(error);
+  }
+
+  #add({ sequence, lane }: WalFile, entry: WalEntry): void {
+    const table = tableIn(entry);
+    if (table !== null && this.#commitsOf(table.sequence).add(table)) {
+      this.#tableCount++;
+      const commit = { sequence: table.sequence, number: table.number };
+      for (const { memberId, endOffset } of table.rows) this.#member(memberId).addRow(endOffset, commit);
+    }
+    if (entry.isTable) return;
+    const member = this.#member(entry.memberId);
+    member.addPiece(entry);
+    if (lane === null) member.addRow(entry.endOffset, { sequence, number: entry.filePosition });
+  }
+
+  #member(memberId: number): ReadMember {
+    if (!this.#members.has(memberId)) this.#members.set(memberId, new ReadMember());
+    return this.#members.get(memberId)!;
+  }
+
+  #commitsOf(sequence: number): KnownCommits {
+    if (!this.#sets.has(sequence)) this.#sets.set(sequence, new KnownCommits());
+    return this.#sets.get(sequence)!;
   }
 }
 
-/** Orders the positions in all files of a WAL. No file reaches 256 MiB. */
-function rankOf({ sequence }: WalFile, position: number): number {
-  return sequence * 2 ** 28 + position;
+function isAfter(a: CommitId, b: CommitId): boolean {
+  return a.sequence > b.sequence || (a.sequence === b.sequence && a.number > b.number);
 }

@@ -1,81 +1,130 @@
-/** Appends commits to one WAL file. */
+/**
+ * Writes commits to the files of one set. Each commit in flight has a file of its own, because Linux's NFS client makes a
+ * sync wait for all dirty pages of its file.
+ */
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { HandleBudget } from "../segment/handle_budget.ts";
-import type { Segment } from "../segment/segment.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
-import { ENTRY_HEADER_BYTES, MAX_ENTRY_BYTES, type SegmentPiece, writeEntry } from "./wal_entry.ts";
-import type { WalFile, WalFolder } from "./wal_folder.ts";
+import { encodeTable, laneOf, ROW_BYTES, TABLE_HEADER_BYTES } from "./commit_table.ts";
+import { ENTRY_HEADER_BYTES, MAX_BATCHES_BYTES, writePiece, writeTable } from "./wal_entry.ts";
+import type { WalFile } from "./wal_files.ts";
+import type { WalFolder } from "./wal_folder.ts";
+import type { CommittedPiece, WalMember } from "./wal_member.ts";
 
 const MAX_COMMIT_BYTES = 2 * 1024 * 1024;
-/** Writes and syncs to a removed file still succeed, so the file is looked for at this interval. */
+/** Writes and syncs to a removed file still succeed, so each file is looked for at this interval. */
 const PRESENCE_INTERVAL_MS = 1000;
-const NO_LABEL = new Uint8Array(0);
+
+/** One file of the set. */
+interface Lane {
+  readonly handle: SegmentFile;
+  bytes: number;
+  buffer: Uint8Array;
+  seenAtMs: number;
+}
 
 export class WalWriter {
-  /** The size of the synced commits. */
+  readonly sequence: number;
+  /** The size of the commits so far. */
   bytes = 0;
   /** When the first commit began, in monotonic ms. */
   firstCommitMs = Infinity;
+  commitCount = 0;
+  /** So many commits have completed in order. */
+  durableCount = 0;
   /** Set once a commit has failed or hung. No other may follow. */
   hasFailed = false;
-  /** The members that have entries in the file. */
-  readonly memberIds = new Set<number>();
-  readonly #handle: SegmentFile;
+  /** The table that the next commit repeats. */
+  lastTable: Uint8Array | null = null;
+  /** The members that have entries in the set, and the offset after their last entry. */
+  readonly members = new Map<WalMember, number>();
+  readonly #lanes: readonly Lane[];
   readonly #walId: number;
-  #commit = new Uint8Array(0);
-  #commitBytes = 0;
-  #seenAtMs = -Infinity;
 
   constructor(
     readonly folder: WalFolder,
-    readonly file: WalFile,
+    files: readonly WalFile[],
     private readonly clock: Clock,
     handles: HandleBudget,
   ) {
-    this.#handle = new SegmentFile(folder.fence, handles, folder.pathOf(file), "write");
-    this.#walId = parseInt(file.walId, 16);
+    this.sequence = files[0].sequence;
+    this.#walId = parseInt(files[0].walId, 16);
+    this.#lanes = files.map((file) => {
+      const handle = new SegmentFile(folder.fence, handles, folder.pathOf(file), "write");
+      return { handle, bytes: 0, buffer: new Uint8Array(0), seenAtMs: -Infinity };
+    });
   }
 
-  /** Whether the next commit can take another entry. */
-  get hasRoom(): boolean {
-    return this.#commitBytes < MAX_COMMIT_BYTES;
-  }
-
-  /** Copies a piece into the next commit. Returns false if the segment has been closed. */
-  add(segment: Segment, piece: SegmentPiece, memberLabel: Uint8Array): boolean {
-    const label = this.memberIds.has(piece.memberId) ? NO_LABEL : memberLabel;
-    const start = this.#commitBytes;
-    if (start + MAX_ENTRY_BYTES > this.#commit.length) {
-      const grown = new Uint8Array(2 * start + MAX_ENTRY_BYTES);
-      grown.set(this.#commit.subarray(0, start));
-      this.#commit = grown;
+  /** Takes the pieces for the next commit from the front of `queue`, and removes their members from the queue. */
+  takePieces(queue: WalMember[]): CommittedPiece[] {
+    const nowMs = this.clock.monotonicMs();
+    const pieces: CommittedPiece[] = [];
+    let batchesBytes = 0;
+    let tableBytes = TABLE_HEADER_BYTES;
+    let count = 0;
+    while (count < queue.length && batchesBytes < MAX_COMMIT_BYTES && tableBytes < MAX_BATCHES_BYTES) {
+      const member = queue[count++];
+      const piece = member.takePiece(nowMs);
+      if (piece === null) continue;
+      if (!this.members.has(member)) piece.label = member.label;
+      this.members.set(member, piece.endOffset);
+      pieces.push(piece);
+      batchesBytes += piece.length;
+      tableBytes += ROW_BYTES + (piece.label?.length ?? 0);
     }
-    const end = start + ENTRY_HEADER_BYTES + label.length + piece.length;
-    if (!segment.readFromMemory(piece.position, this.#commit.subarray(end - piece.length, end))) return false;
-    writeEntry(this.#commit, start, this.#walId, label, piece);
-    this.memberIds.add(piece.memberId);
-    this.#commitBytes = end;
-    return true;
+    queue.splice(0, count);
+    return pieces;
   }
 
-  /** Writes the added pieces; durable when it resolves. @throws {DiskError} */
-  async commit(): Promise<void> {
+  /**
+   * Copies the pieces within the call, and writes them as the next commit; durable when it resolves. The commit that
+   * used the same lane must have completed.
+   * @param isLast whether to say that no commit follows. All earlier commits must have completed then.
+   * @throws {DiskError}
+   */
+  commit(pieces: readonly CommittedPiece[], isLast = false): Promise<void> {
+    const { sequence, durableCount } = this;
+    const number = this.commitCount++;
+    const table = encodeTable({ sequence, number, durableCount, isLast, rows: pieces });
+    const tables = this.lastTable === null ? [table] : [table, this.lastTable];
+    this.lastTable = table;
+    const lane = this.#lanes[laneOf(number)];
+    return this.#append(lane, this.#encode(lane, tables, pieces));
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#lanes.map(({ handle }) => handle.close()));
+  }
+
+  #encode(lane: Lane, tables: readonly Uint8Array[], pieces: readonly CommittedPiece[]): Uint8Array {
+    let size = 0;
+    for (const table of tables) size += ENTRY_HEADER_BYTES + table.length;
+    for (const piece of pieces) size += ENTRY_HEADER_BYTES + piece.length;
+    if (size > lane.buffer.length) lane.buffer = new Uint8Array(Math.max(size, Math.min(2 * size, MAX_COMMIT_BYTES)));
+    const { buffer } = lane;
+    let end = 0;
+    for (const table of tables) end = writeTable(buffer, end, this.#walId, table);
+    for (const piece of pieces) {
+      const body = end + ENTRY_HEADER_BYTES;
+      piece.segment.readFromMemory(piece.position, buffer.subarray(body, body + piece.length));
+      end = writePiece(buffer, end, this.#walId, piece);
+    }
+    return buffer.subarray(0, end);
+  }
+
+  async #append(lane: Lane, bytes: Uint8Array): Promise<void> {
+    const { handle, bytes: position } = lane;
     const nowMs = this.clock.monotonicMs();
     this.firstCommitMs = Math.min(this.firstCommitMs, nowMs);
-    await this.#handle.write(this.bytes, this.#commit.subarray(0, this.#commitBytes));
-    if (nowMs - this.#seenAtMs < PRESENCE_INTERVAL_MS) await this.#handle.sync();
-    else {
-      const { fence } = this.folder;
-      await settleAll([this.#handle.sync(), fence.check(), fence.disk.stat(this.#handle.path)]);
-      this.#seenAtMs = nowMs;
-    }
-    this.bytes += this.#commitBytes;
-    this.#commitBytes = 0;
-  }
-
-  close(): Promise<void> {
-    return this.#handle.close();
+    this.bytes += bytes.length;
+    lane.bytes += bytes.length;
+    if (handle.opensNext) lane.seenAtMs = nowMs;
+    await handle.write(position, bytes);
+    if (nowMs - lane.seenAtMs < PRESENCE_INTERVAL_MS) return await handle.sync();
+    const { fence } = this.folder;
+    await settleAll([handle.sync(), fence.check(), fence.disk.stat(handle.path)]);
+    lane.seenAtMs = nowMs;
   }
 }

@@ -1,62 +1,66 @@
 /**
  * One sync for the small commits of many logs. A session has one write-ahead log (WAL) in each data folder.
  *
- * The WAL is a redo log: an entry has the bytes that its segment will get, and their position. So writing them again
- * is harmless, whoever does so and however late. A log may thus always sync its own segment instead, and does so whenever
- * the WAL fails or hangs.
+ * A log with new batches joins the queue. A *commit* takes a piece from each log in the queue, and writes and syncs those
+ * pieces together. When the commit is durable, it passes the barrier, and one loop acknowledges the pieces.
  *
- * While one file fills, the logs in the file before it are *written back* at an even pace, and that file is then
+ * The WAL is a redo log: an entry has the bytes that its segment will get, and their position. So writing them again
+ * is harmless, whoever does so and however late. A log may thus sync its own segment at any time, also beside its
+ * commits, and does so whenever the WAL fails or hangs.
+ *
+ * While one set of files fills, the logs in the set before it are *written back* at an even pace, and that set is then
  * removed. PostgreSQL spreads its checkpoints in the same way.
  *
  * Invariants:
- * - Commits wait while they are more than {@link MAX_LEAD} of a file ahead of the write-back. That bounds the two files,
+ * - Commits wait while they are more than {@link MAX_LEAD} of a set ahead of the write-back. That bounds the two sets,
  *   and the memory that holds their records.
  * - A log that cannot be written back commits no more. Its entries alone stay, until a sweep finds them unneeded.
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
-import { finishesWithin, whenSettled } from "../../base/clock.ts";
+import { finishesWithin, onTicks, type Timer, whenSettled } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { FULL_SIZES } from "../../config/memory_plan.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
 import type { Platform } from "../../volume/platform.ts";
+import type { CommitBarrier } from "../commit_barrier.ts";
 import type { HandleBudget } from "../segment/handle_budget.ts";
-import type { Segment } from "../segment/segment.ts";
-import type { SegmentPiece } from "./wal_entry.ts";
-import { type EntriesNeeded, type LeftEntries, newId, type WalFile, WalFolder, walFolderOf } from "./wal_folder.ts";
+import { CommitPipeline } from "./commit_pipeline.ts";
+import { WalAdmission } from "./wal_admission.ts";
+import { type WalFile, walFolderOf } from "./wal_files.ts";
+import { type EntriesNeeded, newId, WalFolder } from "./wal_folder.ts";
+import type { CommittedPiece, WalMember } from "./wal_member.ts";
 import { WalWriter } from "./wal_writer.ts";
 
 const MIB = 1024 * 1024;
 
-/** When the WAL is used, and how large its files get. */
+/** When the WAL is used, and how large its file sets get. */
 export const WAL_LIMITS = {
-  /** Up to this many logs with small commits sync their own segments. */
+  /** See {@link WalAdmission}. */
   fewLogs: 8,
-  minFileBytes: 32 * MIB,
-  maxFileBytes: FULL_SIZES.walFileBytes,
+  minSetBytes: 32 * MIB,
+  maxSetBytes: FULL_SIZES.walSetBytes,
 };
 
-/** The logs with small commits are counted in periods of this length. */
-const PERIOD_MS = 1000;
-/** Files grow with their logs, so that the rate of write-backs follows the bytes written, and not the logs. */
-const FILE_BYTES_PER_LOG = 128 * 1024;
-/** A file ends after this time, or later if that would mean more than 200 write-backs a second. */
-const MIN_FILE_MS = 15_000;
-const FILE_MS_PER_LOG = 5;
-/** A file takes at most this part of the room on the volume, which the other brokers need for their write-backs too. */
+/** Sets grow with their logs, so that the rate of write-backs follows the bytes written, and not the logs. */
+const SET_BYTES_PER_LOG = 128 * 1024;
+/** A set ends after this time, or later if that would mean more than 200 write-backs a second. */
+const MIN_SET_MS = 15_000;
+const SET_MS_PER_LOG = 5;
+/** A set takes at most this part of the room on the volume, which the other brokers need for their write-backs too. */
 const ROOM_FRACTION = 1 / 32;
 const MIN_ROOM_BYTES = 16 * MIB;
 const MAX_LEAD = 1 / 4;
-/** The write-back aims to end when the next file is this full. */
+/** The write-back aims to end when the next set is this full. */
 const COMPLETION_TARGET = 0.9;
 const WRITE_BACKS_AT_ONCE = 16;
-/** A log gets from the end of one commit to its next within so many microtasks. */
-const REQUEUE_MICROTASKS = 8;
 const TICK_MS = 50;
-/** A write-back that takes longer is left behind. */
-const STUCK_MS = 2000;
+/** After this time without a commit, an empty commit proves that the last commit was synced. */
+const PROOF_MS = 100;
+const POINTER_CHECK_MS = 1000;
+const POINTERS_AT_ONCE = 4;
 /** The WAL gives up on an operation after this long, and is not used for as long after a failure. */
 const PATIENCE_MS = 5000;
 
@@ -64,6 +68,7 @@ export interface WalOptions extends Platform {
   readonly dataFolder: string;
   readonly nodeId: number;
   readonly brokerEpoch: number;
+  readonly barrier: CommitBarrier;
   readonly handles: HandleBudget;
   readonly limits?: typeof WAL_LIMITS;
   readonly counters?: WalCounters;
@@ -82,61 +87,55 @@ export class WalCounters {
   throttledAtMs = -Infinity;
 }
 
-/** A log as the WAL sees it. */
-export interface WalMember {
-  readonly id: number;
-  readonly label: Uint8Array;
-  /** Has the log sync its segment, and call {@link WriteAheadLog.synced} if that succeeds. Never rejects. */
-  writeBack(): Promise<unknown>;
-}
-
-interface QueuedPiece {
-  readonly segment: Segment;
-  readonly piece: SegmentPiece;
-  resolve(isDurable: boolean): void;
-}
-
 export class WriteAheadLog {
+  readonly pipeline: CommitPipeline;
+  /** Whether {@link sweep} has anything to do. The files of earlier sessions count from the first sweep on. */
+  hasLeftovers = false;
   readonly #options: WalOptions;
   readonly #limits: typeof WAL_LIMITS;
   readonly #counters: WalCounters;
+  readonly #admission: WalAdmission;
   readonly #walId: string;
   #folder: Promise<WalFolder> | null = null;
   /** Takes the commits; null until the WAL is needed, and after a failure. */
   #active: WalWriter | null = null;
-  /** The file that is being written back, and the part of its logs that are done. */
+  /** The set that is being written back, and the part of its logs that are done. */
   #former: WalWriter | null = null;
   #progress = 1;
+  /** The members of this session's sets, until those are removed; by sequence number. */
+  readonly #sets = new Map<number, WalWriter["members"]>();
   #lastMemberId = 0;
   #lastSequence = 0;
-  /** Files up to this sequence number are left to sweeps. */
+  /** Sets up to this sequence number are left to sweeps. */
   #retiredSequence = 0;
-  /** The members with entries that their segments lack, oldest first, and the first file with such entries. */
-  readonly #unsynced = new Map<number, { readonly member: WalMember; readonly sequence: number }>();
-  #queue = new Map<WalMember, QueuedPiece>();
+  readonly #queue: WalMember[] = [];
+  /** The members that have a pointer to this WAL. */
+  readonly #pointing = new Set<WalMember>();
   #beginning: Promise<void> | null = null;
   #committing: Promise<void> | null = null;
-  #lastCommit: Promise<unknown> = Promise.resolve();
   #cycling: Promise<void> | null = null;
+  /** Set while the last commits of a set complete. */
+  #switching: Promise<void> | null = null;
   #nextTick: PromiseWithResolvers<void> | null = null;
-  readonly #recentMemberIds = new Set<number>();
-  #periodEndMs = -Infinity;
-  #crowdedUntilMs = -Infinity;
+  #proofTimer: Timer | null = null;
+  #pointerTimer: Timer | null = null;
+  /** The logs of one commit share a reading of the clock. */
+  #admittedAtMs = 0;
   #pausedUntilMs = -Infinity;
   /** The operations that were given up and have not returned. A new attempt would only make producers wait again. */
   #hungCount = 0;
   #isClosed = false;
-  /** Whether {@link sweep} has anything to do. The files of earlier sessions count from the first sweep on. */
-  hasLeftovers = false;
 
   constructor(options: WalOptions) {
     this.#options = options;
     this.#limits = options.limits ?? WAL_LIMITS;
     this.#counters = options.counters ?? new WalCounters();
+    this.#admission = new WalAdmission(this.#limits.fewLogs);
     this.#walId = newId(options.random);
+    this.pipeline = new CommitPipeline(options.clock);
   }
 
-  /** The size of the file that is filling, and of the file that is being written back. */
+  /** The size of the set that is filling, and of the set that is being written back. */
   get sizeBytes(): number {
     return (this.#active?.bytes ?? 0) + (this.#former?.bytes ?? 0);
   }
@@ -145,17 +144,15 @@ export class WriteAheadLog {
     return ++this.#lastMemberId;
   }
 
-  /** Notes that a log has a small commit. Returns whether the log should bring that commit here. */
-  admits({ id }: WalMember): boolean {
-    const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs >= this.#periodEndMs) {
-      this.#periodEndMs = nowMs + PERIOD_MS;
-      this.#recentMemberIds.clear();
-    }
-    if (this.#crowdedUntilMs <= this.#periodEndMs && this.#recentMemberIds.add(id).size > this.#limits.fewLogs) {
-      this.#crowdedUntilMs = this.#periodEndMs + PERIOD_MS;
-    }
-    return nowMs < this.#crowdedUntilMs && this.#isUsable(nowMs);
+  /**
+   * Notes that a log has a small commit. Returns whether the log should bring that commit here.
+   * @param isSyncing whether the log is syncing its segment
+   */
+  admits({ id }: WalMember, isSyncing: boolean): boolean {
+    const { pipeline } = this;
+    if (this.#queue.length === 0) this.#admittedAtMs = this.#options.clock.monotonicMs();
+    const meetsSlowSync = pipeline.isSlow && (isSyncing || pipeline.isBusy);
+    return this.#admission.admits(id, this.#admittedAtMs, meetsSlowSync) && this.#isUsable(this.#admittedAtMs);
   }
 
   /** Resolves to what a pointer to this WAL consists of; null if the WAL cannot be used now. */
@@ -164,39 +161,42 @@ export class WriteAheadLog {
     return this.#active && { nodeId: this.#options.nodeId, folderId: this.#active.folder.folderId, walId: this.#walId };
   }
 
-  /**
-   * Resolves to true when a piece is durable in the WAL, and to false if its log has to sync the segment. A member has
-   * one commit at a time. Its pointer, and all bytes before the piece, must be durable.
-   */
-  commit(member: WalMember, segment: Segment, piece: SegmentPiece): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.#queue.set(member, { segment, piece, resolve });
-      this.#committing ??= this.#commitQueued();
-    });
+  /** Notes whether a member has a pointer to this WAL. */
+  setPointing(member: WalMember, isPointing: boolean): void {
+    if (isPointing) this.#pointing.add(member);
+    else this.#pointing.delete(member);
+    if (this.#pointing.size > 0 && !this.#isClosed) {
+      this.#pointerTimer ??= onTicks(this.#options.clock, POINTER_CHECK_MS, () => this.#dropIdlePointers());
+    } else {
+      this.#pointerTimer?.cancel();
+      this.#pointerTimer = null;
+    }
   }
 
-  /** Fails a member's commit unless it has begun. The commit might otherwise wait for that member's own write-back. */
-  withdraw(member: WalMember): void {
-    this.#queue.get(member)?.resolve(false);
-    this.#queue.delete(member);
+  /** Has the next commit take a piece from a member, whose pointer must be durable. */
+  enqueue(member: WalMember): void {
+    this.#queue.push(member);
+    this.#committing ??= this.#commitQueued();
   }
 
-  /** Notes that a member's segment durably has all its entries. */
-  synced({ id }: WalMember): void {
-    this.#unsynced.delete(id);
-  }
-
-  /** Drops what is not needed any more from the files that this session and earlier ones have left. @throws {DiskError} */
+  /** Drops what is not needed any more from the sets that this session and earlier ones have left. @throws {DiskError} */
   async sweep(areNeeded: EntriesNeeded): Promise<void> {
     this.hasLeftovers = true;
     const folder = await this.#acquireFolder();
-    const isLeft = ({ walId, sequence }: WalFile) => walId !== this.#walId || sequence <= this.#retiredSequence;
-    await folder.sweep(folder.files.filter(isLeft), async (entries) => {
+    const retiredSequence = this.#retiredSequence;
+    const isLeft = ({ walId, sequence }: WalFile) => walId !== this.#walId || sequence <= retiredSequence;
+    for (const sequence of this.#sets.keys()) {
+      if (sequence <= retiredSequence) await this.#removeIfWrittenBack(folder, sequence);
+    }
+    const stays = await folder.sweep(isLeft, async (entries) => {
       if (entries.walId !== this.#walId) return await areNeeded(entries);
-      if (this.#areUnsynced(entries) && !await areNeeded(entries)) this.#unsynced.delete(entries.memberId);
-      return this.#areUnsynced(entries);
+      const members = this.#sets.get(entries.sequence);
+      const member = members?.keys().find(({ id }) => id === entries.memberId);
+      if (member === undefined) return false;
+      if (!await areNeeded(entries)) members!.delete(member);
+      return members!.has(member);
     });
-    this.hasLeftovers = folder.files.some(isLeft);
+    this.hasLeftovers = stays || this.#retiredSequence > retiredSequence;
   }
 
   /** Ends the WAL after its logs have been closed, and removes all that is not needed. Never throws a disk error. */
@@ -206,87 +206,81 @@ export class WriteAheadLog {
     if (folder === undefined) return;
     await using _ = folder;
     this.#retiredSequence = Infinity;
-    const obsolete = this.#unsynced.size > 0 ? [] : folder.files.filter(({ walId }) => walId === this.#walId);
-    for (const file of obsolete) await folder.remove(file).catch(ignoreDiskError);
     await this.sweep(areNeeded).catch(ignoreDiskError);
   }
 
   /** Ends the WAL without writing, because the session is lost. Resolves when its files are closed. */
   async abandon(): Promise<void> {
     this.#isClosed = true;
+    this.#proofTimer?.cancel();
+    this.#pointerTimer?.cancel();
     this.#tick();
     await Promise.all([this.#beginning, this.#committing]);
+    await this.pipeline.drained;
     await this.#cycling;
     await this.#active?.close();
     this.#active = null;
   }
 
-  #areUnsynced({ memberId, sequence }: Pick<LeftEntries, "memberId" | "sequence">): boolean {
-    return (this.#unsynced.get(memberId)?.sequence ?? Infinity) <= sequence;
-  }
-
-  #isUsable(nowMs = this.#options.clock.monotonicMs()): boolean {
-    if (this.#isClosed || this.#active?.hasFailed || this.#hungCount > 0) return false;
-    return nowMs >= this.#pausedUntilMs && this.#roomBytes >= MIN_ROOM_BYTES;
-  }
-
-  get #roomBytes(): number {
-    return this.#options.roomBytes?.() ?? Infinity;
-  }
-
-  /** How full the active file is by its size; 1 is full. */
-  get #fullness(): number {
-    const { minFileBytes, maxFileBytes } = this.#limits;
-    const wanted = Math.min(Math.max(this.#logCount * FILE_BYTES_PER_LOG, minFileBytes), maxFileBytes);
-    return (this.#active?.bytes ?? 0) / Math.min(wanted, this.#roomBytes * ROOM_FRACTION);
-  }
-
-  get #logCount(): number {
-    return Math.max(this.#active?.memberIds.size ?? 0, this.#former?.memberIds.size ?? 0);
-  }
-
-  /** Returns how far the active file is, by its size or by the time since `sinceMs`; 1 is its end. */
-  #advance(sinceMs: number): number {
-    const nowMs = this.#options.clock.monotonicMs();
-    if (this.#active === null || !this.#isUsable(nowMs)) return Infinity;
-    return Math.max(this.#fullness, (nowMs - sinceMs) / Math.max(MIN_FILE_MS, this.#logCount * FILE_MS_PER_LOG));
-  }
+  // Commits.
 
   async #commitQueued(): Promise<void> {
     // The logs of one request arrive one after the other. Let them share the first sync.
     await null;
-    while (this.#queue.size > 0) {
-      if (this.#active === null) await this.#begin();
-      if (this.#isAhead) await this.#attempt(this.#throttle());
-      if (this.#active !== null && this.#isUsable()) await (this.#lastCommit = this.#commitTo(this.#active));
-      else for (const member of this.#queue.keys()) this.withdraw(member);
-      // The logs of this commit may have further batches, which would otherwise miss the next sync.
-      for (let turn = 0; turn < REQUEUE_MICROTASKS; turn++) await null;
+    while (this.#queue.length > 0) {
+      if (!this.#isUsable()) {
+        for (const member of this.#queue.splice(0)) member.refused();
+        continue;
+      }
+      const obstacle = this.#obstacle();
+      if (obstacle !== null) await obstacle;
+      else this.#commitNext(this.#active!);
     }
     this.#committing = null;
   }
 
-  async #commitTo(writer: WalWriter): Promise<void> {
-    const added: QueuedPiece[] = [];
-    const queue = this.#queue;
-    // A map in V8's old generation would keep its deleted entries alive until the next major collection.
-    this.#queue = new Map();
-    for (const [member, queued] of queue) {
-      if (!writer.hasRoom) this.#queue.set(member, queued);
-      else if (writer.add(queued.segment, queued.piece, member.label)) {
-        added.push(queued);
-        if (!this.#unsynced.has(member.id)) this.#unsynced.set(member.id, { member, sequence: writer.file.sequence });
-      } else queued.resolve(false);
-    }
-    if (added.length === 0) return;
-    const bytesBefore = writer.bytes;
-    const committing = this.#attempt(writer.commit());
+  /** Returns what the next commit has to wait for; null if it may begin. */
+  #obstacle(): Promise<unknown> | null {
+    if (this.#active === null) return this.#begin();
+    if (this.#isAhead) return this.#attempt(this.#throttle());
+    return this.#switching ?? this.pipeline.whenReady();
+  }
+
+  #commitNext(writer: WalWriter): void {
+    this.#admittedAtMs = this.#options.clock.monotonicMs();
+    const pieces = writer.takePieces(this.#queue);
+    if (pieces.length === 0) return;
+    this.#commit(writer, pieces);
     this.#cycling ??= this.#cycle();
-    const isDurable = await committing !== null;
-    writer.hasFailed = !isDurable;
+    if (this.#proofTimer === null) this.#proveWhenIdle();
+  }
+
+  #commit(writer: WalWriter, pieces: readonly CommittedPiece[]): void {
+    const bytesBefore = writer.bytes;
+    const writing = this.#attempt(writer.commit(pieces)).then((outcome) => {
+      writer.hasFailed ||= outcome === null;
+      return outcome !== null;
+    });
     this.#counters.commits++;
     this.#counters.writtenBytes += writer.bytes - bytesBefore;
-    for (const { resolve } of added) resolve(isDurable);
+    this.pipeline.add(writing, (isDurable) => {
+      if (!isDurable) return pieces.forEach(({ member }) => member.commitFailed());
+      writer.durableCount++;
+      this.#options.barrier.pass(() => pieces.forEach((piece) => piece.member.committed(piece)))
+        .catch((error) => pieces.forEach(({ member }) => member.fail(error)));
+    });
+  }
+
+  /** Without a later commit, damage in the last commit would pass for a torn write. */
+  #proveWhenIdle(): void {
+    const { commits } = this.#counters;
+    this.#proofTimer = this.#options.clock.schedule(PROOF_MS, () => {
+      this.#proofTimer = null;
+      const writer = this.#active;
+      const isBusy = this.#counters.commits > commits || this.pipeline.isBusy || this.#switching !== null;
+      if (isBusy) this.#proveWhenIdle();
+      else if (writer !== null && writer.members.size > 0 && this.#isUsable()) this.#commit(writer, []);
+    });
   }
 
   get #isAhead(): boolean {
@@ -302,53 +296,95 @@ export class WriteAheadLog {
     this.#counters.throttledMs += this.#counters.throttledAtMs - sinceMs;
   }
 
-  /** Replaces and writes back one file after the other, until a file stays empty. */
+  // File sets, and their write-back.
+
+  /** How full the active set is by its size; 1 is full. */
+  get #fullness(): number {
+    const { minSetBytes, maxSetBytes } = this.#limits;
+    const wanted = Math.min(Math.max(this.#logCount * SET_BYTES_PER_LOG, minSetBytes), maxSetBytes);
+    return (this.#active?.bytes ?? 0) / Math.min(wanted, this.#roomBytes * ROOM_FRACTION);
+  }
+
+  get #logCount(): number {
+    return Math.max(this.#active?.members.size ?? 0, this.#former?.members.size ?? 0);
+  }
+
+  /** Returns how far the active set is, by its size or by the time since `sinceMs`; 1 is its end. */
+  #advance(sinceMs: number): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (this.#active === null || !this.#isUsable(nowMs)) return Infinity;
+    return Math.max(this.#fullness, (nowMs - sinceMs) / Math.max(MIN_SET_MS, this.#logCount * SET_MS_PER_LOG));
+  }
+
+  /** Replaces and writes back one set after the other, until a set stays empty. */
   async #cycle(): Promise<void> {
     do {
       const writer = this.#active!;
       while (this.#advance(writer.firstCommitMs) < 1) await this.#whenTicked();
-      this.#active = await this.#newWriter();
+      const next = await this.#newWriter();
+      const switched = Promise.withResolvers<void>();
+      this.#switching = switched.promise;
+      await this.pipeline.drained;
+      const closing = this.#isClosed || writer.hasFailed ? null : this.#attempt(writer.commit([], true));
+      if (next !== null) next.lastTable = writer.lastTable;
+      this.#active = next;
       this.#former = writer;
       this.#progress = 0;
+      this.#switching = null;
+      switched.resolve();
       this.#tick();
+      await closing;
       await this.#retire(writer);
       this.#former = null;
-    } while (this.#active?.memberIds.size);
+    } while (this.#active?.members.size);
     this.#cycling = null;
   }
 
   async #retire(writer: WalWriter): Promise<void> {
-    const { folder, file: { sequence } } = writer;
-    await this.#lastCommit;
     await this.#attempt(writer.close());
+    if (!this.#isClosed) await this.#writeBack(writer);
     if (this.#isClosed) return;
-    const [sealed] = await Promise.all([
-      this.#attempt(folder.seal(writer.file, writer.bytes)),
-      this.#writeBack(sequence),
-    ]);
-    if (this.#isClosed) return;
-    const file = sealed ?? writer.file;
-    const isNeeded = writer.memberIds.values().some((memberId) => this.#areUnsynced({ memberId, sequence }));
-    await this.#attempt(isNeeded ? folder.sweep([file], (entries) => this.#areUnsynced(entries)) : folder.remove(file));
-    this.#retiredSequence = sequence;
-    this.hasLeftovers ||= folder.files.some((one) => one.walId === this.#walId && one.sequence <= sequence);
+    await this.#attempt(this.#removeIfWrittenBack(writer.folder, writer.sequence));
+    this.#retiredSequence = writer.sequence;
+    this.hasLeftovers ||= this.#sets.has(writer.sequence);
   }
 
-  /** Writes back the logs that need a file, as fast as the next file advances. */
-  async #writeBack(sequence: number): Promise<void> {
-    const { clock } = this.#options;
-    const sinceMs = clock.monotonicMs();
-    const due = [...this.#unsynced.values()].filter((one) => one.sequence === sequence);
-    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, unsynced]) => {
+  /** Forgets the members of a set that have been written back, and removes the set if none is left. */
+  async #removeIfWrittenBack(folder: WalFolder, sequence: number): Promise<void> {
+    const members = this.#sets.get(sequence)!;
+    for (const [member, endOffset] of members) if (member.flushedOffset >= endOffset) members.delete(member);
+    if (members.size > 0) return;
+    await folder.remove(this.#walId, sequence);
+    this.#sets.delete(sequence);
+  }
+
+  /** Writes back the logs that need a set, as fast as the next set advances. */
+  async #writeBack({ members }: WalWriter): Promise<void> {
+    const sinceMs = this.#options.clock.monotonicMs();
+    const due = [...members].filter(([member, endOffset]) => member.flushedOffset < endOffset);
+    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, [member, endOffset]]) => {
       while (this.#advance(sinceMs) < COMPLETION_TARGET * at / due.length) await this.#whenTicked();
-      if (!this.#isClosed && this.#unsynced.get(unsynced.member.id) === unsynced) {
+      if (!this.#isClosed && member.flushedOffset < endOffset) {
         this.#counters.writeBacks++;
-        await finishesWithin(clock, STUCK_MS, unsynced.member.writeBack());
+        await member.writeBack();
       }
       this.#progress += 1 / due.length;
       this.#tick();
     });
     this.#progress = 1;
+  }
+
+  /** A log without a pointer is not concerned by damage in the WAL, and its takeover need not read the WAL. */
+  async #dropIdlePointers(): Promise<void> {
+    const nowMs = this.#options.clock.monotonicMs();
+    const members = this.#pointing.values();
+    const hasFailed = !this.#isUsable(nowMs);
+    await Promise.all(Array.from({ length: POINTERS_AT_ONCE }, async () => {
+      for (const member of members) {
+        const dropping = this.#isClosed ? null : member.dropPointerIfIdle(nowMs, hasFailed);
+        if (dropping !== null) await dropping;
+      }
+    }));
   }
 
   #begin(): Promise<void> {
@@ -363,8 +399,11 @@ export class WriteAheadLog {
     const { clock, handles } = this.#options;
     if (!this.#isUsable()) return null;
     const folder = await this.#attempt(this.#acquireFolder());
-    const file = folder && await this.#attempt(folder.create(this.#walId, ++this.#lastSequence));
-    return file && new WalWriter(folder, file, clock, handles);
+    const files = folder && await this.#attempt(folder.create(this.#walId, ++this.#lastSequence));
+    if (folder === null || files === null) return null;
+    const writer = new WalWriter(folder, files, clock, handles);
+    this.#sets.set(writer.sequence, writer.members);
+    return writer;
   }
 
   #acquireFolder(): Promise<WalFolder> {
@@ -374,6 +413,17 @@ export class WriteAheadLog {
         this.#folder = null;
         throw error;
       });
+  }
+
+  // Failures, and waiting.
+
+  #isUsable(nowMs = this.#options.clock.monotonicMs()): boolean {
+    if (this.#isClosed || this.#active?.hasFailed || this.#hungCount > 0) return false;
+    return nowMs >= this.#pausedUntilMs && this.#roomBytes >= MIN_ROOM_BYTES;
+  }
+
+  get #roomBytes(): number {
+    return this.#options.roomBytes?.() ?? Infinity;
   }
 
   /** Resolves to the result of `work`. If that fails or hangs, pauses the WAL and resolves to null. */
@@ -395,7 +445,7 @@ export class WriteAheadLog {
     }
   }
 
-  #pause(durationMs = PATIENCE_MS): void {
+  #pause(durationMs: number): void {
     this.#pausedUntilMs = Math.max(this.#pausedUntilMs, this.#options.clock.monotonicMs() + durationMs);
     this.#tick();
   }

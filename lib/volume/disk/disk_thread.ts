@@ -17,6 +17,9 @@ const CHECK_INTERVAL_MS = 500;
 /** Reads and writes pass through shared buffers of this size. */
 const BUFFER_BYTES = 1 << 20;
 
+/** The names of segments, journals and write-ahead logs. */
+const COMMITTED_TO = /\.(log|wal)$/;
+
 /** A method of the disk or the locks or, with `handle`, of the file that the call with that id has opened. */
 export interface DiskCall {
   readonly id: number;
@@ -178,7 +181,7 @@ export class DiskThread {
 
 /**
  * Returns the disk that `thread` serves. Its files must be used by one call at a time, as `GuardedDisk` does.
- * @param logThread keeps the segments and journals, so that commits do not wait for the opens and closes of other files
+ * @param logThread keeps the files that commits go to, so that commits do not wait for the opens and closes of other files
  */
 export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
   return {
@@ -186,7 +189,7 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     get isBlocked() {
       return thread.isBlocked || logThread.isBlocked;
     },
-    open: (path, mode) => path.endsWith(".log") ? logThread.open(path, mode, true) : thread.open(path, mode, false),
+    open: (path, mode) => COMMITTED_TO.test(path) ? logThread.open(path, mode, true) : thread.open(path, mode, false),
     list: (path) => thread.call("list", path),
     refresh: (path) => thread.call("refresh", path),
     stat: (path) => thread.call("stat", path),

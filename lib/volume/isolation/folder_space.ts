@@ -7,11 +7,13 @@
  *   This state ends only when the ballast has been written again, with room to spare.
  *
  * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by new records.
- * The ballast grows by what a replay of the write-ahead log would need.
+ * The ballast grows by what a replay of the write-ahead log would need. A broker that is down cannot release its ballast,
+ * so its successors do.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
 import { Backoff } from "../../base/async/retry.ts";
+import { settleAll } from "../../base/async/settle_all.ts";
 import { type Clock, finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
@@ -48,6 +50,8 @@ export interface FolderWriter {
   readonly nodeId: number;
   /** Returns whether another node's ballast is left over, and for this writer to remove. */
   isRetired(nodeId: number): boolean;
+  /** Returns the nodes that have no session. */
+  downNodeIds(): readonly number[];
   /** Returns false if the folder is only a mount point now. */
   isMounted(): Promise<boolean>;
   /** Returns the bytes that the writer has accepted but not written yet. */
@@ -142,7 +146,7 @@ export class FolderSpace {
     return null;
   }
 
-  /** Records that an operation found no space. Resolves when the ballast has been released, if there is one. */
+  /** Records that an operation found no space. Resolves when the ballasts have been released, if there are any. */
   exhausted(): Promise<void> {
     if (this.#writer !== null) {
       this.#isExhausted = true;
@@ -156,11 +160,14 @@ export class FolderSpace {
     const { disk, clock, config, folder } = this.options;
     const writer = this.#writer;
     // A controller has no ballast, and a starting broker does not know its node id yet.
-    const ballast = writer === null ? await Ballast.any(disk, folder) : Ballast.of(disk, folder, writer.nodeId);
-    if (!await ballast?.size()) return;
-    // Flush first, so that records accepted earlier do not use up the ballast's space.
-    if (writer !== null) await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, writer.flush());
-    await ballast?.release();
+    if (writer === null) return await (await Ballast.any(disk, folder))?.release();
+    const candidates = [...new Set([writer.nodeId, ...writer.downNodeIds()])].map((id) => Ballast.of(disk, folder, id));
+    const sizes = await settleAll(candidates.map((ballast) => ballast.size()));
+    const ballasts = candidates.filter((_, at) => sizes[at]);
+    if (ballasts.length === 0) return;
+    // Flush first, so that records accepted earlier do not use up the ballasts' space.
+    await finishesWithin(clock, config.get("broker.session.timeout.ms") / 4, writer.flush());
+    for (const ballast of ballasts) await ballast.release();
   }
 
   /** Resizes the ballast to its configured size, if there is room. */

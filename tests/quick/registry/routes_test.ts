@@ -330,7 +330,7 @@ Deno.test("A lost journal is refused until its repair, which skips its IDs despi
     const { disk } = machine;
     await disk.remove("data/__cluster/schemas", { recursive: true });
     await rest.refuses(50001, "GET /subjects");
-    for (const damage of await findDamage({ ...machine, dataFolder: "data" })) await damage.repair();
+    for (const damage of await findDamage({ ...machine, dataFolder: "data" })) await damage.repair!();
     disk.crashAfter(disk.operations + calls);
     let isOpen = false;
     rest.call("GET /subjects").catch(() => {}).then(() => isOpen = true);

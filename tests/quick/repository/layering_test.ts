@@ -28,7 +28,7 @@ const layers: Record<string, readonly string[]> = {
   "lib/protocol": [". records", "messages"],
   "lib/volume": ["disk", ".", "state isolation"],
   "lib/storage": [
-    "remote",
+    "commit_barrier.ts remote",
     "journal segment",
     "side_files wal",
     "log",

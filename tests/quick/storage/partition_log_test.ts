@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { CommitBarrier } from "../../../lib/storage/commit_barrier.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import {
   baseOffset,
@@ -303,7 +304,9 @@ storageTest("Records do not become readable if the session ends while they are w
   let epoch = 0;
   for (const config of [{}, { flushMessages: 1000 }, { segmentBytes: batchOf(2).length }]) {
     let hasSession = true;
-    const log = await bench.takeOver(++epoch, config, { mayLead: () => hasSession || Promise.resolve(false) });
+    const log = await bench.takeOver(++epoch, config, {
+      barrier: new CommitBarrier(bench.clock, () => hasSession || Promise.resolve(false)),
+    });
     const { highWatermark } = log;
     append(log, batchOf(2));
     const { ticket } = append(log, batchOf(2));

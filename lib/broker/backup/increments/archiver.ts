@@ -17,7 +17,6 @@ import { backupFolder } from "../../../backup/paths.ts";
 import { OBJECT_BYTES, PACK_BYTES } from "../../../backup/repository/object_writer.ts";
 import { backupKey, type ChainPlace } from "../../../backup/repository/repository.ts";
 import type { Stores } from "../../../backup/store_work.ts";
-import type { CutWindow } from "../../../base/async/cut_gate.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { stopOnFailure } from "../../../base/lifecycle.ts";
@@ -29,9 +28,8 @@ import { Fence, FencedError } from "../../../volume/fence.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/cluster_view.ts";
 import { unavailable } from "../snapshots/failures.ts";
-import { memberIds, momentOf, replyOfMember } from "../snapshots/members.ts";
-import type { ClusterMetadata, CutTiming } from "../snapshots/snapshots.ts";
-import { CutPlanner } from "./cut_planner.ts";
+import { ClusterCut } from "../snapshots/cluster_cut.ts";
+import type { ClusterMetadata, IncrementOrder } from "../snapshots/snapshots.ts";
 import { IncrementMember, type IncrementReply, type IncrementRequest } from "./increment_member.ts";
 import { awaitsBackup, gapsIn, type IncrementPlan, planIncrement } from "./increment_plan.ts";
 import { type MetadataChange, MetadataChanges, noteBackup } from "./metadata_changes.ts";
@@ -70,12 +68,12 @@ interface OpenChain {
 }
 
 /** Methods run one at a time, and throw `KafkaError` or `DiskError`. */
-export class Archiver implements BackupChain, CutTiming {
+export class Archiver implements BackupChain, IncrementOrder {
   /** When the store last equalled the cluster, in wall-clock ms. */
   currentMs = -Infinity;
   readonly counts = { increments: 0, uploadedBytes: 0 };
   readonly #running = new Mutex();
-  readonly #planner: CutPlanner;
+  readonly #cut: ClusterCut;
   readonly #writerId: string;
   #attemptCount = 0;
   #chain: OpenChain | null = null;
@@ -85,8 +83,7 @@ export class Archiver implements BackupChain, CutTiming {
   #lastDeletion = 0;
 
   constructor(private readonly options: ArchiverOptions) {
-    const readClock = async (nodeId: number) => (await this.#ask(nodeId, { step: "clock" })).monotonicMs;
-    this.#planner = new CutPlanner({ clock: options.clock, nodeId: options.nodeId, readClock });
+    this.#cut = new ClusterCut(options);
     this.#writerId = options.random.uuid();
   }
 
@@ -135,10 +132,6 @@ export class Archiver implements BackupChain, CutTiming {
     if (this.#chain === null) return;
     const hasCaughtUp = await this.archive().then(() => Object.keys(this.gaps).length === 0, () => false);
     if (keepsOlder || !hasCaughtUp) await this.close();
-  }
-
-  atOneMoment<T>(nodeIds: readonly number[], cut: (nodeId: number, window?: CutWindow) => Promise<T>): Promise<T[]> {
-    return this.#planner.atOneMoment(nodeIds, cut);
   }
 
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }> {
@@ -217,22 +210,18 @@ export class Archiver implements BackupChain, CutTiming {
 
   /** Resolves to whether all brokers were frozen at the cut. */
   async #extend(chain: OpenChain): Promise<boolean> {
-    const { clock, cluster } = this.options;
     const { end } = chain;
     const id = `${this.#writerId}.${++this.#attemptCount}`;
-    const nodeIds = memberIds(cluster);
+    const nodeIds = this.#cut.memberIds();
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
     const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
-    let takenMs = 0;
     let comparing!: Promise<MetadataChange>;
     const onCut = () => {
       comparing = this.options.metadata.since(end);
       comparing.catch(() => {});
     };
-    const cuts = await this.atOneMoment(nodeIds, (nodeId, window) => {
-      if (nodeId === this.options.nodeId) takenMs = momentOf(clock, window);
-      return this.#ask(nodeId, { ...request, ...window }, onCut);
-    });
+    const capture = (nodeId: number, window = {}) => this.#ask(nodeId, { ...request, ...window }, onCut);
+    const { takenMs, replies: cuts } = await this.#cut.take(nodeIds, capture);
     const metadata = await comparing;
     const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
     if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });
@@ -313,11 +302,11 @@ export class Archiver implements BackupChain, CutTiming {
   }
 
   #ask(nodeId: number, request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {
-    const { clock, cluster, member, links } = this.options;
+    const { member, links } = this.options;
     const limitMs = ["cut", "save"].includes(request.step) ? LONG_STEP_MS : undefined;
     const asking = nodeId === this.options.nodeId
       ? member.step(request, onCut)
       : links.call(nodeId, incrementStepRequest, incrementStepResponse, 0, request, limitMs);
-    return replyOfMember({ clock, cluster }, nodeId, asking);
+    return this.#cut.replyOf(nodeId, asking);
   }
 }

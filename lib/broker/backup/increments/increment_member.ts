@@ -1,10 +1,9 @@
 /**
  * One broker's part in an increment:
  *
- * 1. `clock`: tell the monotonic time; see `cut_planner.ts`.
- * 2. `cut`: note what is visible, at one moment, in the journals and in the partitions that have changed.
- * 3. `save`: read what the store lacks of that, mostly from memory.
- * 4. `confirm`: the store has the cut.
+ * 1. `cut`: note what is visible, at one moment, in the journals and in the partitions that have changed.
+ * 2. `save`: read what the store lacks of that, mostly from memory.
+ * 3. `confirm`: the store has the cut.
  *
  * No step holds anything for the next, so clients never wait for another broker or for the store.
  */
@@ -15,7 +14,7 @@ import { EntryKind, logKey, type LogPosition } from "../../../backup/increments/
 import type { Gap } from "../../../backup/repository/layout.ts";
 import type { Stores } from "../../../backup/store_work.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
-import { type Clock, type Random, yieldToEventLoop } from "../../../base/clock.ts";
+import { type Random, yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { errorText } from "../../../base/observability/logger.ts";
 import type { Session } from "../../../cluster/membership/session.ts";
@@ -37,7 +36,7 @@ import { PartitionChanges } from "../../partitions/partition_changes.ts";
 import { Partition } from "../../partitions/partitions.ts";
 import { SchemaShard } from "../../shards/schema_shard.ts";
 import { unavailable } from "../snapshots/failures.ts";
-import { cutInWindow, type JournalOwners, ownedJournals } from "../snapshots/members.ts";
+import { cutInWindow, type JournalOwners, ownedJournals } from "../snapshots/cluster_cut.ts";
 import { PartWriter } from "./part_writer.ts";
 
 export type IncrementRequest = InputOf<typeof incrementStepRequest>;
@@ -52,7 +51,6 @@ const LOGS_PER_TURN = 64;
 const MAX_INHERITED_BYTES = 16 << 20;
 
 export interface IncrementMemberOptions {
-  readonly clock: Clock;
   readonly random: Random;
   readonly config: BrokerConfig;
   readonly session: Session;
@@ -98,12 +96,10 @@ export class IncrementMember {
   }
 
   async #run(request: IncrementRequest, onCut?: () => void): Promise<Partial<IncrementReply> | void> {
-    const { clock, changes } = this.options;
+    const { changes } = this.options;
     switch (request.step) {
-      case "clock":
-        return { monotonicMs: clock.monotonicMs() };
       case "cut":
-        return await this.#report(await cutInWindow(changes.cutGate, request, () => this.#capture(request, onCut)));
+        return await this.#report(await cutInWindow(changes.barrier, request, () => this.#capture(request, onCut)));
       case "save":
         return await this.#save(this.#find(request), request);
       case "confirm": {
@@ -139,7 +135,7 @@ export class IncrementMember {
     for (const [path, journal] of ownedJournals(coordinators)) {
       journals.set(path, journal.changesSince(knownJournals.find((one) => one.path === path)?.version ?? ""));
     }
-    return this.#cut = { id, checksum: changes.checksum, isFrozen: changes.cutGate.isClosed, logs, unopened, journals };
+    return this.#cut = { id, checksum: changes.checksum, isFrozen: changes.barrier.isFrozen, logs, unopened, journals };
   }
 
   /** A log that was not open at the cut ends where its takeover finds the end. */

@@ -2,12 +2,13 @@
  * One broker's part in a snapshot. Every broker finishes a step before any begins the next:
  *
  * 1. `prepare`: open the partitions and the registry's journal.
- * 2. `hold`: cut all logs and journals at one moment, in memory. Nothing later is acknowledged or read.
- * 3. `release`: go on, and confirm that the hold has lasted until now.
+ * 2. `cut`: capture all logs and journals at one moment, in memory.
+ * 3. `release`: report what was cut, and confirm that the session has lasted until now.
  * 4. `save`: link the files, and write the images and journals. Or `discard`.
  *
  * Nothing after one broker's cut is seen before all have cut. So the cuts together are a state in which a power failure
- * could have left the cluster. For a backup, the hold ends with a `CutWindow` instead, so that no broker waits for another.
+ * could have left the cluster. For that, a broker holds its `CommitBarrier` during a window, which is planned with the
+ * step `clock`. Without a window, the broker holds the barrier until the step `release`.
  *
  * Between two snapshots of a backup, `heal` has the leaders heal the damage that the upload has found.
  */
@@ -19,7 +20,7 @@ import {
   type SavedPartition,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import type { CutGate } from "../../../base/async/cut_gate.ts";
+import type { CommitBarrier } from "../../../storage/commit_barrier.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Timer } from "../../../base/clock.ts";
@@ -36,9 +37,9 @@ import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import { Partition, type Partitions } from "../../partitions/partitions.ts";
 import { refusalOfFailure, unavailable } from "./failures.ts";
-import { cutInWindow, type JournalOwners, ownedJournals } from "./members.ts";
+import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
 
-export type Step = "prepare" | "hold" | "release" | "save" | "discard" | "heal";
+export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;
 export type StepReply = ValueOf<typeof snapshotStepResponse>;
 
@@ -58,6 +59,7 @@ interface Cuts {
   /** The keys of the partitions that cannot be opened, and that the snapshot does without. */
   readonly offline: readonly string[];
   readonly heldAtMs: number;
+  readonly heldUntilMs: number;
   release(): void;
   expiry: Timer;
 }
@@ -75,7 +77,7 @@ export interface SnapshotMemberOptions extends Platform {
   readonly topics: Topics;
   readonly partitions: Partitions;
   readonly coordinators: JournalOwners;
-  readonly cutGate?: CutGate;
+  readonly barrier: CommitBarrier;
   readonly snapshotStore: SnapshotStore;
   readonly healer?: PartitionHealer;
 }
@@ -86,7 +88,7 @@ export class SnapshotMember {
   constructor(private readonly options: SnapshotMemberOptions) {}
 
   async step(request: StepRequest): Promise<StepReply> {
-    const reply = { errorCode: ErrorCode.NONE, errorMessage: null, cuts: [], heldMs: 0, bytes: 0 };
+    const reply = { errorCode: ErrorCode.NONE, errorMessage: null, monotonicMs: 0, cuts: [], heldMs: 0, bytes: 0 };
     try {
       return { ...reply, ...await this.#run(request) };
     } catch (error) {
@@ -97,12 +99,13 @@ export class SnapshotMember {
 
   async #run(request: StepRequest): Promise<Partial<StepReply> | void> {
     const { id, step } = request;
+    if (step === "clock") return { monotonicMs: this.options.clock.monotonicMs() };
     switch (isSnapshotId(id) && step as Step) {
       case "prepare":
         await this.options.coordinators.schemaShards.ofShard(0).open({ creates: false });
         return void await mapLimited(this.#selected(request), AT_ONCE, (partition) => partition.opened());
-      case "hold":
-        return await cutInWindow(this.options.cutGate, request, () => this.#hold(request));
+      case "cut":
+        return await cutInWindow(this.options.barrier, request, () => this.#cut(request));
       case "release":
         return await this.#release(id);
       case "save":
@@ -131,32 +134,34 @@ export class SnapshotMember {
     ) => [...partitions.ofTopic(name)]);
   }
 
-  #hold(request: StepRequest): void {
-    const { clock, topics, coordinators } = this.options;
+  #cut(request: StepRequest): void {
+    const { clock, topics, coordinators, barrier } = this.options;
     this.#discard(request.id);
     const heldAtMs = clock.monotonicMs();
     const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    const hasWindow = request.fromMs > 0;
+    if (!hasWindow) barrier.hold(released);
     const logs = this.#selected(request).flatMap((partition) => {
       const topicId = partition.topicId ?? topics.get(partition.topic)?.topicId;
       const isServed = topicId !== undefined && partition.state === "leading" && !partition.isHung;
-      return isServed ? { partition, topicId, cut: partition.openLog!.cut(released, request) } : [];
+      return isServed ? { partition, topicId, cut: partition.openLog!.cut(request) } : [];
     });
     const offline = this.#selected(request)
       .filter((one) => request.skipsOffline && (one.failedToOpen || one.isHung))
       .map(({ topicId, index }) => `${topicId}/${index}`);
     const journals = new Map(
-      Array.from(ownedJournals(coordinators), ([path, journal]) => [path, journal.cut(released)]),
+      Array.from(ownedJournals(coordinators), ([path, journal]) => [path, journal.cut()]),
     );
-    if (request.fromMs > 0) release();
-    const expiry = clock.schedule(request.fromMs > 0 ? MAX_UNSAVED_MS : MAX_HOLD_MS, () => this.#discard(request.id));
-    this.#cuts.set(request.id, { logs, journals, offline, heldAtMs, release, expiry });
+    const heldUntilMs = hasWindow ? Math.max(request.untilMs, clock.monotonicMs()) : Infinity;
+    const expiry = clock.schedule(hasWindow ? MAX_UNSAVED_MS : MAX_HOLD_MS, () => this.#discard(request.id));
+    this.#cuts.set(request.id, { logs, journals, offline, heldAtMs, heldUntilMs, release, expiry });
   }
 
   async #release(id: string): Promise<Partial<StepReply>> {
     const { clock, session } = this.options;
     const cuts = this.#claim(id);
     cuts.release();
-    const heldMs = clock.monotonicMs() - cuts.heldAtMs;
+    const heldMs = Math.min(clock.monotonicMs(), cuts.heldUntilMs) - cuts.heldAtMs;
     cuts.expiry = clock.schedule(MAX_UNSAVED_MS, () => this.#discard(id));
     // Without a session, a successor may have acknowledged what the cuts lack.
     if (!await session.confirm()) throw unavailable("its session has ended");

@@ -17,7 +17,6 @@ import {
   snapshotIdOf,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import type { CutWindow } from "../../../base/async/cut_gate.ts";
 import { Mutex } from "../../../base/async/mutex.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { within } from "../../../base/clock.ts";
@@ -36,7 +35,7 @@ import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/cluster_view.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
 import type { Progress } from "./jobs.ts";
-import { memberIds, momentOf, replyOfMember } from "./members.ts";
+import { ClusterCut } from "./cluster_cut.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
 export interface SnapshotParams {
@@ -53,14 +52,12 @@ export interface ClusterMetadata {
   readonly files: readonly Replacement[];
 }
 
-/** Gives the cut of a backup its moment, and its place among the increments. */
-export interface CutTiming {
-  /** See `CutPlanner`. */
-  atOneMoment<T>(nodeIds: readonly number[], cut: (nodeId: number, window?: CutWindow) => Promise<T>): Promise<T[]>;
+/** Gives the cut of a backup its place among the increments. */
+export interface IncrementOrder {
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
 }
 
-type AnyParams = SnapshotParams & Partial<SnapshotBasis> & { readonly timing?: CutTiming };
+type AnyParams = SnapshotParams & Partial<SnapshotBasis> & { readonly increments?: IncrementOrder };
 
 const PLAIN_STEP = {
   topics: null,
@@ -94,12 +91,14 @@ export interface SnapshotsOptions extends Platform {
 export class Snapshots {
   readonly store: SnapshotStore;
   readonly member: SnapshotMember;
-  /** One at a time: on the shared connections, a hold would wait for the links of another snapshot. */
+  /** One at a time: on the shared connections, a cut would wait for the links of another snapshot. */
   readonly #taking = new Mutex();
+  readonly #cut: ClusterCut;
 
   constructor(private readonly options: SnapshotsOptions) {
     this.store = options.snapshotStore;
     this.member = options.member;
+    this.#cut = new ClusterCut(options);
   }
 
   /**
@@ -122,11 +121,11 @@ export class Snapshots {
 
   /** Resolves when the leaders have tried to heal these partitions. The next snapshot shows whether they could. */
   heal(suspects: readonly Suspect[], acceptsLosses = false): Promise<void> {
-    const { clock, random, cluster } = this.options;
+    const { clock, random } = this.options;
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
     const request = { ...PLAIN_STEP, id, step: "heal", suspects: [...suspects], acceptsLosses };
     return this.#taking.run(async () => {
-      await Promise.allSettled(memberIds(cluster).map((nodeId) => this.#ask(nodeId, request)));
+      await Promise.allSettled(this.#cut.memberIds().map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -150,24 +149,24 @@ export class Snapshots {
   }
 
   async #attempt(params: AnyParams, needsAll: boolean): Promise<BackupSnapshot | null> {
-    const { kind, topics: patterns, name = null, progress, unlessDigest, knownVersions, timing } = params;
-    const { disk, clock, random, cluster } = this.options;
+    const { kind, topics: patterns, name = null, progress, unlessDigest, knownVersions, increments } = params;
+    const { disk, clock, random } = this.options;
     // A schedule must go on when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
       if (this.options.topics.get(pattern) || this.#selected([pattern]).length > 0) continue;
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const nodeIds = memberIds(cluster);
+    const nodeIds = this.#cut.memberIds();
     const isBackup = kind === "backup";
     const request = { ...PLAIN_STEP, id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
     progress?.("opening partitions");
     await everywhere("prepare");
     try {
-      // The last attempt also does without a window, since a backup that holds clients is better than none.
-      const cut = () => this.#cut(nodeIds, request, needsAll ? timing : undefined);
-      const { takenMs, released, topics, files, chain } = await timing?.betweenIncrements(cut) ??
+      // Backups are frequent, so only their last attempt may make the clients of one broker wait for another broker.
+      const cut = () => this.#capture(nodeIds, request, { mayHold: !isBackup || !needsAll });
+      const { takenMs, released, topics, files, chain } = await increments?.betweenIncrements(cut) ??
         { ...await cut(), chain: undefined };
       const hasSchemas = await hasSchemaJournal(disk, this.options.dataFolder);
       const hash = createHash("sha256").update(
@@ -210,16 +209,12 @@ export class Snapshots {
     }
   }
 
-  /** Performs the steps `hold` and `release`. */
-  async #cut(nodeIds: readonly number[], request: Omit<StepRequest, "step">, timing: CutTiming | undefined) {
-    const { clock, clusterFiles } = this.options;
-    let takenMs = 0;
+  /** Performs the steps `cut` and `release`. */
+  async #capture(nodeIds: readonly number[], request: Omit<StepRequest, "step">, how: { readonly mayHold: boolean }) {
+    const { clusterFiles } = this.options;
     const present = this.#selected(request.topics);
-    const hold = (nodeId: number, window?: CutWindow) => {
-      if (nodeId === this.options.nodeId) takenMs = momentOf(clock, window);
-      return this.#ask(nodeId, { ...request, ...window, step: "hold" });
-    };
-    await (timing?.atOneMoment(nodeIds, hold) ?? settleAll(nodeIds.map((nodeId) => hold(nodeId))));
+    const cut = (nodeId: number, window = {}) => this.#ask(nodeId, { ...request, ...window, step: "cut" });
+    const { takenMs } = await this.#cut.take(nodeIds, cut, how);
     const released = await settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step: "release" })));
     const topics = present.map(definitionOf).sort((a, b) => a.name < b.name ? -1 : 1);
     return { takenMs, released, topics, files: request.topics === null ? await readClusterFiles(clusterFiles) : [] };
@@ -230,12 +225,12 @@ export class Snapshots {
   }
 
   #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
-    const { clock, cluster, links } = this.options;
+    const { clock, links } = this.options;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.options.nodeId
       ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
       : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
-    return replyOfMember({ clock, cluster }, nodeId, asking);
+    return this.#cut.replyOf(nodeId, asking);
   }
 }
 

@@ -174,7 +174,7 @@ export class TopicRecovery {
       write: async (index, target, ending) => {
         const { directory } = locations[index];
         const image = await withUnservedLog(this.options, directory, async (log) => {
-          using cut = log.cut(Promise.resolve());
+          using cut = log.cut();
           return await cut.image(() => Promise.resolve());
         });
         const detachment = { ...ending, committing };

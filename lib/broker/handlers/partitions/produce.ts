@@ -3,7 +3,8 @@
  *
  * A request first waits for its logs and its transaction. Then it prepares all batches, which may wait for the helper
  * thread. Then it checks and appends them in one loop, which only yields in very large requests. Leadership and
- * transaction are checked at the append itself. A typical request does all of this synchronously.
+ * transaction are checked at the append itself. A typical request does all of this synchronously, and then waits for one
+ * promise.
  *
  * `timeout_ms` bounds the waits before the append. An appended batch is answered when it is durable, however late: a
  * timeout would make the producer write it again. acks=0 has no response.
@@ -11,6 +12,7 @@
  * Versions: 0–2 carry message sets of magic 0 and 1; 3 record batches; 7 zstd; 8 errors per record; 10 the current
  * leader; 12 adds the partition to the transaction; 13 topic ids.
  */
+import { Countdown } from "../../../base/async/countdown.ts";
 import { andThen } from "../../../base/async/yielding.ts";
 import { limitReached } from "../../../base/client.ts";
 import { finishesWithin } from "../../../base/clock.ts";
@@ -46,6 +48,7 @@ import {
   type RecordError,
 } from "../../../protocol/records/validate.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
+import type { CommitWaiter } from "../../../storage/log/group_commit.ts";
 import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
 import { unlessQueueFull } from "../../partitions/batch_thread.ts";
@@ -59,6 +62,8 @@ import { produceErrorFor } from "../shared/transaction_errors.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 
+/** The time of shorter steps is reported to the scheduler together. */
+const REPORTED_MS = 0.5;
 /** From this version on, producing to a partition adds it to the transaction (KIP-890). */
 const JOINS_SINCE = 12;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
@@ -71,15 +76,10 @@ interface Write {
   readonly destination: BatchTarget;
   readonly records: Uint8Array | null;
   readonly reply: PartitionReply;
+  /** As last looked up; undefined if this broker does not lead the partition. */
+  partition: Partition | undefined;
   /** The batch to append, once it is prepared. */
   batch: Uint8Array | null;
-}
-
-/** An appended batch that waits for its sync. */
-interface PendingBatch extends Pick<Write, "destination" | "reply"> {
-  readonly topic: Topic;
-  readonly origin: BatchOrigin | null;
-  readonly apiVersion: number;
 }
 
 export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, ProduceResponse> {
@@ -96,8 +96,13 @@ export function produceHandler(broker: Broker): CheckingHandler<ProduceRequest, 
 class Production {
   readonly #responses: ProduceResponse["responses"] = [];
   readonly #writes: Write[] = [];
-  readonly #syncs: Promise<void>[] = [];
+  readonly #unsettled = new Countdown();
+  /** The duplicates whose replies lack the time of the original's append. */
+  readonly #untimed: { readonly log: PartitionLog; readonly reply: PartitionReply }[] = [];
   #growthBytes = 0;
+  /** These two are read once for all steps that follow each other without a wait. */
+  #hasSession = false;
+  #nowMs = 0;
 
   constructor(
     private readonly broker: Broker,
@@ -120,6 +125,7 @@ class Production {
           destination: { topic: hasIds ? topicId : name, index },
           records,
           reply,
+          partition: topic && broker.partitions.get(topic.name, index),
           batch: null,
         });
         return reply;
@@ -129,6 +135,7 @@ class Production {
   }
 
   run(): Reply<ProduceResponse> | Promise<Reply<ProduceResponse>> {
+    this.#resume();
     for (const write of this.#writes) this.#screen(write);
     const admitted = andThen(this.#openLogs(), () => this.#admission());
     if (!(admitted instanceof Promise)) return this.#write(admitted);
@@ -139,6 +146,11 @@ class Production {
         admission?.release();
       }
     });
+  }
+
+  #resume(): void {
+    this.#hasSession = this.broker.session.isValid();
+    this.#nowMs = this.broker.clock.wallMs();
   }
 
   /** The checks that any broker makes, leader or not, in Kafka's order. */
@@ -171,13 +183,20 @@ class Production {
   /** Runs `step` for each write in order. Synchronous unless a step waits or the loop has to yield. */
   #forEach(step: (write: Write) => void | Promise<void>, from = 0, hasYielded = false): void | Promise<void> {
     const { clock, yielder } = this.broker;
-    for (let at = from; at < this.#writes.length; at++) {
+    const writes = this.#writes;
+    this.#resume();
+    for (let at = from; at < writes.length;) {
       const turn = hasYielded && at === from ? null : yielder.beforeNext();
       if (turn !== null) return turn.then(() => this.#forEach(step, at, true));
       const startMs = clock.monotonicMs();
-      const waiting = step(this.#writes[at]);
-      yielder.worked(clock.monotonicMs() - startMs);
-      if (waiting instanceof Promise) return waiting.then(() => this.#forEach(step, at + 1));
+      let waiting: void | Promise<void>;
+      let workedMs: number;
+      do {
+        waiting = step(writes[at++]);
+        workedMs = clock.monotonicMs() - startMs;
+      } while (waiting === undefined && at < writes.length && workedMs < REPORTED_MS);
+      yielder.worked(workedMs);
+      if (waiting !== undefined) return waiting.then(() => this.#forEach(step, at));
     }
   }
 
@@ -194,16 +213,27 @@ class Production {
   #whenWritable(write: Write): Promise<unknown> | null {
     const { topic, reply } = write;
     if (topic === undefined || reply.errorCode !== ErrorCode.NONE) return null;
-    const log = this.broker.partitions.get(topic.name, reply.index)?.log();
+    const log = this.#logOf(write, topic);
     if (log instanceof Promise) {
       return log.then((opened) => {
         if (typeof opened !== "number") return this.#whenRoom(opened, write) ?? undefined;
-        this.#refuse(write, unlessDeleted(this.broker, { topic, apiVersion: this.context.apiVersion }, opened));
+        this.#refuse(write, unlessDeleted(this.broker, topic, this.context.apiVersion, opened));
       });
     }
     if (typeof log === "object") return this.#whenRoom(log, write);
     if (log !== undefined && log !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return null;
-    return this.broker.handovers.settled(topic.name, reply.index)?.then(() => this.#whenWritable(write)) ?? null;
+    return this.broker.handovers.settled(topic.name, reply.index)?.then(() => {
+      this.#resume();
+      return this.#whenWritable(write);
+    }) ?? null;
+  }
+
+  /** See {@link Partition.log}. Returns undefined if this broker does not lead the partition. */
+  #logOf(write: Write, topic: Topic): ReturnType<Partition["log"]> | undefined {
+    const serving = this.#hasSession && write.partition?.servingLog;
+    if (serving) return serving;
+    write.partition = this.broker.partitions.get(topic.name, write.reply.index);
+    return write.partition?.log();
   }
 
   /** Backpressure: if the volume is slower than the producers, their connections wait. */
@@ -260,17 +290,16 @@ class Production {
     if (topic === undefined || isDeleted(this.broker, topic)) {
       return this.#refuse(write, unknownTopicError(this.context.apiVersion));
     }
-    const partition = this.broker.partitions.get(topic.name, reply.index);
-    if (partition === undefined) return this.#refuse(write, notLeaderError(this.broker, topic.name, reply.index));
-    const log = partition.log();
+    const log = this.#logOf(write, topic);
+    if (log === undefined) return this.#refuse(write, notLeaderError(this.broker, topic.name, reply.index));
     if (log instanceof Promise) return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-    return typeof log === "number" ? this.#refuse(write, log) : { topic, partition, log };
+    return typeof log === "number" ? this.#refuse(write, log) : { topic, partition: write.partition!, log };
   }
 
   #prepare(write: Write, admission: VerificationResult | null): void | Promise<void> {
     const target = this.#target(write);
     if (target === undefined || !this.#isAdmitted(write, target.topic, admission)) return;
-    const { batchThread, clock } = this.broker;
+    const { batchThread } = this.broker;
     // Conversion may grow a request by the size of the largest batch. Further batches must be retried.
     if (this.#growthBytes > batchThread.maxProducedBytes) {
       limitReached("the bound on recompressed batches");
@@ -279,7 +308,7 @@ class Production {
     const { records, reply } = write;
     const prepareParams = prepareParamsFor(target.topic, reply.index, {
       apiVersion: this.context.apiVersion,
-      nowMs: clock.wallMs(),
+      nowMs: this.#nowMs,
     });
     // A client may disconnect right after a request with acks=0.
     const isWanted = () =>
@@ -335,7 +364,7 @@ class Production {
       const message = `producer ${first.producerId} cannot start with sequence ${first.baseSequence}`;
       return this.#refuseBatch(write, log, { errorCode: ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message });
     }
-    const appended = log.append(batch, this.broker.clock.wallMs());
+    const appended = log.append(batch, this.#nowMs);
     if (appended.kind === "refused") return this.#refuseBatch(write, log, appended);
     reply.baseOffset = appended.baseOffset;
     reply.logStartOffset = log.logStartOffset;
@@ -346,10 +375,15 @@ class Production {
     }
     write.batch = null;
     if (this.request.acks === 0) return;
-    const pending = { topic, destination, reply, origin: originOf(batch), apiVersion: this.context.apiVersion };
-    const durable = acknowledge(this.broker, pending, log.durable(appended.ticket));
+    const { broker, context: { apiVersion } } = this;
+    const unsettled = this.#unsettled;
+    unsettled.add();
+    const origin = originOf(batch);
+    log.whenDurable(
+      new PendingBatch(appended.ticket, { broker, topic, destination, reply, origin, apiVersion, unsettled }),
+    );
     const lacksTime = appended.kind === "duplicate" && topic.settings["message.timestamp.type"] === "LogAppendTime";
-    this.#syncs.push(lacksTime ? recallAppendTime(log, reply, durable) : durable);
+    if (lacksTime) this.#untimed.push({ log, reply });
   }
 
   /** Refuses a transactional batch unless its transaction is open and includes the partition. */
@@ -400,13 +434,17 @@ class Production {
       // No response can carry the error. A closed connection makes the producer refresh its metadata.
       throw new CloseConnection("a produce request with acks=0 failed");
     }
-    if (this.#syncs.length === 0) return this.#reply();
-    const syncing = this.context.connectionState.waits.until(Promise.all(this.#syncs));
-    return deferReply(syncing.then((synced) => {
-      // The connection is closed, so this response is never sent.
-      if (synced === null) this.#failAppended(ErrorCode.REQUEST_TIMED_OUT);
-      return this.#reply();
-    }));
+    const committing = this.#untimed.length > 0
+      ? recallAppendTimes(this.#untimed, this.#unsettled)
+      : this.#unsettled.whenZero();
+    if (committing === null) return this.#reply();
+    return deferReply(
+      this.context.connectionState.waits.until(committing).then((outcome) => {
+        // The connection is closed, so this response is never sent.
+        if (outcome === null) this.#failAppended(ErrorCode.REQUEST_TIMED_OUT);
+        return this.#reply();
+      }),
+    );
   }
 
   #failAppended(errorCode: ErrorCode): void {
@@ -432,29 +470,31 @@ class Production {
   }
 }
 
-/**
- * Settles the reply to a batch once its sync has returned. The batch is acknowledged only if the session is still valid
- * then. A sync may hang long after the client has left, so this wait must not refer to the request.
- */
-function acknowledge(broker: Broker, batch: PendingBatch, syncing: Promise<ErrorCode>): Promise<void> {
-  return syncing.then((errorCode) => {
-    const { destination, origin, reply } = batch;
+/** An appended batch that waits for its commit. A sync may hang long after the client has left, so this omits the request. */
+class PendingBatch implements CommitWaiter {
+  constructor(
+    readonly ticket: number,
+    private readonly batch: Pick<Write, "destination" | "reply"> & {
+      readonly broker: Broker;
+      readonly topic: Topic;
+      readonly origin: BatchOrigin | null;
+      readonly apiVersion: number;
+      readonly unsettled: Countdown;
+    },
+  ) {}
+
+  settle(errorCode: ErrorCode): void {
     if (errorCode !== ErrorCode.NONE) {
+      const { broker, topic, destination, origin, reply, apiVersion } = this.batch;
       broker.awaitedRetries.record(destination, origin);
-      return fail(reply, unlessDeleted(broker, batch, errorCode));
+      fail(reply, unlessDeleted(broker, topic, apiVersion, errorCode));
     }
-    return andThen(broker.session.confirm(), (isValid) => {
-      if (!isValid) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-    });
-  });
+    this.batch.unsettled.done();
+  }
 }
 
 /** Returns the error of a log, unless its topic was deleted meanwhile. */
-function unlessDeleted(
-  broker: Broker,
-  { topic, apiVersion }: Pick<PendingBatch, "topic" | "apiVersion">,
-  errorCode: ErrorCode,
-): ErrorCode {
+function unlessDeleted(broker: Broker, topic: Topic, apiVersion: number, errorCode: ErrorCode): ErrorCode {
   return isDeleted(broker, topic) ? unknownTopicError(apiVersion) : errorCode;
 }
 
@@ -466,16 +506,20 @@ function unknownTopicError(apiVersion: number): ErrorCode {
   return apiVersion >= 13 ? ErrorCode.UNKNOWN_TOPIC_ID : ErrorCode.UNKNOWN_TOPIC_OR_PARTITION;
 }
 
-/** Gives the reply to a duplicate the log append time of the original, if that is still in the log. */
-async function recallAppendTime(log: PartitionLog, reply: PartitionReply, acknowledged: Promise<void>): Promise<void> {
-  await acknowledged;
-  if (reply.errorCode !== ErrorCode.NONE) return;
-  const read = await log.read({ offset: reply.baseOffset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
-  if (read.kind === "refused") return;
-  if (read.bytes.length > 0 && baseOffset(read.bytes) === reply.baseOffset) {
-    reply.logAppendTimeMs = roundedMaxTimestamp(read.bytes);
+/** After the commit, gives the replies to duplicates the log append time of their originals that are still in the log. */
+async function recallAppendTimes(
+  duplicates: readonly { readonly log: PartitionLog; readonly reply: PartitionReply }[],
+  unsettled: Countdown,
+): Promise<void> {
+  await unsettled.whenZero();
+  for (const { log, reply } of duplicates.filter(({ reply }) => reply.errorCode === ErrorCode.NONE)) {
+    const read = await log.read({ offset: reply.baseOffset, maxBytes: 0, minOneBatch: true, limit: "highWatermark" });
+    if (read.kind === "refused") continue;
+    if (read.bytes.length > 0 && baseOffset(read.bytes) === reply.baseOffset) {
+      reply.logAppendTimeMs = roundedMaxTimestamp(read.bytes);
+    }
+    read.release();
   }
-  read.release();
 }
 
 /** Returns the error that fails all partitions. Kafka finds these while it looks for the first transactional batch. */

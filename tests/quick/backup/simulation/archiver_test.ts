@@ -9,7 +9,7 @@ import { Backups } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
 import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
-import { ownedJournals } from "../../../../lib/broker/backup/snapshots/members.ts";
+import { ownedJournals } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
@@ -137,10 +137,10 @@ Deno.test("While backup.url is being changed, no increment names a part in anoth
 });
 
 Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
-  const { world: { options, options: { changes: { cutGate } } }, clock, disk } = await archivedWorld();
+  const { world: { options, options: { changes: { barrier } } }, clock, disk } = await archivedWorld();
   const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
   let opening!: Promise<Journal>;
-  const shards = new OwnedShards({ ...options, cutGate, folderOf: () => "shard" }, {
+  const shards = new OwnedShards({ ...options, barrier, folderOf: () => "shard" }, {
     absent,
     shardOf: () => 0,
     create(options) {
@@ -149,7 +149,7 @@ Deno.test("A frozen broker hands a shard over, and does not acknowledge the entr
     },
   });
   shards.lead(0, 1);
-  cutGate.close();
+  barrier.freeze();
   const appending = (await opening).append([{ key: Uint8Array.of(1), value: null }]);
   const outcomes = [appending, shards.resign(0)].map((work) => finishesWithin(clock, 5000, work));
   for (let seconds = 0; seconds < 5; seconds++) await disk.settle().then(() => clock.advance(1000));

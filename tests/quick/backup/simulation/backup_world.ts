@@ -12,7 +12,7 @@ import { Standby } from "../../../../lib/backup/standby/standby.ts";
 import { prepareStandby } from "../../../../lib/backup/standby/standby_folder.ts";
 import type { StandbyVolume } from "../../../../lib/backup/standby/standby_state.ts";
 import { type Stores, StoreWork } from "../../../../lib/backup/store_work.ts";
-import { CutGate } from "../../../../lib/base/async/cut_gate.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import type { Clock, Random } from "../../../../lib/base/clock.ts";
 import type { BackupsOptions } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
@@ -72,7 +72,7 @@ export class BackupWorld {
       remote: new RemoteReader(clock, (url, extent) => stores.extent(url, extent)),
     });
     await disk.makeFolder("store");
-    const changes = new PartitionChanges<Partition>(clock, new CutGate(clock));
+    const changes = new PartitionChanges<Partition>(clock, new CommitBarrier(clock));
     const backup = { changes, suspects: new Set<Partition>(), offsetsOf: () => Promise.resolve(undefined) };
     const { broker, topicStore, coordinators } = await SimulatedBroker.open({
       disk,
@@ -103,7 +103,7 @@ export class BackupWorld {
       dataFolders,
       snapshots: {
         store: snapshots.store,
-        take: (params) => snapshots.take({ ...params, timing: this.archiver }),
+        take: (params) => snapshots.take({ ...params, increments: this.archiver }),
         heal: (suspects) => snapshots.heal(suspects),
       },
       chain: this.archiver,

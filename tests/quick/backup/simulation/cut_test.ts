@@ -1,11 +1,11 @@
 /** Cuts of brokers whose clocks differ and drift, whose messages are slow, and whose timers are late. */
 
 import assert from "node:assert/strict";
-import { CutGate } from "../../../../lib/base/async/cut_gate.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { afterMicrotasks, type Clock, sleep } from "../../../../lib/base/clock.ts";
 import { KafkaError } from "../../../../lib/base/errors.ts";
-import { CutPlanner } from "../../../../lib/broker/backup/increments/cut_planner.ts";
-import { cutInWindow } from "../../../../lib/broker/backup/snapshots/members.ts";
+import { CutPlanner } from "../../../../lib/broker/backup/snapshots/cut_planner.ts";
+import { cutInWindow } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
@@ -26,7 +26,7 @@ Deno.test("No cut has an effect without its cause, and a broker in trouble holds
         schedule: (delayMs, fire) => time.schedule(delayMs + 3 * random.next(), fire),
       };
     });
-    const gates = clocks.map((clock) => new CutGate(clock));
+    const barriers = clocks.map((clock) => new CommitBarrier(clock));
     /** Broker 2 is in trouble. */
     const travel = (nodeId: number) => sleep(time, random.next() * (nodeId === 2 ? random.pick([10, 10, 300]) : 2));
     const call = <T>(nodeId: number, run: () => T | Promise<T>) =>
@@ -44,17 +44,22 @@ Deno.test("No cut has an effect without its cause, and a broker in trouble holds
       while (cuts.length < 10) {
         await planner.atOneMoment(
           BROKERS,
-          (id, window) => call(id, () => cutInWindow(gates[id], window!, () => [...visible[id]])),
+          (id, window) => call(id, () => cutInWindow(barriers[id], window!, () => [...visible[id]])),
         )
           .then((parts) => cuts.push(parts.flat()), (error) => assert.ok(error instanceof KafkaError));
       }
     })();
+    const isOpen = (id: number) => {
+      let hasPassed = false;
+      void barriers[id].pass(() => hasPassed = true);
+      return hasPassed;
+    };
     const heldMs = [0, 0];
     for (let next = 0; cuts.length < 10; time.advance(STEP_MS)) {
       assert.ok(time.monotonicMs() < 120_000, "cuts keep failing");
       const id = random.pick(BROKERS);
-      if (!gates[id].holds()) visible[id].push(next++);
-      for (const id of [0, 1]) heldMs[id] = gates[id].opened === null ? 0 : heldMs[id] + STEP_MS;
+      if (isOpen(id)) visible[id].push(next++);
+      for (const id of [0, 1]) heldMs[id] = isOpen(id) ? 0 : heldMs[id] + STEP_MS;
       assert.ok(Math.max(...heldMs) < 15);
       await afterMicrotasks();
     }

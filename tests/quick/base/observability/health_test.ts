@@ -95,6 +95,7 @@ Deno.test("A recent expiry and a slow volume are problems; a stall and a full vo
       sinceExpiryMs: 601_000,
       lostFiles: 0,
       damagedSegments: 0,
+      awaitingWal: 0,
       storeFailures: [],
       folders: [{ ...folder, ...ofFolder }],
       ...ofBroker,

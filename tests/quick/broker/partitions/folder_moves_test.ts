@@ -482,7 +482,7 @@ for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["
       for (const path of lost) await Deno.remove(`${root}/${path}`, { recursive: true });
       assert.ok(await logOf(lead(2)) === null);
       for (const { repair } of await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` })) {
-        await repair();
+        await repair!();
       }
       const log = await logOf(lead(3));
       assert.equal(log.logEndOffset - log.logStartOffset, lost[0] === "base/t/0" ? 1 : 0);
@@ -504,7 +504,7 @@ Deno.test("Of two copies without a record, neither is served until a repair choo
     await Deno.truncate(`${root}/base/t/0/${LOCATION}`);
     assert.equal(await logOf(lead(2)), null);
     const damages = await findDamage({ disk, random: systemRandom, dataFolder: `${root}/base` });
-    await damages.find(({ files }) => files[0].endsWith(LOCATION))!.repair();
+    await damages.find(({ files }) => files[0].endsWith(LOCATION))!.repair!();
     assert.equal((await logOf(lead(3))).logEndOffset, 2);
   });
 });

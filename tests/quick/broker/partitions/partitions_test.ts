@@ -3,6 +3,8 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type Partition, Partitions, type PartitionsOptions } from "../../../../lib/broker/partitions/partitions.ts";
 import { StallBackoff } from "../../../../lib/broker/partitions/stall_backoff.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { systemClock } from "../../../../lib/base/clock.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
@@ -219,7 +221,8 @@ Deno.test("A partition under a new epoch is opened only after the one before has
 Deno.test("Nothing is opened while this broker may not lead, or where the topic is another one", async () => {
   let mayLead = false;
   let present = true;
-  const options = { mayLead: () => mayLead, isPresent: () => Promise.resolve(present) };
+  const barrier = new CommitBarrier(systemClock, () => mayLead);
+  const options = { barrier, isPresent: () => Promise.resolve(present) };
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     assert.equal(await partition.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);

@@ -274,7 +274,7 @@ for (const [what, [lose, rest]] of Object.entries(losses)) {
     await lose(disk, `${folder}/${(await disk.list(folder))[0].name.split(".")[0]}`);
     await assert.rejects(open(2), /run kaas admin repair/);
     for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "/data" })) {
-      await damage.repair();
+      await damage.repair!();
     }
     assert.deepEqual(stateOf(await open(3)), rest);
     assert.equal((await disk.list(folder)).filter(({ name }) => !name.endsWith(".damaged")).length, 3);

@@ -13,6 +13,12 @@ class Target {
   }
 }
 
+function appendTo(target: Target, commit: GroupCommit): Promise<ErrorCode> {
+  const ticket = target.append();
+  commit.request();
+  return commit.durable(ticket);
+}
+
 async function settledOf(promises: Promise<ErrorCode>[]): Promise<(ErrorCode | "waits")[]> {
   for (let turn = 0; turn < 20; turn++) await null;
   return await Promise.all(promises.map((promise) => Promise.race([promise, Promise.resolve("waits" as const)])));
@@ -20,17 +26,17 @@ async function settledOf(promises: Promise<ErrorCode>[]): Promise<(ErrorCode | "
 
 Deno.test("GroupCommit lets appends that come together share the first round", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
-  await settledOf([commit.durable(target.append()), commit.durable(target.append())]);
+  const commit = new GroupCommit(target, target.commit);
+  await settledOf([appendTo(target, commit), appendTo(target, commit)]);
   assert.deepEqual(target.rounds.map((round) => round.endOffset), [2]);
 });
 
 Deno.test("GroupCommit lets everything that came during one round share the next", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
-  const waiting = [commit.durable(target.append())];
+  const commit = new GroupCommit(target, target.commit);
+  const waiting = [appendTo(target, commit)];
   await settledOf([]);
-  for (let i = 0; i < 10; i++) waiting.push(commit.durable(target.append()));
+  for (let i = 0; i < 10; i++) waiting.push(appendTo(target, commit));
   assert.deepEqual(target.rounds.map((round) => round.endOffset), [1]);
   target.rounds[0].end(ErrorCode.NONE);
   assert.deepEqual(await settledOf(waiting), [0, ...new Array(10).fill("waits")]);
@@ -42,11 +48,11 @@ Deno.test("GroupCommit lets everything that came during one round share the next
 
 Deno.test("GroupCommit answers nobody from a round that began before the append", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
+  const commit = new GroupCommit(target, target.commit);
   target.append();
   commit.request();
   await settledOf([]);
-  const late = commit.durable(target.append());
+  const late = appendTo(target, commit);
   target.rounds[0].end(ErrorCode.NONE);
   assert.deepEqual(await settledOf([late]), ["waits"]);
   target.rounds[1].end(ErrorCode.NONE);
@@ -56,7 +62,7 @@ Deno.test("GroupCommit answers nobody from a round that began before the append"
 Deno.test("GroupCommit answers at once what is durable already, and syncs nothing for it", async () => {
   const target = new Target();
   target.logEndOffset = 5;
-  const commit = new GroupCommit(target, 5);
+  const commit = new GroupCommit(target, target.commit);
   commit.request();
   assert.deepEqual(await settledOf([commit.durable(5), commit.durable(1)]), [0, 0]);
   assert.equal(target.rounds.length, 0);
@@ -64,14 +70,14 @@ Deno.test("GroupCommit answers at once what is durable already, and syncs nothin
 
 Deno.test("GroupCommit never syncs again after a failure, and fails all that was not durable", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
-  const first = commit.durable(target.append());
+  const commit = new GroupCommit(target, target.commit);
+  const first = appendTo(target, commit);
   await settledOf([]);
-  const second = commit.durable(target.append());
+  const second = appendTo(target, commit);
   target.rounds[0].end(ErrorCode.KAFKA_STORAGE_ERROR);
   const failed = ErrorCode.KAFKA_STORAGE_ERROR;
   assert.deepEqual(await settledOf([first, second]), [failed, failed]);
-  assert.deepEqual(await settledOf([commit.durable(target.append()), commit.round()]), [failed, failed]);
+  assert.deepEqual(await settledOf([appendTo(target, commit), commit.round()]), [failed, failed]);
   commit.request();
   assert.equal(target.rounds.length, 1);
   await commit.idle();
@@ -79,10 +85,10 @@ Deno.test("GroupCommit never syncs again after a failure, and fails all that was
 
 Deno.test("GroupCommit answers who waits when it is told that nothing more will be durable", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
-  const waiting = [commit.durable(target.append())];
+  const commit = new GroupCommit(target, target.commit);
+  const waiting = [appendTo(target, commit)];
   await settledOf([]);
-  waiting.push(commit.durable(target.append()));
+  waiting.push(appendTo(target, commit));
   commit.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER);
   const gone = ErrorCode.NOT_LEADER_OR_FOLLOWER;
   assert.deepEqual(await settledOf(waiting), [gone, gone]);
@@ -93,7 +99,7 @@ Deno.test("GroupCommit answers who waits when it is told that nothing more will 
 
 Deno.test("GroupCommit runs a round although everything is durable when it is asked to", async () => {
   const target = new Target();
-  const commit = new GroupCommit(target, 0);
+  const commit = new GroupCommit(target, target.commit);
   const round = commit.round();
   await settledOf([]);
   target.rounds[0].end(ErrorCode.NONE);

@@ -147,8 +147,8 @@ export async function runSchedule(
     segmentMs: random.pick([3000, 604_800_000]),
     flushMessages: random.chance(0.1) ? random.between(2, 40) : null,
   };
-  const walFileBytes = random.chance(0.5) ? random.pick([500, 3000, 1_000_000]) : undefined;
-  const world = await World.create({ random, config, walFileBytes, flaws: options.flaws });
+  const walSetBytes = random.chance(0.5) ? random.pick([500, 3000, 1_000_000]) : undefined;
+  const world = await World.create({ random, config, walSetBytes, flaws: options.flaws });
   try {
     const silent = random.pick([0.1, 0.3, 0.7]);
     const weights = Object.entries(WEIGHTS).map(([name, weight]) => ({

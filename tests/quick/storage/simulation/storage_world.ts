@@ -5,6 +5,7 @@
  * The session rule that brokers keep is kept here too: from the moment a takeover begins, no older leader acknowledges.
  */
 
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { partitionStateOf, pendingWalPointers } from "../../../../lib/partition_state.ts";
@@ -52,7 +53,7 @@ export interface WorldOptions {
   readonly config?: Partial<LogConfig>;
   readonly flaws?: Flaws;
   /** If set, small commits go to a write-ahead log with files of this size. Each leader is on one of two nodes. */
-  readonly walFileBytes?: number | undefined;
+  readonly walSetBytes?: number | undefined;
 }
 
 export class World {
@@ -74,13 +75,13 @@ export class World {
   onStep: StepObserver = () => {};
   /** False once something is gone that the log does not tell any more: deleted batches that may have been in it, or their producers. */
   #knowsAll = true;
-  readonly #walFileBytes: number | undefined;
+  readonly #walSetBytes: number | undefined;
   #sessions = 0;
   #epoch = -1;
   #records = 0;
 
-  private constructor({ random, config = {}, flaws = {}, walFileBytes }: WorldOptions) {
-    this.#walFileBytes = walFileBytes;
+  private constructor({ random, config = {}, flaws = {}, walSetBytes }: WorldOptions) {
+    this.#walSetBytes = walSetBytes;
     this.#random = random;
     this.#config = {
       ...defaultLogConfig,
@@ -134,7 +135,7 @@ export class World {
         clock: this.clock,
         resources: this.#resources,
         handover,
-        defersCheckpoint: this.#walFileBytes !== undefined && this.#random.chance(0.7),
+        defersCheckpoint: this.#walSetBytes !== undefined && this.#random.chance(0.7),
         walAccess: wal && { wal, label: { topic: "topic", topicId: "id", index: 0 } },
         onStep: (step) => {
           this.note(`step: ${step}`);
@@ -340,7 +341,7 @@ export class World {
   };
 
   #newWal(disk: Disk): WriteAheadLog | undefined {
-    const fileBytes = this.#walFileBytes;
+    const fileBytes = this.#walSetBytes;
     if (fileBytes === undefined) return undefined;
     const brokerEpoch = ++this.#sessions;
     return new WriteAheadLog({
@@ -351,8 +352,9 @@ export class World {
       dataFolder: "/data",
       nodeId: this.#random.below(2),
       brokerEpoch,
+      barrier: new CommitBarrier(this.clock),
       handles: this.#resources.handles,
-      limits: { fewLogs: 0, minFileBytes: fileBytes, maxFileBytes: fileBytes },
+      limits: { fewLogs: 0, minSetBytes: fileBytes, maxSetBytes: fileBytes },
     });
   }
 

@@ -152,6 +152,7 @@ for (
     await space.start({
       nodeId: 0,
       isRetired: () => false,
+      downNodeIds: () => [],
       isMounted: succeed,
       flush: succeed,
       unwrittenBytes: () => 100,

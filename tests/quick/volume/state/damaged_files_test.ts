@@ -189,7 +189,7 @@ Deno.test("Settings that are gone with their copies delete no records, before an
   assert.equal(started.topics.get("t")!.overrides.get("retention.ms"), -1);
   assert.equal(errors.splice(0).filter((error) => /missing.*kaas admin repair/.test(error)).length, FILES.length);
   for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "data" })) {
-    await damage.repair();
+    await damage.repair!();
   }
   assert.deepEqual([valuesOf(await start()), errors], [[-1, -1, undefined], []]);
 });

@@ -304,7 +304,7 @@ shareTest("Lost share state is not taken for a new group, and waits for a repair
   assert.equal((await world.member().fetch()).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
   await world.append(1);
   const [damage] = await findDamage({ disk, random, dataFolder: "data" });
-  await damage.repair();
+  await damage.repair!();
   await world.pass(2000);
   assert.equal(await world.queue.reset(0), 0);
   assert.equal(await world.member().take(), "0-0#1");
@@ -374,7 +374,7 @@ shareTest("A group that is being reset does not come back with its former state"
   await world.append(10);
   const { shares } = await world.log();
   const released = Promise.withResolvers<void>();
-  await shares.cut(released.promise);
+  world.server.barrier.hold(released.promise);
   const resetting = world.queue.reset(7);
   await world.pass(0);
   const taking = world.member().take();

@@ -1,8 +1,7 @@
 /** Takeovers from a leader whose newest records are only in its write-ahead log. */
 
 import assert from "node:assert/strict";
-import { Buffer } from "node:buffer";
-import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import { sleep } from "../../../../../lib/base/clock.ts";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
 import { moveToFolder } from "../../../../../lib/broker/partitions/folder_move.ts";
 import { DataFolders } from "../../../../../lib/cluster/topics/data_folders.ts";
@@ -28,9 +27,23 @@ const operations: Record<string, (world: WalWorld, leader: WalNode) => Promise<u
   async "commits with new files, write-backs, checkpoints and rolls"(world, leader) {
     for (let round = 0; round < 8; round++) await Promise.all([leader.write(), world.pass(100)]);
   },
+  async "commits that overlap each other, a write-back and a roll"(world, leader) {
+    leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, world.random.between(1, 20));
+    const writes = [];
+    for (let round = 0; round < 12; round++) {
+      writes.push(leader.write());
+      await world.pass(3, 1);
+    }
+    await Promise.all([...writes, world.pass(500, 10)]);
+  },
+  async "the removal of idle pointers, and their return"(world, leader) {
+    await world.pass(31_000, 1000);
+    await leader.write();
+  },
   async "a write-back that leaves a partition behind"(world, leader) {
     await leader.logs[0].abandon();
     for (let round = 0; round < 3; round++) await Promise.all([leader.write([1], 600), world.pass(100)]);
+    await leader.wal.sweep(world.areNeeded);
   },
   async "the replays of two successors, and the sweeps between them"(world, leader) {
     leader.hasSession = false;
@@ -48,7 +61,7 @@ const operations: Record<string, (world: WalWorld, leader: WalNode) => Promise<u
 
 for (const [name, operation] of Object.entries(operations)) {
   Deno.test(`A crash after any disk call of ${name} loses nothing, and looks like no damage`, async () => {
-    const options = { partitions: 2, fileBytes: 1500, config: { segmentBytes: 1500, checkpointIntervalBytes: 500 } };
+    const options = { partitions: 2, setBytes: 1500, config: { segmentBytes: 1500, checkpointIntervalBytes: 500 } };
     await forEachSeed(1, async (seed) => {
       for (let point = 1, hasCrashed = true; hasCrashed; point++) {
         const { world, leader } = await withLoggedRecords({ ...options, seed });
@@ -97,7 +110,7 @@ Deno.test("A successor reads a WAL once for all its partitions, closes it, and k
   for (let round = 0; round < 30; round++) await leader.write();
   const successor = await world.survivesCrash();
   const readBytes = successor.disk.matching(/^read .*wal$/).reduce((sum, { bytes }) => sum + bytes, 0);
-  assert.equal(readBytes, (await world.walFiles())[0].size);
+  assert.equal(readBytes, await world.walBytes());
   await successor.write();
   const { leaderEpoch: epoch } = leader.logs[0];
   assert.deepEqual(successor.logs[0].endOffsetForEpoch(epoch), { epoch, endOffset: 33 });
@@ -147,7 +160,7 @@ Deno.test("Partitions leave a live broker one after the other, while it goes on 
   await world.pass(31_000);
   assert.ok(leader.wal.hasLeftovers);
   await leader.wal.sweep(world.areNeeded);
-  assert.deepEqual((await world.walFiles()).map(({ size }) => size), [0]);
+  assert.equal(await world.walBytes(), 0);
   await world.survivesCrash();
 });
 
@@ -209,46 +222,3 @@ Deno.test("A partition that moves to another data folder without being opened ta
   });
   assert.equal(await withUnservedLog(platform, "/other/id/0", (log) => Promise.resolve(log.highWatermark)), 3);
 });
-
-/** Changes a byte of the WAL, `distance` bytes before the value at an offset of partition 0. */
-async function damage(world: WalWorld, offset: number, distance: number): Promise<void> {
-  const [{ path }] = await world.walFiles();
-  const bytes = Buffer.from(await world.disk.readFile(path));
-  const position = bytes.indexOf(world.acknowledged[0].get(offset)!) - distance;
-  const file = await world.disk.open(path, "write");
-  await file.write(position, Uint8Array.of(~bytes[position]));
-  await file.close();
-}
-
-for (const [part, distance] of [["records", 0], ["header", 80]] as const) {
-  for (const offset of [1, 2]) {
-    Deno.test(`Damage to the ${part} of entry ${offset} before a later commit is reported, and keeps its offset`, async () => {
-      const { world, leader } = await withLoggedRecords();
-      await leader.write([1, 2, 3]);
-      await world.crash();
-      await damage(world, offset, distance);
-      // The evidence must outlast a sweep.
-      await (await world.node(0).lead([1])).wal.sweep(world.areNeeded);
-      const successor = await world.node(1).lead();
-      assert.match(world.errors.join(), /synced records are (damaged|missing)/);
-      assert.equal(await successor.read(0, offset), ErrorCode.CORRUPT_MESSAGE);
-      assert.equal(successor.logs[0].logEndOffset === 3, part === "records" || offset === 1);
-      assert.equal(successor.logs[2].logEndOffset, 4);
-      assert.equal(await successor.write(), 4);
-      world.acknowledged[0].delete(offset);
-      await successor.check();
-    });
-  }
-}
-
-for (const lost of ["file", "folder"]) {
-  Deno.test(`A lost WAL ${lost} is reported, and no offset is used again`, async () => {
-    const { world } = await withLoggedRecords();
-    await world.crash();
-    const path = lost === "file" ? (await world.walFiles())[0].path : `${DATA}/.wal@kaas`;
-    await world.disk.remove(path, { recursive: true });
-    await (await world.node(0).lead([0])).write([0]);
-    assert.equal(await (await world.node(1).lead()).write(), 4);
-    assert.ok(world.errors.includes("write-ahead log is damaged"));
-  });
-}

@@ -6,12 +6,13 @@ import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/c
 import { inspectPartition } from "../../../../../lib/storage/inspection/partition_inspection.ts";
 import { defaultLogConfig } from "../../../../../lib/storage/log/log_config.ts";
 import { closedExtent, retentionDueMs } from "../../../../../lib/storage/unopened_log.ts";
+import { laneOf, LANES } from "../../../../../lib/storage/wal/commit_table.ts";
 import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { folderOfPartition, WalWorld } from "./wal_world.ts";
 
 const { fewLogs } = WAL_LIMITS;
-/** Two files of 15 s. */
+/** Two sets of 15 s. */
 const DRAINED_MS = 31_000;
 
 Deno.test("A request, or a transaction's markers, take one sync however many partitions they touch", async () => {
@@ -64,7 +65,7 @@ Deno.test("Records reach their segments at an even pace, and a quiet broker then
     assert.ok(leader.counters.writeBacks - before <= 6);
   }
   assert.equal(leader.resources.tails.unwrittenBytes, 0);
-  assert.deepEqual((await world.walFiles()).map(({ size }) => size), [0]);
+  assert.equal(await world.walBytes(), 0);
   const { operations } = world.disk;
   await world.pass(DRAINED_MS);
   assert.equal(world.disk.operations, operations);
@@ -72,8 +73,8 @@ Deno.test("Records reach their segments at an even pace, and a quiet broker then
 });
 
 Deno.test("A slow write-back slows producers evenly, and bounds the WAL and the memory", async () => {
-  const fileBytes = 100_000;
-  const { world, leader } = await WalWorld.create({ partitions: 160, fileBytes });
+  const setBytes = 100_000;
+  const { world, leader } = await WalWorld.create({ partitions: 160, setBytes });
   leader.disk.before = (call) => /^sync .*\.log$/.test(call) && sleep(world.clock, 300);
   let isProducing = true;
   let longestMs = 0;
@@ -82,20 +83,20 @@ Deno.test("A slow write-back slows producers evenly, and bounds the WAL and the 
       const sinceMs = world.clock.monotonicMs();
       assert.equal(await leader.write(world.all.slice(first, first + 10)), 10);
       longestMs = Math.max(longestMs, world.clock.monotonicMs() - sinceMs);
-      assert.ok(Math.max(leader.wal.sizeBytes, leader.resources.tails.unwrittenBytes) < 2.6 * fileBytes);
+      assert.ok(Math.max(leader.wal.sizeBytes, leader.resources.tails.unwrittenBytes) < 2.6 * setBytes);
     }
   })();
   await world.pass(20_000);
   isProducing = false;
   await Promise.all([producing, world.pass(2000)]);
-  assert.ok(leader.counters.writtenBytes > 4 * fileBytes && leader.counters.throttledMs > 1000);
+  assert.ok(leader.counters.writtenBytes > 4 * setBytes && leader.counters.throttledMs > 1000);
   assert.ok(longestMs <= 1000, `waited ${longestMs} ms, and the write-back of a whole file takes 3000`);
   await world.survivesCrash();
 });
 
 for (const trouble of ["hung", "failing", "abandoned"]) {
   Deno.test(`One ${trouble} partition stops no other, and keeps only its own entries in the WAL`, async () => {
-    const { world, leader } = await WalWorld.create({ fileBytes: 5000 });
+    const { world, leader } = await WalWorld.create({ setBytes: 5000 });
     await leader.write();
     if (trouble === "abandoned") await leader.logs[0].abandon();
     else if (trouble === "hung") leader.disk.hang(/t\/0\//);
@@ -104,8 +105,9 @@ for (const trouble of ["hung", "failing", "abandoned"]) {
       assert.equal((await Promise.all([leader.write([1, 2, 3]), world.pass(500)]))[0], 3);
     }
     await world.pass(DRAINED_MS);
-    const sizes = (await world.walFiles()).map(({ size }) => size).filter((size) => size > 0);
-    assert.ok(sizes.length === 1 && sizes[0] < 300, String(sizes));
+    await leader.wal.sweep(world.areNeeded);
+    assert.deepEqual(await world.valuesInWal(), [...world.acknowledged[0].values()]);
+    assert.equal((await world.walFiles()).length, 2 * LANES, "one set stays, beside the empty set");
     assert.equal(leader.counters.failures, 0);
     await world.survivesCrash();
   });
@@ -116,7 +118,7 @@ for (const trouble of ["hangs", "fails", "is removed"]) {
     const { world, leader } = await WalWorld.create();
     await leader.write();
     await world.pass(1000);
-    const [{ path }] = await world.walFiles();
+    const { path } = (await world.walFiles())[laneOf(leader.counters.commits)];
     if (trouble === "is removed") await world.disk.remove(path);
     else if (trouble === "hangs") world.clock.schedule(12_000, leader.disk.hang(new RegExp(path)));
     else leader.disk.before = (call) => call === `sync ${path}` && Promise.reject(new DiskError("io", "sync", path));

@@ -1,15 +1,18 @@
 /** Nodes that lead many partitions on one simulated disk, each with a write-ahead log, and all that they acknowledged. */
 
 import assert from "node:assert/strict";
+import { CommitBarrier } from "../../../../../lib/storage/commit_barrier.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
-import { partitionStateOf, pendingWalPointers } from "../../../../../lib/partition_state.ts";
+import { neededWals, partitionStateOf } from "../../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
-import { type EntriesNeeded, walFolderOf } from "../../../../../lib/storage/wal/wal_folder.ts";
+import { walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
+import type { EntriesNeeded } from "../../../../../lib/storage/wal/wal_folder.ts";
 import { WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import { folderOf, replaceFile } from "../../../../../lib/volume/disk/atomic_replace.ts";
 import type { Disk, FileHandle, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
 import { listIfExists } from "../../../../../lib/volume/disk/list_if_exists.ts";
 import { fetchedRecords } from "../../../../support/brokers/wire_broker.ts";
@@ -25,7 +28,7 @@ export interface WalWorldOptions {
   readonly partitions?: number;
   /** Default 0: every small commit uses the WAL. */
   readonly fewLogs?: number;
-  readonly fileBytes?: number;
+  readonly setBytes?: number;
   readonly config?: Partial<LogConfig>;
 }
 
@@ -73,10 +76,10 @@ export class WalWorld {
   }
 
   /** Lets time pass in small steps, with all the work that each step brings. */
-  async pass(ms: number): Promise<void> {
-    for (let passed = 0; passed < ms; passed += 100) {
+  async pass(ms: number, stepMs = 100): Promise<void> {
+    for (let passed = 0; passed < ms; passed += stepMs) {
       await this.disk.settle();
-      this.clock.advance(100);
+      this.clock.advance(stepMs);
     }
     await this.disk.settle();
   }
@@ -97,9 +100,29 @@ export class WalWorld {
     return await Array.fromAsync(paths, async (path) => ({ path, size: (await this.disk.stat(path)).size }));
   }
 
+  async walBytes(): Promise<number> {
+    return (await this.walFiles()).reduce((sum, { size }) => sum + size, 0);
+  }
+
+  /** Returns the values that are in node 0's WAL files. */
+  async valuesInWal(): Promise<string[]> {
+    const files = await Array.fromAsync(await this.walFiles(), ({ path }) => this.disk.readFile(path));
+    return files.flatMap((bytes) => new TextDecoder().decode(bytes).match(/<\d+>\.+/g) ?? []);
+  }
+
+  /** Durably replaces a file, as damage or an operator would. Null removes the file. */
+  async setFile(path: string, bytes: Uint8Array | null): Promise<void> {
+    const { disk } = this;
+    const folder = folderOf(path);
+    await disk.makeFolder(folder);
+    if (bytes === null) await disk.remove(path);
+    else await replaceFile(disk, path, bytes);
+    for (const each of [folder, folderOf(folder), DATA]) await disk.syncFolder(each);
+  }
+
   readonly areNeeded: EntriesNeeded = async ({ index, walId, memberId }) => {
     const files = (await this.disk.list(folderOfPartition(index))).map(({ name }) => ({ name, size: 0 }));
-    return pendingWalPointers(partitionStateOf(files)).some((one) => one.walId === walId && one.memberId === memberId);
+    return neededWals(partitionStateOf(files)).some((one) => one.walId === walId && one.memberId === memberId);
   };
 }
 
@@ -108,13 +131,15 @@ export class WalNode {
   readonly logs: PartitionLog[] = [];
   readonly resources = createResources();
   readonly counters = new WalCounters();
+  readonly barrier: CommitBarrier;
   readonly wal: WriteAheadLog;
   hasSession = true;
   roomBytes = Infinity;
   readonly #logger = { ...silentLogger, error: (message: string) => void this.world.errors.push(message) };
 
   constructor(private readonly world: WalWorld, nodeId: number, readonly disk: WatchedDisk) {
-    const { clock, random, options: { fewLogs = 0, fileBytes = 1_000_000 } } = world;
+    const { clock, random, options: { fewLogs = 0, setBytes = 1_000_000 } } = world;
+    this.barrier = new CommitBarrier(clock, () => this.hasSession);
     this.wal = new WriteAheadLog({
       disk,
       clock,
@@ -123,9 +148,10 @@ export class WalNode {
       dataFolder: DATA,
       nodeId,
       brokerEpoch: ++world.counter,
+      barrier: this.barrier,
       handles: this.resources.handles,
       counters: this.counters,
-      limits: { fewLogs, minFileBytes: fileBytes, maxFileBytes: fileBytes },
+      limits: { fewLogs, minSetBytes: setBytes, maxSetBytes: setBytes },
       roomBytes: () => this.roomBytes,
     });
   }
@@ -139,7 +165,7 @@ export class WalNode {
         config: { ...defaultLogConfig, ...this.world.options.config },
         resources: this.resources,
         walAccess: { wal: this.wal, label: { topic: "t", topicId: "id", index } },
-        mayLead: () => this.hasSession,
+        barrier: this.barrier,
       });
     }
     return this;

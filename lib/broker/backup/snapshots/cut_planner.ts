@@ -1,15 +1,15 @@
 /**
- * Finds for each broker a window of its own clock that contains one common moment; see `CutGate`.
+ * Finds for each broker a window of its own clock that contains one common moment; see `CommitBarrier`.
  *
  * A broker has read its clock between the sending of a request and the arrival of the answer, which bounds the difference
  * between the two clocks (Cristian, "Probabilistic clock synchronization", 1989). No wall clock is involved.
  */
 
-import { type CutWindow, MAX_LEAD_MS, MAX_WINDOW_MS } from "../../../base/async/cut_gate.ts";
+import { type CutWindow, MAX_LEAD_MS, MAX_WINDOW_MS } from "../../../storage/commit_barrier.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { unavailable } from "../snapshots/failures.ts";
+import { unavailable } from "./failures.ts";
 
 /** Linux adjusts the rate of each monotonic clock by up to 0.05 %. A larger drift shows as a contradiction. */
 const DRIFT = 0.001;

@@ -1,0 +1,108 @@
+/**
+ * The one step between *durable* and *acknowledged*, for logs, journals and share state. A change passes if
+ *
+ * - the session is still valid after the write. Otherwise a successor may have read the files without that change;
+ * - no cut holds the broker; and
+ * - the broker is not frozen for the promotion of another site.
+ *
+ * A *cut* captures the state of several brokers at one moment. Each broker is told a short *window* of its own clock that
+ * contains the moment. The broker cuts at the window's start, and lets no change pass before the window's end. So nothing
+ * after a cut is seen before all brokers have cut, and none waits for another. This is the commit wait of Corbett et
+ * al., "Spanner" (OSDI 2012), once for each cut.
+ */
+
+import { type Clock, sleep } from "../base/clock.ts";
+import { FencedError } from "../volume/fence.ts";
+
+/** In monotonic ms of the broker that cuts. */
+export interface CutWindow {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
+export const MAX_WINDOW_MS = 50;
+/** How far ahead a cut may be planned. */
+export const MAX_LEAD_MS = 2000;
+
+interface PlannedCut {
+  readonly fromMs: number;
+  cut(): void;
+}
+
+/** One for each broker. */
+export class CommitBarrier {
+  readonly #planned = new Set<PlannedCut>();
+  readonly #holds = new Set<Promise<void>>();
+  #frozen: PromiseWithResolvers<void> | null = null;
+
+  /** @param confirmSession returns whether the broker's session is valid; see `Session.confirm` */
+  constructor(private readonly clock: Clock, readonly confirmSession: () => boolean | Promise<boolean> = () => true) {}
+
+  get isFrozen(): boolean {
+    return this.#frozen !== null;
+  }
+
+  /**
+   * Calls `publish`, which makes a durable change visible. The call is synchronous unless the change has to wait.
+   * @throws {FencedError} if the session has ended, or the broker stops while it is frozen
+   */
+  async pass(publish: () => void): Promise<void> {
+    for (;;) {
+      const isValid = this.confirmSession();
+      if (isValid !== true && !await isValid) throw new FencedError("the data folder", "the session has ended");
+      this.cutIfDue();
+      if (this.#holds.size === 0) return publish();
+      await Promise.all(this.#holds);
+    }
+  }
+
+  /** Lets no change pass before `released` resolves. */
+  hold(released: Promise<void>): void {
+    this.#holds.add(released);
+    released.then(() => this.#holds.delete(released), () => {});
+  }
+
+  /** Resolves to the result of `cut`. Returns null if the window has begun, or is out of bounds. */
+  cutAt<T>({ fromMs, untilMs }: CutWindow, cut: () => T): Promise<T> | null {
+    const leadMs = fromMs - this.clock.monotonicMs();
+    const isPossible = leadMs >= 0 && leadMs <= MAX_LEAD_MS && untilMs - fromMs <= MAX_WINDOW_MS;
+    if (!isPossible) return null;
+    return new Promise((resolve) => {
+      this.#planned.add({
+        fromMs,
+        cut: () => {
+          this.hold(this.#reached(untilMs));
+          resolve(Promise.try(cut));
+        },
+      });
+      void this.#reached(fromMs).then(() => this.cutIfDue());
+    });
+  }
+
+  /** To be called before any change of what a cut captures, since a timer may be late. */
+  cutIfDue(): void {
+    if (this.#planned.size === 0) return;
+    for (const planned of this.#planned) {
+      if (this.clock.monotonicMs() < planned.fromMs) continue;
+      this.#planned.delete(planned);
+      planned.cut();
+    }
+  }
+
+  /** Lets no change pass any more. Cuts remain possible. */
+  freeze(): void {
+    this.#frozen ??= Promise.withResolvers();
+    this.hold(this.#frozen.promise);
+  }
+
+  /** Fails the changes that wait in a frozen broker, so that the process can stop. */
+  abort(error: FencedError): void {
+    this.#frozen?.reject(error);
+  }
+
+  /** A timer may also fire early. */
+  async #reached(timeMs: number): Promise<void> {
+    const { clock } = this;
+    while (clock.monotonicMs() < timeMs) await sleep(clock, Math.ceil(timeMs - clock.monotonicMs()));
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * Finds what a write-ahead log can add to a partition, and what the partition would lack even so. Only reads. Takeovers,
+ * `inspect-partition --verify` and `repair` all ask here, so they agree.
+ */
+
+import { Buffer } from "node:buffer";
+import { basename } from "node:path";
+import type { Clock } from "../../base/clock.ts";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import {
+  type AwaitedWal,
+  type PartitionState,
+  pendingWalPointers,
+  type SegmentState,
+  type WalPointer,
+} from "../../partition_state.ts";
+import { sizeInBytes } from "../../protocol/records/batch.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import type { DiskError, ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { checkRecords, closingBatch } from "../segment/record_check.ts";
+import { SKIPPED_OFFSETS } from "../segment/segment.ts";
+import { readCheckpoint } from "../side_files/recovery_checkpoint.ts";
+import type { LoggedPiece, LoggedTail, WalReader } from "../wal/wal_reader.ts";
+
+export interface Examiner {
+  readonly disk: ReadOnlyDisk;
+  readonly clock?: Clock | undefined;
+  readonly walReader: WalReader;
+  /** The partition's folder. */
+  readonly folder: string;
+  /** Where the partition was when it was written. Default: `folder`. */
+  readonly origin?: string;
+}
+
+/** Bytes that belong into a segment's file. */
+export interface Patch {
+  readonly position: number;
+  readonly bytes: Uint8Array;
+}
+
+/** Records that may have been acknowledged, and that neither the segment nor the WAL has. */
+export interface WalLoss {
+  readonly pointer: WalPointer;
+  /** The damaged, missing or unreadable files of the WAL, or its folder. */
+  readonly paths: readonly string[];
+  /** Ascending, and not empty. The last gap ends at Infinity if nothing tells yet how far the log got. */
+  readonly gaps: readonly OffsetRange[];
+  /** Set if one of the files exists, but cannot be read. */
+  readonly readError: DiskError | undefined;
+}
+
+export interface WalExamination {
+  readonly patches: readonly Patch[];
+  /** The offset below which the WAL shows the log to have been synced. */
+  readonly syncedOffset: number;
+  readonly loss: WalLoss | null;
+}
+
+/** Returns what a takeover would find lost in the WALs that a partition needs. @throws {DiskError} */
+export async function findWalLosses(examiner: Examiner, state: PartitionState): Promise<WalLoss[]> {
+  const examined: (WalExamination | null)[] = [];
+  for (const awaited of state.awaitedWals) examined.push(await examineAwaited(examiner, state, awaited));
+  for (const pointer of pendingWalPointers(state)) examined.push(await examinePending(examiner, state, pointer));
+  return examined.flatMap((one) => one?.loss ?? []);
+}
+
+/** Examines the WAL of the last leader. Reads the segment only if that WAL is damaged. @throws {DiskError} */
+export async function examinePending(
+  examiner: Examiner,
+  state: PartitionState,
+  pointer: WalPointer,
+): Promise<WalExamination> {
+  const tail = await readTail(examiner, pointer);
+  const { syncedOffset, isEndKnown } = tail;
+  // A segment is synced before the next is created, so only the last can lack anything.
+  const last = state.live.at(-1);
+  const segment = last?.epoch === pointer.epoch && !last.isRemote ? last : undefined;
+  const patches = segment ? patchesFor(segment, tail.pieces) : [];
+  if (tail.damagedPaths.length === 0) return { patches, syncedOffset, loss: null };
+  const { gaps } = segment
+    ? await checkPatched(examiner, segment, patches)
+    : { gaps: [{ firstOffset: last?.baseOffset ?? 0, endOffset: Infinity }] };
+  const lost = intersection(gaps, { firstOffset: 0, endOffset: isEndKnown ? syncedOffset : Infinity });
+  return { patches, syncedOffset, loss: lossOf(pointer, tail, lost) };
+}
+
+/** Examines an awaited WAL. Resolves to null if its segment is the last, whose pointer is still pending. @throws {DiskError} */
+export async function examineAwaited(
+  examiner: Examiner,
+  state: PartitionState,
+  awaited: AwaitedWal,
+): Promise<WalExamination | null> {
+  const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
+  if (segment.endOffset === null) return null;
+  const tail = await readTail(examiner, awaited);
+  const patches = patchesFor(segment, tail.pieces);
+  const { gaps, endPosition } = await checkPatched(examiner, segment, patches);
+  const last = gaps.at(-1);
+  const syncedOffset = Math.max(tail.syncedOffset, segment.endOffset - SKIPPED_OFFSETS);
+  const isOnlySkipped = tail.isEndKnown && last?.endOffset === segment.endOffset && last.firstOffset >= syncedOffset &&
+    segment.endOffset - segment.baseOffset >= SKIPPED_OFFSETS;
+  if (isOnlySkipped) {
+    // The WAL shows now that no record ever had the offsets which the takeover has skipped.
+    gaps.pop();
+    patches.push({ position: endPosition, bytes: closingBatch(segment.baseOffset, segment.endOffset) });
+  }
+  return { patches, syncedOffset, loss: lossOf(awaited, tail, gaps) };
+}
+
+/** Describes the offsets of a loss, for people. */
+export function lostOffsetsText({ gaps }: WalLoss): string {
+  const texts = gaps.map(({ firstOffset, endOffset }) =>
+    endOffset === Infinity ? `${firstOffset} and later, if any` : `${firstOffset} to ${endOffset - 1}`
+  );
+  return `offsets ${texts.join(", ")}`;
+}
+
+function lossOf(pointer: WalPointer, { damagedPaths, readError }: LoggedTail, gaps: OffsetRange[]): WalLoss | null {
+  return gaps.length === 0 ? null : { pointer, paths: damagedPaths, gaps, readError };
+}
+
+function readTail({ disk, clock, walReader, folder, origin = folder }: Examiner, pointer: WalPointer) {
+  const parent = folderOf(folderOf(origin));
+  const dataFolder = basename(parent) === DELETED_FOLDER ? folderOf(parent) : parent;
+  return walReader.read({ disk, clock, dataFolder }, pointer);
+}
+
+/** Joins a segment's pieces where they follow each other. */
+function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]): Patch[] {
+  const runs: { position: number; endPosition: number; parts: Uint8Array[] }[] = [];
+  for (const { position, batches } of pieces.filter(({ segmentBase }) => segmentBase === baseOffset)) {
+    if (runs.at(-1)?.endPosition !== position) runs.push({ position, endPosition: position, parts: [] });
+    const run = runs.at(-1)!;
+    run.parts.push(batches);
+    run.endPosition += batches.length;
+  }
+  return runs.map(({ position, parts }) => ({ position, bytes: Buffer.concat(parts) }));
+}
+
+/**
+ * Checks a segment as it would be with the patches, from the checkpoint on if that lies in the segment. The last segment
+ * always ends with a gap up to Infinity.
+ * @returns also the position after the last valid batch
+ */
+async function checkPatched({ disk, folder }: Examiner, segment: SegmentState, patches: readonly Patch[]) {
+  const { value: checkpoint } = await readCheckpoint(disk, folder);
+  const file = await disk.open(`${folder}/${segment.stem}.log`, "read");
+  try {
+    const fileBytes = await file.size();
+    const sizeBytes = patches.reduce((size, { position, bytes }) => Math.max(size, position + bytes.length), fileBytes);
+    const read = async (at: number, into: Uint8Array) => {
+      into.fill(0, await file.read(at, into));
+      for (const { position, bytes } of patches) {
+        const part = bytes.subarray(Math.max(0, at - position), Math.max(0, at + into.length - position));
+        if (part.length > 0) into.set(part, Math.max(0, position - at));
+      }
+      return Math.min(into.length, sizeBytes - at);
+    };
+    const isCheckpointed = segment.endOffset === null && checkpoint?.segmentBase === segment.baseOffset &&
+      checkpoint.leaderEpoch === segment.epoch && checkpoint.position <= fileBytes;
+    const start = isCheckpointed
+      ? { position: checkpoint.position, minOffset: checkpoint.highWatermark }
+      : { position: 0, minOffset: segment.baseOffset };
+    const range = { ...start, endPosition: sizeBytes, endOffset: segment.endOffset ?? Infinity };
+    let endPosition = start.position;
+    const { gaps } = await checkRecords({ read }, range, (bytes, start, position) => {
+      endPosition = position + sizeInBytes(bytes, start);
+    });
+    return { gaps, endPosition };
+  } finally {
+    await file.close();
+  }
+}

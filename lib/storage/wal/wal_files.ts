@@ -1,0 +1,166 @@
+/**
+ * The WAL files of one node in one data folder, and how to read them. Each session of the node writes a WAL with a new id.
+ *
+ *     DATA/.wal@kaas/<node id>/manifest-<folder id>.json                  the files that must exist; has a .copy
+ *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
+ *
+ * The files with the same WAL id and sequence number form a *set*. In kaas 0.2.0, a set was one file without a lane, and the
+ * manifest had no id in its name.
+ *
+ * A file is in a manifest before its first commit, and leaves the manifest before it is removed. So a lost file is noticed.
+ * So is a lost folder, because the next folder has another id. If the lost folder is put back, no name collides.
+ */
+
+import * as z from "zod";
+import { WAL_FOLDER } from "../../partition_state.ts";
+import { folderOf } from "../../volume/disk/atomic_replace.ts";
+import { DiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { JsonFile } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { KnownCommits, tableIn } from "./commit_table.ts";
+import { scanEntries, type WalEntry, type WalLabel, type WalScan } from "./wal_entry.ts";
+
+const FILE_NAME = /^([0-9a-f]{8})-(\d+)(?:-(\d))?-(\d+)\.wal$/;
+const MANIFEST_NAME = /^manifest(-[0-9a-f]{8})?\.json/;
+
+const fileSchema = z.object({
+  walId: z.string(),
+  sequence: z.int(),
+  /** Null for a file of kaas 0.2.0. */
+  lane: z.int().nullable().default(null),
+  /** Rises when a sweep replaces the file by a shorter one. */
+  version: z.int(),
+  /** The synced size, which kaas 0.2.0 noted when it had finished with a file. */
+  bytes: z.int().nullish(),
+});
+const manifestSchema = z.object({ folderId: z.string(), files: z.array(fileSchema) });
+
+export type WalFile = Readonly<z.infer<typeof fileSchema>>;
+
+export interface WalManifest {
+  readonly name: string;
+  readonly folderId: string;
+  files: readonly WalFile[];
+}
+
+/** What a node's folder holds. */
+export interface WalListing {
+  /** More than one if a lost folder has been put back. */
+  readonly manifests: readonly WalManifest[];
+  /** The files that exist, whether or not a manifest has them. */
+  readonly found: readonly WalFile[];
+}
+
+/** Whose entries a file set has. */
+export interface SetContents {
+  /** By member id. A label is null if it is lost. */
+  readonly labels: Map<number, WalLabel | null>;
+  /** The members that have batches in each file, by the file's name. */
+  readonly membersIn: Map<string, Set<number>>;
+  /** Whether the set may have had entries of further members. */
+  hasUnknownMembers: boolean;
+  /** Whether the set shows by itself which of its commits were durable. */
+  isClosed: boolean;
+}
+
+export function walFolderOf(dataFolder: string, nodeId: number): string {
+  return `${dataFolder}/${WAL_FOLDER}/${nodeId}`;
+}
+
+export function walFileName({ walId, sequence, lane, version }: WalFile): string {
+  return `${walId}-${sequence}${lane === null ? "" : `-${lane}`}-${version}.wal`;
+}
+
+/** Groups files into their sets, oldest first within each WAL. A file that is given twice counts once. */
+export function setsOf(files: readonly WalFile[]): WalFile[][] {
+  const byName = new Map(files.toReversed().map((file) => [walFileName(file), file]));
+  const sets = Map.groupBy(byName.values(), ({ walId, sequence }) => `${walId}-${sequence}`);
+  return [...sets.values()].sort(([a], [b]) => a.walId.localeCompare(b.walId) || a.sequence - b.sequence);
+}
+
+/** Lists a node's folder, which may be missing, and reads its manifests. @throws {DiskError} */
+export async function readWalFolder(disk: ReadOnlyDisk, folder: string): Promise<WalListing> {
+  const names = (await listCurrent(disk, folder)).map(({ name }) => name);
+  const manifests: WalManifest[] = [];
+  for (const name of new Set(names.flatMap((name) => MANIFEST_NAME.exec(name)?.[0] ?? []))) {
+    const { value } = await manifestFile(disk, folder, name).read();
+    if (value !== undefined) manifests.push({ name, ...value });
+  }
+  const found = names.flatMap((name) => {
+    const [, walId, sequence, lane, version] = FILE_NAME.exec(name) ?? [];
+    if (walId === undefined) return [];
+    return { walId, sequence: Number(sequence), lane: lane ? Number(lane) : null, version: Number(version) };
+  });
+  return { manifests, found };
+}
+
+/** Returns the files that exist, or that should. */
+export function allFilesOf({ manifests, found }: WalListing): WalFile[] {
+  return [...manifests.flatMap(({ files }) => files), ...found];
+}
+
+export function manifestFile(disk: ReadOnlyDisk, folder: string, name: string) {
+  return new JsonFile(disk, `${folder}/${name}`, manifestSchema.parse, { hasCopy: true });
+}
+
+/** See {@link scanEntries}. The file is open only meanwhile. @throws {DiskError} */
+export async function scanWalFile(
+  disk: ReadOnlyDisk,
+  { folder, file, position = 0 }: { readonly folder: string; readonly file: WalFile; readonly position?: number },
+  visit: (entry: WalEntry) => void,
+): Promise<WalScan> {
+  const handle = await disk.open(`${folder}/${walFileName(file)}`, "read");
+  try {
+    const range = { position, endPosition: file.bytes ?? await handle.size(), isSynced: Boolean(file.bytes) };
+    return await scanEntries(handle, parseInt(file.walId, 16), range, visit);
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Returns whether an error concerns one file for good, and not the volume for a while. */
+export function isFileLost(error: unknown): error is DiskError {
+  return error instanceof DiskError && ["not-found", "io", "permission"].includes(error.kind);
+}
+
+/** Reads the files of one set. @throws {DiskError} unless a file is merely lost */
+export async function readSet(disk: ReadOnlyDisk, folder: string, set: readonly WalFile[]): Promise<SetContents> {
+  const contents: SetContents = { labels: new Map(), membersIn: new Map(), hasUnknownMembers: false, isClosed: false };
+  const { labels } = contents;
+  const note = (memberId: number, label: WalLabel | null) =>
+    labels.set(memberId, label ?? labels.get(memberId) ?? null);
+  const commits = new KnownCommits();
+  for (const file of set) {
+    const members = new Set<number>();
+    const visit = (entry: WalEntry) => {
+      const table = tableIn(entry);
+      if (table?.sequence === file.sequence && commits.add(table)) {
+        for (const { memberId, label } of table.rows) note(memberId, label);
+      }
+      if (entry.isTable) return;
+      note(entry.memberId, entry.label);
+      members.add(entry.memberId);
+    };
+    try {
+      const { lossPosition } = await scanWalFile(disk, { folder, file }, visit);
+      contents.membersIn.set(walFileName(file), members);
+      contents.hasUnknownMembers ||= file.lane === null && lossPosition !== null;
+    } catch (error) {
+      if (!isFileLost(error)) throw error;
+      commits.lostLanes.add(file.lane ?? 0);
+    }
+  }
+  commits.expectDurable();
+  contents.hasUnknownMembers ||= commits.lastUnknown() !== null || labels.values().some((label) => label === null);
+  contents.isClosed = commits.isClosed || set[0].lane === null;
+  return contents;
+}
+
+/** Lists a node's folder, which a cached lookup may wrongly call missing. That also drops the cached names in it. */
+async function listCurrent(disk: ReadOnlyDisk, folder: string) {
+  const entries = await disk.list(folder).catch(ignoreNotFound);
+  if (entries !== undefined) return entries;
+  await disk.list(folderOf(folderOf(folder)));
+  await listIfExists(disk, folderOf(folder));
+  return await listIfExists(disk, folder);
+}

@@ -1,0 +1,180 @@
+/** Commits that overlap on a slow volume, and what can happen to one of several commits in flight. */
+
+import assert from "node:assert/strict";
+import { sleep } from "../../../../../lib/base/clock.ts";
+import { LANES } from "../../../../../lib/storage/wal/commit_table.ts";
+import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
+import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
+import { forEachSeed } from "../../../../support/seeds.ts";
+import { type WalNode, WalWorld, type WalWorldOptions } from "./wal_world.ts";
+
+const SYNC_MS = 20;
+
+/** Writes a record to partition 0 in each millisecond. Resolves to the time that each has waited. */
+async function steadyLoad(world: WalWorld, leader: WalNode, durationMs: number): Promise<number[]> {
+  const waits: Promise<number>[] = [];
+  for (let ms = 0; ms < durationMs; ms++) {
+    const sinceMs = world.clock.monotonicMs();
+    waits.push(leader.write([0]).then(() => world.clock.monotonicMs() - sinceMs));
+    await world.pass(1, 1);
+  }
+  await world.pass(3 * SYNC_MS, 1);
+  return await Promise.all(waits);
+}
+
+/** Begins a commit of `indexes` in each lane, and holds up their syncs. */
+async function fullPipeline(indexes: number[], options?: WalWorldOptions) {
+  const { world, leader } = await WalWorld.create(options);
+  await leader.write();
+  leader.counters.commits = 0;
+  const syncs: PromiseWithResolvers<unknown>[] = [];
+  leader.disk.before = (call) => {
+    if (!/^sync .*wal$/.test(call) || syncs.length === LANES) return false;
+    syncs.push(Promise.withResolvers());
+    return syncs.at(-1)!.promise;
+  };
+  const acknowledged: number[] = [];
+  const writes: Promise<unknown>[] = [];
+  for (let lane = 0; lane < LANES; lane++) {
+    writes.push(leader.write(indexes).then((count) => count > 0 && acknowledged.push(lane)));
+    await world.pass(5, 5);
+  }
+  assert.equal(syncs.length, LANES);
+  return { world, leader, syncs, writes, acknowledged };
+}
+
+Deno.test("On a slow volume, one busy partition waits for little more than one sync, at a bounded rate", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1, fewLogs: WAL_LIMITS.fewLogs });
+  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, SYNC_MS);
+  await steadyLoad(world, leader, 500);
+  leader.disk.calls = [];
+  const waitsMs = await steadyLoad(world, leader, 200);
+  assert.ok(Math.max(...waitsMs) <= SYNC_MS * (1 + 1 / LANES), `waited ${Math.max(...waitsMs)} ms`);
+  assert.ok(leader.disk.matching(/^sync/).length <= LANES * 200 / SYNC_MS + 1);
+  await world.survivesCrash();
+});
+
+Deno.test("One busy partition on a fast disk, and lone records on a slow volume, stay out of the WAL", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1, fewLogs: WAL_LIMITS.fewLogs });
+  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, 1);
+  await steadyLoad(world, leader, 100);
+  leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, SYNC_MS);
+  for (let count = 0; count < 30; count++) await Promise.all([leader.write(), world.pass(2 * SYNC_MS, SYNC_MS)]);
+  assert.deepEqual(leader.disk.matching(/wal/), []);
+});
+
+Deno.test("Commits are acknowledged in order, and no more than one for each file are in flight", async () => {
+  const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0]);
+  const fifth = leader.write([1]);
+  for (const lane of [3, 1]) syncs[lane].resolve(false);
+  await world.pass(20, 5);
+  assert.deepEqual([acknowledged, leader.counters.commits], [[], LANES]);
+  syncs[0].resolve(false);
+  await world.pass(5, 5);
+  assert.deepEqual(acknowledged, [0, 1]);
+  syncs[2].resolve(false);
+  await Promise.all([...writes, fifth]);
+  await world.survivesCrash();
+});
+
+Deno.test("A later commit that is durable while an earlier commit is torn is no damage", () =>
+  forEachSeed(20, async (seed) => {
+    const { world, syncs, acknowledged } = await fullPipeline([0, 1], { seed });
+    for (const { resolve } of syncs.slice(1 + seed % 3)) resolve(false);
+    await world.disk.settle();
+    assert.deepEqual(acknowledged, []);
+    const successor = await world.survivesCrash();
+    assert.ok(successor.logs.every((log) => !log.awaitsWal && log.logEndOffset <= 1 + LANES));
+    await successor.write();
+    await world.survivesCrash();
+  }));
+
+for (const trouble of ["fails", "hangs"]) {
+  Deno.test(`If a commit ${trouble} while later commits succeed, their logs sync by themselves`, () =>
+    forEachSeed(5, async (seed) => {
+      const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0, 1], { seed });
+      for (const lane of [0, 2, 3]) syncs[lane].resolve(false);
+      if (trouble === "fails") syncs[1].reject(new DiskError("io", "sync", "the WAL"));
+      await Promise.all([...writes, world.pass(trouble === "fails" ? 100 : 5100)]);
+      assert.equal(acknowledged.length, LANES);
+      assert.equal(leader.logs[0].durableOffset, 1 + LANES);
+      await world.survivesCrash();
+    }));
+}
+
+const interruptions: Record<string, (leader: WalNode) => Promise<unknown>> = {
+  "rolls": ({ logs }) => logs[0].roll().then(() => void 0),
+  "is relinquished": ({ logs }) => logs[0].relinquish(),
+  "gets a large batch": (leader) => leader.write([0], 100_000),
+};
+
+for (const [name, interrupt] of Object.entries(interruptions)) {
+  Deno.test(`A log with bytes in several commits ${name} without waiting for those`, () =>
+    forEachSeed(5, async (seed) => {
+      const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0], { seed });
+      await interrupt(leader);
+      await Promise.all(writes);
+      assert.equal(acknowledged.length, LANES);
+      const later = leader.write([0]);
+      for (const { resolve } of syncs.slice(0, seed % (LANES + 1))) resolve(false);
+      await Promise.race([later, world.pass(20, 5)]);
+      await world.survivesCrash();
+    }));
+}
+
+Deno.test("A log's write-back holds up none of its commits, until the write-back is stuck", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 2 });
+  await leader.write();
+  const resume = leader.disk.hang(/^sync .*t\/0\/.*log$/);
+  await world.pass(15_500);
+  assert.equal(leader.disk.matching(/^sync .*t\/0\/.*log$/).length, 1);
+  assert.equal(await leader.write(), 2);
+  await world.pass(3000);
+  const stuck = leader.write([0]);
+  assert.equal(await Promise.race([stuck, leader.write([1]).then(() => world.pass(1000))]), undefined);
+  resume();
+  assert.equal(await stuck, 1);
+  await world.survivesCrash();
+});
+
+Deno.test("A commit that is durable waits at the barrier, and the next commits go on meanwhile", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  leader.counters.commits = 0;
+  const released = Promise.withResolvers<void>();
+  leader.barrier.hold(released.promise);
+  const writes = [];
+  for (let count = 0; count <= LANES; count++) {
+    writes.push(leader.write([0]), leader.write([1], 100_000));
+    await world.pass(5, 5);
+  }
+  assert.equal(leader.counters.commits, 1 + LANES);
+  assert.ok(leader.logs.every(({ highWatermark }) => highWatermark === 1));
+  released.resolve();
+  assert.ok((await Promise.all(writes)).every((count) => count === 1));
+  await world.survivesCrash();
+});
+
+Deno.test("A quiet log drops its pointer, and a log with regular pauses learns to keep it", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1 });
+  const hasPointer = async () => (await world.disk.list("/data/t/0")).some(({ name }) => name.endsWith(".wal"));
+  const kept = [];
+  for (let round = 0; round < 3; round++) {
+    await leader.write();
+    await world.pass(100_000, 1000);
+    kept.push(await hasPointer());
+  }
+  assert.deepEqual(kept, [false, false, true]);
+  await world.survivesCrash();
+});
+
+Deno.test("A removed WAL folder harms no log that has been written back since", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  await world.disk.remove("/data/.wal@kaas", { recursive: true });
+  await world.pass(1100);
+  await Promise.all([leader.write([0]), world.pass(3000)]);
+  for (const index of world.all) await world.disk.syncFolder(`/data/t/${index}`);
+  await world.disk.syncFolder("/data");
+  await world.survivesCrash();
+});
