@@ -40,8 +40,8 @@ import { Archiver } from "./increments/archiver.ts";
 import { IncrementMember } from "./increments/increment_member.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import { MetadataChanges } from "./increments/metadata_changes.ts";
-import type { Progress } from "./snapshots/jobs.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
+import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
 

@@ -11,10 +11,10 @@ import { type BackupState, backupStateFile, repositoryUrl } from "../../backup/b
 import { backupFolder, demotionMark } from "../../backup/paths.ts";
 import { promotionKey } from "../../backup/repository/promotions.ts";
 import type { Stores } from "../../backup/store_work.ts";
-import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
 import type { Component } from "../../base/lifecycle.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";

@@ -1,6 +1,5 @@
 /** Connects a broker's partitions to their memory and write-ahead logs, and to its session, its topics and its data folders. */
 
-import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -12,6 +11,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { bufferSizes } from "../../config/memory_plan.ts";
+import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";

@@ -1,8 +1,8 @@
 /** Which partitions of a broker may have changes that are not in the store. A quiet partition costs an increment nothing. */
 
-import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { Clock } from "../../base/clock.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 
 interface PartitionId {
   readonly topicId: string | null;

@@ -1,6 +1,5 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
-import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import {
@@ -14,6 +13,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";

@@ -2,13 +2,13 @@
  * The coordinator shards that this broker owns. A shard whose state cannot be read or written is reported, and
  * reassigned under a new epoch.
  */
-import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
+import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { JournalOptions } from "../../storage/journal/journal.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { Witness } from "../../volume/state/witness.ts";

@@ -12,7 +12,6 @@
  */
 
 import { repairAdviceAt } from "../../base/advice.ts";
-import { CommitBarrier } from "../commit_barrier.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
@@ -22,6 +21,7 @@ import { concatenate } from "../../protocol/records/concatenate.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { Witness } from "../../volume/state/witness.ts";
+import { CommitBarrier } from "../commit_barrier.ts";
 import type { ChangeFeed } from "./change_feed.ts";
 import {
   batchesOf,

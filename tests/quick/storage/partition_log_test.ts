@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { CommitBarrier } from "../../../lib/storage/commit_barrier.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import {
   baseOffset,
@@ -9,6 +8,7 @@ import {
   maxTimestamp,
   sizeInBytes,
 } from "../../../lib/protocol/records/batch.ts";
+import { CommitBarrier } from "../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig } from "../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../lib/storage/log/resources.ts";
 import { until } from "../../support/processes/broker_process.ts";

@@ -35,8 +35,8 @@ import { PartitionLog } from "../../../storage/partition_log.ts";
 import { PartitionChanges } from "../../partitions/partition_changes.ts";
 import { Partition } from "../../partitions/partitions.ts";
 import { SchemaShard } from "../../shards/schema_shard.ts";
-import { unavailable } from "../snapshots/failures.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "../snapshots/cluster_cut.ts";
+import { unavailable } from "../snapshots/failures.ts";
 import { PartWriter } from "./part_writer.ts";
 
 export type IncrementRequest = InputOf<typeof incrementStepRequest>;

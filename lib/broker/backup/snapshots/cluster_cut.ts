@@ -1,7 +1,7 @@
 /** How snapshots and increments take their cut: one broker leads all brokers, the *members*, to capture one moment. */
 
-import { unlessHung } from "../../../base/async/unless_hung.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
+import { unlessHung } from "../../../base/async/unless_hung.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { GROUP_SHARDS, SCHEMA_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";

@@ -5,10 +5,10 @@
  * between the two clocks (Cristian, "Probabilistic clock synchronization", 1989). No wall clock is involved.
  */
 
-import { type CutWindow, MAX_LEAD_MS, MAX_WINDOW_MS } from "../../../storage/commit_barrier.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
+import { type CutWindow, MAX_LEAD_MS, MAX_WINDOW_MS } from "../../../storage/commit_barrier.ts";
 import { unavailable } from "./failures.ts";
 
 /** Linux adjusts the rate of each monotonic clock by up to 0.05 %. A larger drift shows as a contradiction. */

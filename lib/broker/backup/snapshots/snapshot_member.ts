@@ -20,7 +20,6 @@ import {
   type SavedPartition,
   SnapshotStore,
 } from "../../../backup/snapshots/snapshot_store.ts";
-import type { CommitBarrier } from "../../../storage/commit_barrier.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import type { Timer } from "../../../base/clock.ts";
@@ -30,14 +29,15 @@ import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { ValueOf } from "../../../protocol/schema.ts";
+import type { CommitBarrier } from "../../../storage/commit_barrier.ts";
 import { LogCut } from "../../../storage/image/log_cut.ts";
 import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import { Partition, type Partitions } from "../../partitions/partitions.ts";
-import { refusalOfFailure, unavailable } from "./failures.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
+import { refusalOfFailure, unavailable } from "./failures.ts";
 
 export type Step = "clock" | "prepare" | "cut" | "release" | "save" | "discard" | "heal";
 export type StepRequest = ValueOf<typeof snapshotStepRequest>;

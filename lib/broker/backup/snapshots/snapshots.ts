@@ -33,9 +33,9 @@ import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
 import type { Cluster } from "../../partitions/cluster_view.ts";
+import { ClusterCut } from "./cluster_cut.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
 import type { Progress } from "./jobs.ts";
-import { ClusterCut } from "./cluster_cut.ts";
 import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
 
 export interface SnapshotParams {

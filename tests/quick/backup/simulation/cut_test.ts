@@ -1,11 +1,11 @@
 /** Cuts of brokers whose clocks differ and drift, whose messages are slow, and whose timers are late. */
 
 import assert from "node:assert/strict";
-import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { afterMicrotasks, type Clock, sleep } from "../../../../lib/base/clock.ts";
 import { KafkaError } from "../../../../lib/base/errors.ts";
-import { CutPlanner } from "../../../../lib/broker/backup/snapshots/cut_planner.ts";
 import { cutInWindow } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
+import { CutPlanner } from "../../../../lib/broker/backup/snapshots/cut_planner.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";

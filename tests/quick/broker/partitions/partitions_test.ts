@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
+import { systemClock } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { type Partition, Partitions, type PartitionsOptions } from "../../../../lib/broker/partitions/partitions.ts";
 import { StallBackoff } from "../../../../lib/broker/partitions/stall_backoff.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { systemClock } from "../../../../lib/base/clock.ts";
 import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";

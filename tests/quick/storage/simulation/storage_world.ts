@@ -5,13 +5,13 @@
  * The session rule that brokers keep is kept here too: from the moment a takeover begins, no older leader acknowledges.
  */
 
-import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { ErrorCode, KafkaError } from "../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { partitionStateOf, pendingWalPointers } from "../../../../lib/partition_state.ts";
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
 import { createResources, type StorageResources } from "../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";

@@ -23,7 +23,7 @@ const BUSY = [1, 2, 3];
 
 /** The busy partitions' records are only in the WAL, in two sets. */
 async function crashedWorld(): Promise<WalWorld> {
-  const { world, leader } = await WalWorld.create({ setBytes: 4000 });
+  const { world, leader } = await WalWorld.create({ setBytes: 3500 });
   await leader.write([QUIET]);
   await world.pass(20_000, 1000);
   await world.disk.syncFolder(folderOfPartition(QUIET));
@@ -33,7 +33,8 @@ async function crashedWorld(): Promise<WalWorld> {
   await leader.write([1]);
   await world.pass(300);
   await world.crash();
-  assert.equal((await world.walFiles()).length, 2 * LANES);
+  const files = await world.walFiles();
+  assert.ok(files.length === 2 * LANES && files[LANES + 1].size > 0);
   return world;
 }
 

@@ -1,11 +1,11 @@
 /** Nodes that lead many partitions on one simulated disk, each with a write-ahead log, and all that they acknowledged. */
 
 import assert from "node:assert/strict";
-import { CommitBarrier } from "../../../../../lib/storage/commit_barrier.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
 import { neededWals, partitionStateOf } from "../../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
+import { CommitBarrier } from "../../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../../lib/storage/log/log_config.ts";
 import { createResources } from "../../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
