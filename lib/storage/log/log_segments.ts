@@ -9,11 +9,13 @@ import type { Segment } from "../segment/segment.ts";
 
 export class LogSegments {
   #all: readonly Segment[];
+  #active: Segment;
   #changes = 0;
   #swap: Promise<void> | null = null;
 
   constructor(segments: readonly Segment[]) {
     this.#all = segments;
+    this.#active = segments[segments.length - 1];
   }
 
   /** Oldest first. A change makes a new array, so this one can be walked across an `await`. */
@@ -27,7 +29,7 @@ export class LogSegments {
 
   /** The segment that is appended to. */
   get active(): Segment {
-    return this.#all[this.#all.length - 1];
+    return this.#active;
   }
 
   /** Rises whenever sealed segments are replaced, moved or removed. */
@@ -72,6 +74,7 @@ export class LogSegments {
   /** Makes `segment` the active one. */
   append(segment: Segment): void {
     this.#all = [...this.#all, segment];
+    this.#active = segment;
   }
 
   /** Takes the sealed segments `old` out, and puts `replacements` in the place of the first of them. */

@@ -9,6 +9,7 @@
 /** Chunk sizes grow up to this, so a quiet log uses little memory and a busy one gets large writes. */
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 8;
+const MIN_REUSED_BYTES = 1 << 12;
 /** Smaller chunks are copied together, which costs less than a write for each. */
 const JOINED_BYTES = 256 * 1024;
 
@@ -26,6 +27,10 @@ interface Chunk {
   newer: Chunk | null;
 }
 
+function powerOfTwoUpTo(size: number): number {
+  return 2 ** (31 - Math.clz32(size));
+}
+
 /** Limits the cached and the unwritten bytes of a set of tails. */
 export class TailMemory {
   /** The tails that have chunks. For {@link MemoryTail} only. */
@@ -35,8 +40,11 @@ export class TailMemory {
   /** The ends of the list of written chunks. A `Set` would scan its deleted entries to find the oldest. */
   #oldest: Chunk | null = null;
   #newest: Chunk | null = null;
-  /** Full-size chunks for reuse, since a new one costs 256 page faults. Held weakly, so that a burst is not kept. */
-  readonly #spare: WeakRef<Uint8Array>[] = [];
+  /**
+   * Buffers for reuse, by their size, which is a power of two. A new buffer costs page faults, and later a major
+   * collection. Held weakly, so that a burst is not kept.
+   */
+  readonly #spare = new Map<number, WeakRef<Uint8Array>[]>();
   #cachedBytes = 0;
   #pendingBytes = 0;
   /** Resolves when the pending bytes drop below their limit; null if no caller is waiting. */
@@ -73,8 +81,21 @@ export class TailMemory {
   allocate(needed: number, before: number): Uint8Array {
     // The unused ends of all tails together stay below the size of the cache.
     const limit = Math.min(MAX_CHUNK_BYTES, Math.floor(this.maxCachedBytes / this.holders));
-    const size = Math.max(needed, MIN_CHUNK_BYTES, Math.min(limit, 2 * Math.max(before, needed)));
-    return (size === MAX_CHUNK_BYTES ? this.#spare.pop()?.deref() : undefined) ?? new Uint8Array(size);
+    const wanted = Math.max(MIN_CHUNK_BYTES, Math.min(limit, 2 * Math.max(before, needed)));
+    return this.take(Math.max(needed, powerOfTwoUpTo(wanted)));
+  }
+
+  /** Returns a buffer with any content. For {@link MemoryTail} only. */
+  take(size: number): Uint8Array {
+    return this.#spare.get(size)?.pop()?.deref() ?? new Uint8Array(size);
+  }
+
+  /** Takes back a buffer that nothing refers to. For {@link MemoryTail} only. */
+  giveBack(bytes: Uint8Array): void {
+    const size = bytes.length;
+    if (size < MIN_REUSED_BYTES || size > MAX_CHUNK_BYTES || size !== powerOfTwoUpTo(size)) return;
+    if (!this.#spare.has(size)) this.#spare.set(size, []);
+    this.#spare.get(size)!.push(new WeakRef(bytes));
   }
 
   /** Makes a chunk evictable, and evicts the oldest. For {@link MemoryTail} only. */
@@ -88,7 +109,7 @@ export class TailMemory {
       const oldest = this.#oldest!;
       this.uncache(oldest);
       oldest.owner.dropFirst();
-      if (oldest.bytes.byteLength === MAX_CHUNK_BYTES) this.#spare.push(new WeakRef(oldest.bytes));
+      this.giveBack(oldest.bytes);
     }
   }
 
@@ -115,6 +136,9 @@ export class TailMemory {
 export class MemoryTail {
   readonly #memory: TailMemory;
   #chunks: Chunk[] = [];
+  /** The last chunk, and where the first begins. An append or a commit then touches no other chunk. */
+  #last: Chunk | null = null;
+  #firstPosition = Infinity;
   /** Segment size, including unwritten bytes. */
   #endPosition: number;
   #writtenPosition: number;
@@ -142,13 +166,14 @@ export class MemoryTail {
   append(bytes: Uint8Array): void {
     const memory = this.#memory;
     const size = bytes.byteLength;
-    let chunk = this.#chunks.at(-1);
-    if (chunk === undefined) memory.holders++;
-    if (chunk === undefined || chunk.length + size > chunk.bytes.byteLength) {
+    let chunk = this.#last;
+    if (chunk === null) memory.holders++;
+    if (chunk === null || chunk.length + size > chunk.bytes.byteLength) {
       const allocated = memory.allocate(size, chunk?.bytes.byteLength ?? 0);
       const position = this.#endPosition;
       chunk = { owner: this, position, bytes: allocated, length: 0, isWritten: false, older: null, newer: null };
       this.#chunks.push(chunk);
+      this.#chunksChanged();
     }
     memory.uncache(chunk);
     chunk.bytes.set(bytes, chunk.length);
@@ -185,8 +210,10 @@ export class MemoryTail {
       const joined = later.filter((chunk) => chunk.position < endPosition && endOf(chunk) - from <= JOINED_BYTES);
       const to = endOf(joined.at(-1) ?? first);
       let bytes = first.bytes.subarray(from - first.position, to - first.position);
-      if (joined.length > 0) this.read(from, bytes = new Uint8Array(to - from));
+      const copy = joined.length > 0 ? this.#memory.take(JOINED_BYTES) : null;
+      if (copy !== null) this.read(from, bytes = copy.subarray(0, to - from));
       await write(from, bytes);
+      if (copy !== null) this.#memory.giveBack(copy);
       if (to <= this.#writtenPosition) return; // closed meanwhile
       this.#written(to);
       for (const chunk of [first, ...joined]) if (chunk.position + chunk.length <= to) this.#memory.cache(chunk);
@@ -195,7 +222,7 @@ export class MemoryTail {
 
   /** Whether everything from `position` on is in memory. */
   holds(position: number): boolean {
-    return this.#chunks.length > 0 && position >= this.#chunks[0].position;
+    return position >= this.#firstPosition;
   }
 
   /** Fills `into` with the bytes at `position`. Returns false unless the whole range is in memory. */
@@ -216,6 +243,7 @@ export class MemoryTail {
   /** Evicts the first chunk. For {@link TailMemory} only. */
   dropFirst(): void {
     this.#chunks.shift();
+    this.#chunksChanged();
     if (this.#chunks.length === 0) this.#memory.holders--;
   }
 
@@ -224,6 +252,7 @@ export class MemoryTail {
     if (this.#chunks.length > 0) this.#memory.holders--;
     for (const chunk of this.#chunks) this.#memory.uncache(chunk);
     this.#chunks = [];
+    this.#chunksChanged();
     this.#written(this.#endPosition);
   }
 
@@ -231,6 +260,11 @@ export class MemoryTail {
     this.logged(position);
     this.#memory.loggedBytes -= position - this.#writtenPosition;
     this.#writtenPosition = position;
+  }
+
+  #chunksChanged(): void {
+    this.#last = this.#chunks.at(-1) ?? null;
+    this.#firstPosition = this.#chunks[0]?.position ?? Infinity;
   }
 
   #chunkIndexAt(position: number): number {

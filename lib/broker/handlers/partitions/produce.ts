@@ -31,6 +31,8 @@ import {
 } from "../../../protocol/messages/produce.ts";
 import {
   baseOffset,
+  Compression,
+  compressionOf,
   HEADER_BYTES,
   isTransactional,
   MAGIC,
@@ -62,8 +64,9 @@ import { produceErrorFor } from "../shared/transaction_errors.ts";
 
 type PartitionReply = ProduceResponse["responses"][number]["partitionResponses"][number];
 
-/** The time of shorter steps is reported to the scheduler together. */
-const REPORTED_MS = 0.5;
+/** The steps for so many small, uncompressed batches share one turn of the scheduler and one reading of the clock. */
+const CHEAP_STEPS = 32;
+const CHEAP_BYTES = 16 * 1024;
 /** From this version on, producing to a partition adds it to the transaction (KIP-890). */
 const JOINS_SINCE = 12;
 /** First version whose clients know KAFKA_STORAGE_ERROR. */
@@ -190,12 +193,9 @@ class Production {
       if (turn !== null) return turn.then(() => this.#forEach(step, at, true));
       const startMs = clock.monotonicMs();
       let waiting: void | Promise<void>;
-      let workedMs: number;
-      do {
-        waiting = step(writes[at++]);
-        workedMs = clock.monotonicMs() - startMs;
-      } while (waiting === undefined && at < writes.length && workedMs < REPORTED_MS);
-      yielder.worked(workedMs);
+      const end = Math.min(at + CHEAP_STEPS, writes.length);
+      do waiting = step(writes[at++]); while (waiting === undefined && at < end && isCheap(writes[at - 1]));
+      yielder.worked(clock.monotonicMs() - startMs);
       if (waiting !== undefined) return waiting.then(() => this.#forEach(step, at));
     }
   }
@@ -536,6 +536,11 @@ function requestRefusal({ topicData, transactionalId }: ProduceRequest, access: 
     }
   }
   return ErrorCode.NONE;
+}
+
+function isCheap({ records }: Write): boolean {
+  if (records === null || records.length < HEADER_BYTES) return true;
+  return records.length <= CHEAP_BYTES && magic(records) === MAGIC && compressionOf(records) === Compression.none;
 }
 
 /** Returns the producer of a transactional batch, or null for any other bytes. */
