@@ -51,7 +51,7 @@ export interface SegmentName {
   readonly baseOffset: number;
 }
 
-/** Where a leader has committed records that its last segment may lack. See `storage/wal/wal_folder.ts`. */
+/** Where a leader has committed records that its last segment may lack. See `storage/wal/wal_files.ts`. */
 export interface WalPointer {
   readonly epoch: number;
   readonly nodeId: number;

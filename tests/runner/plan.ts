@@ -6,7 +6,7 @@ import type { Job } from "./job.ts";
 /** `full` is `quick` and `rest`. */
 export type Tier = "quick" | "rest" | "full" | "release" | "soak";
 
-/** The one lab that is part of `full`, and not of `release`. */
+/** The one lab that is also part of `full`, with fewer cases. */
 const DEFAULT_NFS = "tests/labs/nfs/default_mount_test.ts";
 
 const CLUSTER_SWARM = "tests/quick/cluster/simulation/cluster_swarm_test.ts";

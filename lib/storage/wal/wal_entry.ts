@@ -33,7 +33,7 @@ export const ENTRY_HEADER_BYTES = 44;
 /** A larger commit is worth a sync of its own, and is not written twice. */
 export const MAX_BATCHES_BYTES = 64 * 1024;
 /** Header, label and body are always smaller than this. */
-export const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
+const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
 
 const BEGINS_COMMIT = 1;
 const FOLLOWS_WRITE_BACK = 2;

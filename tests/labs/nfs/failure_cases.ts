@@ -1,8 +1,13 @@
 /** What must hold on NFS when a machine, a link or the server fails. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { sleep, systemClock } from "../../../lib/base/clock.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
+import { readUint32 } from "../../../lib/protocol/records/batch.ts";
+import { tableIn } from "../../../lib/storage/wal/commit_table.ts";
+import { scanEntries } from "../../../lib/storage/wal/wal_entry.ts";
 import { askAny, Load } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
@@ -12,7 +17,7 @@ import { ClientProcess } from "../../support/processes/client_process.ts";
 import { Registrations, registryOwnerIn } from "../../support/schemas/registrations.ts";
 import { Rest } from "../../support/schemas/rest.ts";
 import { deleteTopic } from "./healthy_cases.ts";
-import { MOUNT } from "./lab/lab.ts";
+import { type Guest, MOUNT } from "./lab/lab.ts";
 import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
 
 const REPLAY_ATTEMPTS = 3;
@@ -113,6 +118,50 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   await deleteTopic(survivor, topic);
   for (const { guest } of [leader, successor]) await guest.turn("on");
   return isInterrupted;
+}
+
+/** On a slow volume, a leader's commits overlap. Its link is cut, so that all of them are in flight, and then its power. */
+export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void> {
+  const { lab } = cluster;
+  const leader = await cluster.plainBroker();
+  await cluster.createTopic("overlap", 4, {}, leader.nodeId);
+  const load = new KeyedLoad(cluster, "overlap", 4, 200);
+  await load.progress(1, PATIENCE_MS);
+  await lab.delay(40);
+  let isLoading = true;
+  const loading = Promise.all(Array.from({ length: 8 }, async (_, producer) => {
+    await sleep(systemClock, 10 * producer);
+    while (isLoading) await load.send();
+  }));
+  try {
+    await until(async () => await mostCommitsInFlight(lab.server, leader) > 2, "commits that overlap", PATIENCE_MS);
+    await leader.guest.turn("cut");
+    await leader.guest.turn("off");
+  } finally {
+    isLoading = false;
+    await lab.delay(0);
+  }
+  await loading;
+  await load.progress(1, PATIENCE_MS);
+  await load.verify();
+  await deleteTopic(cluster.reachable[0], "overlap");
+  for (const action of ["on", "heal"] as const) await leader.guest.turn(action);
+  for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /write-ahead log is damaged|synced records/);
+}
+
+/** Reads from the tables in a broker's WAL, as the server has them, how many commits were in flight at once. */
+async function mostCommitsInFlight(server: Guest, { nodeId }: LabBroker): Promise<number> {
+  const text = await server.sh(`cat ${DATA}/.wal@kaas/${nodeId}/*.wal 2>/dev/null | base64`);
+  const bytes = Uint8Array.fromBase64(text);
+  if (bytes.length === 0) return 0;
+  const read = (position: number, into: Uint8Array) => Promise.resolve(Buffer.from(bytes).copy(into, 0, position));
+  let most = 0;
+  const range = { position: 0, endPosition: bytes.length, isSynced: false };
+  await scanEntries({ read }, readUint32(bytes, 0), range, (entry) => {
+    const table = tableIn(entry);
+    if (table !== null) most = Math.max(most, table.number - table.durableCount + 1);
+  });
+  return most;
 }
 
 /** A broker whose link is cut in the middle of its writes. */

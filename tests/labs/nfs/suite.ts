@@ -4,7 +4,13 @@ import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { chosenCases } from "../cases.ts";
-import { exitsWithoutVolume, keepsSchemaIds, survivesLossDuringReplay, survivesLossOf } from "./failure_cases.ts";
+import {
+  exitsWithoutVolume,
+  keepsSchemaIds,
+  survivesLossAmidCommits,
+  survivesLossDuringReplay,
+  survivesLossOf,
+} from "./failure_cases.ts";
 import {
   changesReachAllBrokers,
   checkAsPair,
@@ -34,15 +40,21 @@ const settings = {
 /** Longer than any test waits, so that a failover that depends on the NFS lease fails. */
 export const LONG_LEASE_SECONDS = 1200;
 
-export const everyMount: Cases = {
+/** The cases that put little load on the machine, and so can run beside other tests. */
+export const essentials: Cases = {
   "only leaders hold files open, and no .nfsXXXX file stays": onlyLeadersHoldFiles,
+  "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
+};
+
+export const everyMount: Cases = {
+  ...essentials,
   "all brokers agree on a topic that is recreated thirty times": recreatedTopicsAgree,
   "settings, ACLs and users reach all brokers": changesReachAllBrokers,
   "topics come back from their deletion and from snapshots": topicsComeBack,
   "a share group goes on where it was, on each machine": queuesMove,
-  "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
+  "a leader loses power with several commits in flight": survivesLossAmidCommits,
   "an ID means one schema when the registry's owner loses power": keepsSchemaIds,
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
   "the controller is cut off": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "cut"),

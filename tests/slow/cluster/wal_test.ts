@@ -148,3 +148,79 @@ troubleTest("The ballast has room for a replay under a quota", canInjectFaults &
     await load.verify();
   });
 });
+
+troubleTest(
+  "A successor takes the room for its replay from the dead broker's ballast",
+  canInjectFaults && await mayMount(),
+  async () => {
+    using volume = (await mountImage(64 * MIB))!;
+    using faults = new InjectedFaults();
+    faults.start("hide capacity", volume.folder);
+    const dataFolder = `${volume.folder}/data`;
+    const settings = { "log.dir.ballast.bytes": String(MIB) };
+    await withCluster({ brokerCount: 2, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
+      const load = await loggedTopic(cluster, "orders", 50_000);
+      await load.progress(5);
+      await until(() => Deno.statSync(`${dataFolder}/.ballast@0`).size > 6 * MIB, "the ballast to grow");
+      await cluster.brokers[0].kill();
+      succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
+      await until(async () => await cluster.leaderOf("orders", 0) === cluster.brokers[1], "a failover");
+      await load.verify();
+    });
+  },
+);
+
+clusterTest("All commands see a lost WAL, and its records return with it", { brokerCount: 1 }, async (cluster) => {
+  const { dataFolder, brokers: [broker] } = cluster;
+  const complaintOf = async (command: string, ...flags: string[]) => {
+    const result = await run(["admin", ...command.split(" "), ...flags]);
+    assert.notEqual(result.code, 0, JSON.stringify(result));
+    return JSON.stringify(result);
+  };
+  const load = await loggedTopic(cluster, "orders");
+  await broker.kill();
+  await Deno.rename(`${dataFolder}/.wal@kaas`, `${dataFolder}/.moved`);
+  const verify = () => complaintOf("inspect-partition orders/15 --verify", "--data", dataFolder);
+  const repair = () => complaintOf("repair --yes", "--data", dataFolder);
+  assert.match(await verify(), /LOST: offsets \d+ and later/);
+  assert.match(await repair(), /orders\/15: offsets \d+ and later.*put it back/);
+
+  await broker.restart();
+  const health = () =>
+    run(["admin", "health", "--bootstrap", broker.bootstrap]).then((result) => JSON.stringify(result));
+  await until(async () => /partitions may have lost records.*kaas admin repair/.test(await health()), "a report");
+  await load.progress();
+  assert.match(await verify(), /LOST: offsets \d+ to 21474836\d+/);
+  assert.match(await repair(), /orders\/15: offsets \d+ to 21474836\d+/);
+
+  assert.ok(succeeds("cp", "-r", `${dataFolder}/.moved/.`, `${dataFolder}/.wal@kaas`));
+  await Deno.remove(`${dataFolder}/.moved`, { recursive: true });
+  assert.match(await repair(), /has their lost records again/);
+  await broker.terminate();
+  await broker.restart();
+  await load.verify();
+  assert.doesNotMatch(await health(), /lost records/);
+  assert.match(await admin("inspect-partition orders/15 --verify", "--data", dataFolder), /no corruption/);
+  assert.match(await admin("repair", "--data", dataFolder), /Nothing needs a repair/);
+  await broker.terminate();
+  assert.deepEqual(walNames(cluster), []);
+});
+
+clusterTest(
+  "Purged records leave the WAL after a long downtime, and vanished ones by a repair",
+  { brokerCount: 1 },
+  async (cluster) => {
+    const { dataFolder, brokers: [broker] } = cluster;
+    await loggedTopic(cluster, "secret");
+    await loggedTopic(cluster, "vanished");
+    await admin("topics delete secret --purge --yes", "--bootstrap", broker.bootstrap);
+    await broker.kill();
+    await Deno.remove(`${dataFolder}/vanished`, { recursive: true });
+    assert.ok(succeeds("find", dataFolder, "-type", "f", "-exec", "touch", "-d", "30 days ago", "{}", "+"));
+    await broker.restart();
+    await until(() => !walHas(cluster, "secret "), "the purged records to leave");
+    assert.ok(walHas(cluster, "vanished "));
+    assert.match(await admin("repair --yes", "--data", dataFolder), /The topic's folder is missing/);
+    await until(() => walNames(cluster).length === 0, "the WAL to be swept");
+  },
+);

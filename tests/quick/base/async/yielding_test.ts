@@ -3,6 +3,7 @@ import { SLICE_MS, Yielder, YieldingItems } from "../../../../lib/base/async/yie
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
+import { Compression } from "../../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { batchOf, fetchOf } from "../../../support/brokers/wire_broker.ts";
@@ -119,7 +120,7 @@ const three = [0, 0, 0];
 Deno.test("A Produce request for many batches that take long to check lets others have their turn in between", async () => {
   await withSimulatedBroker(async (broker) => {
     const count = countTurns(broker);
-    const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
+    const records = batchOf(["x"], { timestamp: broker.clock.wallMs(), compression: Compression.gzip });
     const { responses } = await broker.call(produceRequest, produceResponse, 10, {
       acks: -1,
       timeoutMs: 1000,
