@@ -101,7 +101,6 @@ export async function replayAwaitedWals(
 async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readonly AwaitedWal[]): Promise<void> {
   const { disk, folder } = fence;
   const { baseOffset, epoch } = awaited;
-  // An empty file counts as a damaged snapshot, after which the scan reads the whole log.
   const snapshot = await disk.readFile(`${folder}/${awaitedWalName(awaited)}`);
   const { value: former } = await readCheckpoint(disk, folder);
   const checkpoint = {
@@ -112,7 +111,9 @@ async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readon
     logStartOffset: former?.logStartOffset ?? 0,
     damaged: former?.damaged?.filter((name) => !name.startsWith(segmentStem(epoch, baseOffset))),
   };
-  const snapshots = [SNAPSHOT_NAME, ...later.map(awaitedWalName)];
+  // Without a snapshot, the scan reads the whole log.
+  if (snapshot.length === 0) await fence.remove([`${folder}/${SNAPSHOT_NAME}`]);
+  const snapshots = [...snapshot.length > 0 ? [SNAPSHOT_NAME] : [], ...later.map(awaitedWalName)];
   await fence.replace([
     ...snapshots.map((name) => ({ path: `${folder}/${name}`, bytes: snapshot })),
     checkpointFile(folder, checkpoint),
