@@ -5,8 +5,9 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
- *     <leader epoch>-<node>-<folder>-<WAL>-<member>.wal     empty; the newest records may be in that write-ahead log
+ *     <leader epoch>-<node>-<manifest>-<WAL>-<member>.wal   empty; the newest records may be in that write-ahead log
  *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
+ *     <that name>.given-up-<base offset>                    the same, and the next takeover lets consumers pass the gaps
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
@@ -55,14 +56,18 @@ export interface SegmentName {
 export interface WalPointer {
   readonly epoch: number;
   readonly nodeId: number;
-  readonly folderId: string;
+  /** Names the manifest that lists the files of the WAL. Equal to `walId`, except in folders of kaas 0.2.0. */
+  readonly manifestId: string;
   readonly walId: string;
   /** Identifies the log in the WAL. No other topic or leader epoch has the same. */
   readonly memberId: number;
 }
 
 /** A segment that lacks records of a damaged WAL. They return if the WAL's files are put back. */
-export interface AwaitedWal extends WalPointer, SegmentName {}
+export interface AwaitedWal extends WalPointer, SegmentName {
+  /** Whether a person has decided to do without those records. */
+  readonly isGivenUp: boolean;
+}
 
 /** One file of a folder; `size` in bytes. */
 export interface NamedFile {
@@ -126,27 +131,27 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
-export function walPointerName({ epoch, nodeId, folderId, walId, memberId }: WalPointer): string {
-  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${folderId}-${walId}-${memberId}.wal`;
+export function walPointerName({ epoch, nodeId, manifestId, walId, memberId }: WalPointer): string {
+  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${memberId}.wal`;
 }
 
 /** The inverse of {@link walPointerName}. Returns null for any other name. */
 export function parseWalPointer(name: string): WalPointer | null {
   const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal$/.exec(name);
   if (match === null) return null;
-  const [, epoch, nodeId, folderId, walId, memberId] = match;
-  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), folderId, walId, memberId: Number(memberId) };
+  const [, epoch, nodeId, manifestId, walId, memberId] = match;
+  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, memberId: Number(memberId) };
 }
 
 export function awaitedWalName(awaited: AwaitedWal): string {
-  return `${walPointerName(awaited)}.awaited-${awaited.baseOffset}`;
+  return `${walPointerName(awaited)}.${awaited.isGivenUp ? "given-up" : "awaited"}-${awaited.baseOffset}`;
 }
 
 /** The inverse of {@link awaitedWalName}. Returns null for any other name. */
 export function parseAwaitedWal(name: string): AwaitedWal | null {
-  const match = /^(.+)\.awaited-(0|[1-9]\d{0,15})$/.exec(name);
+  const match = /^(.+)\.(awaited|given-up)-(0|[1-9]\d{0,15})$/.exec(name);
   const pointer = match && parseWalPointer(match[1]);
-  return pointer && { ...pointer, baseOffset: Number(match[2]) };
+  return pointer && { ...pointer, baseOffset: Number(match[3]), isGivenUp: match[2] === "given-up" };
 }
 
 /** Returns the WALs that a takeover would read: those of the pending pointers, and those that are awaited. */

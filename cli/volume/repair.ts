@@ -34,7 +34,10 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
         }
         for (const repair of repairs) await repair();
         if (repairs.length < damages.length) throw new CommandFailure("damage remains; its way out is named above");
-        terminal.out("Repaired. Running brokers continue by themselves.\n");
+        const needsRestart = damages.some(({ needsRestart }) => needsRestart);
+        terminal.out(
+          `Repaired. ${needsRestart ? "Now restart the brokers" : "Running brokers continue by themselves"}.\n`,
+        );
       } catch (error) {
         if (!(error instanceof DiskError)) throw error;
         throw new CommandFailure(errorText(error));

@@ -24,7 +24,7 @@ import { exists } from "../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
 import { Witness } from "../volume/state/witness.ts";
 import type { Damage } from "./damage.ts";
-import { WalDamageSearch } from "./wal_damage.ts";
+import { findWalDamage } from "./wal_damage.ts";
 
 interface Search {
   readonly disk: Disk;
@@ -154,7 +154,6 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
   if (!folders) return [];
   const counts = await assignedCounts(disk, home);
   const damages: Damage[] = [];
-  const wals = new WalDamageSearch(disk, home);
   for (const { name: topic, isFolder } of await disk.list(home)) {
     const topicId = isFolder ? (await idFile(disk, `${home}/${topic}`).read()).value?.topicId : undefined;
     if (topicId === undefined) continue;
@@ -162,11 +161,9 @@ async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damag
     const assigned = Array.from({ length: counts.get(topicId) ?? 0 }, (_, index) => String(index));
     for (const name of new Set([...assigned, ...listed])) {
       damages.push(...await lostPartition(disk, folders, `${home}/${topic}/${name}`, topicId));
-      const location = await folders.locate(`${home}/${topic}/${name}`, topicId).catch(ignoreDiskError);
-      if (location) await wals.examine(`${topic}/${name}`, location.directory);
     }
   }
-  return [...damages, ...await wals.damages(folders.paths)];
+  return [...damages, ...await findWalDamage(disk, folders)];
 }
 
 async function lostPartition(disk: Disk, folders: DataFolders, home: string, topicId: string): Promise<Damage[]> {

@@ -3,11 +3,11 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
-import { salvage } from "../../storage/image/salvage.ts";
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { AbortedTransactions } from "../../storage/segment/aborted_transactions.ts";
+import { salvage } from "../../storage/segment/salvage.ts";
 import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";

@@ -12,6 +12,7 @@
  * Each directory is changed through its fence. Every leader fences the home directory before it reads the record. The
  * emptied directory stays until the topic is deleted, since its removal could not be fenced.
  */
+import { repairAdviceAt } from "../../base/advice.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { SIDE_FILES, walPointerName } from "../../partition_state.ts";
@@ -142,11 +143,17 @@ async function copyAndClose(options: FolderMoveOptions, source: string, copy: Fo
 }
 
 /** Completes the copy of a log that could not be opened or written back. The WAL stays behind in the old data folder. */
-async function replayIntoCopy({ clock }: FolderMoveOptions, origin: string, fence: Fence): Promise<void> {
+async function replayIntoCopy(
+  { clock, homeDirectory }: FolderMoveOptions,
+  origin: string,
+  fence: Fence,
+): Promise<void> {
   const { state } = await readPartitionFolder(fence.disk, fence.folder);
   const { loss } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
-  // Only a takeover keeps the offsets of damaged records from being used again.
-  if (loss !== null) throw new MoveAbandoned("its write-ahead log is damaged");
+  // Only a takeover keeps the offsets of lost records from being used again, and those can return only beside their WAL.
+  if (loss !== null || state.awaitedWals.length > 0) {
+    throw new MoveAbandoned(`its write-ahead log is damaged: ${repairAdviceAt(homeDirectory)}`);
+  }
   await fence.remove(state.walPointers.map((pointer) => `${fence.folder}/${walPointerName(pointer)}`));
 }
 

@@ -2,7 +2,7 @@
 
 import { directoryBelow } from "../../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../../cluster/topics/topic_store.ts";
-import { neededWals, partitionStateOf } from "../../partition_state.ts";
+import { neededWals, partitionStateOf, pendingWalPointers } from "../../partition_state.ts";
 import type { FolderResources } from "../../storage/log/resources.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
 import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_folder.ts";
@@ -39,12 +39,16 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
     });
   }
 
-  async function hasPointer(directory: string, { walId, memberId }: LeftEntries): Promise<boolean> {
+  async function hasPointer(
+    directory: string,
+    { walId, memberId }: LeftEntries,
+    pointersOf = neededWals,
+  ): Promise<boolean> {
     const entries = await disk.list(directory).catch(ignoreNotFound);
     // A missing folder may be put back.
     if (entries === undefined) return true;
     const state = partitionStateOf(entries.map(({ name }) => ({ name, size: 0 })));
-    return neededWals(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
+    return pointersOf(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
   }
 
   async function areNeeded(entries: LeftEntries): Promise<boolean> {
@@ -57,8 +61,8 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
     if (fate === "deleted") {
       // An undelete that runs meanwhile has precedence.
       const recover = () => withUnservedLog(options, directory, () => Promise.resolve(), { attempts: 1 });
-      if (await hasPointer(directory, entries)) await recover();
-      return false;
+      if (await hasPointer(directory, entries, pendingWalPointers)) await recover();
+      return await hasPointer(directory, entries);
     }
     await partitions.get(name, index)?.opened();
     // The listing may have been that of a namesake.

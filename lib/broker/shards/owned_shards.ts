@@ -29,7 +29,7 @@ export interface OwnedShardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly session: Session;
-  readonly barrier?: CommitBarrier;
+  readonly barrier?: CommitBarrier | undefined;
   readonly memory?: MemoryPool;
   readonly guardedDisk?: { isHung(directory: string): boolean } | undefined;
   /** Returns the folder of a shard's journal. */

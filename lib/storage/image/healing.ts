@@ -34,6 +34,7 @@ import { type Stub, stubFile } from "../remote/stub.ts";
 import { type AbortedTransaction, AbortedTransactions } from "../segment/aborted_transactions.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, wholeSegment } from "../segment/record_check.ts";
+import { salvage } from "../segment/salvage.ts";
 import type { Segment } from "../segment/segment.ts";
 import {
   type CleanerCheckpoint,
@@ -43,7 +44,6 @@ import {
 import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
-import { salvage } from "./salvage.ts";
 
 /** A log in a backup. Every method throws `StoreError`, and finds nothing of what the store has lost. */
 export interface BackedUpLog {
@@ -57,7 +57,7 @@ export interface BackedUpLog {
 export interface HealingOptions {
   /** Yields the log in the latest backup, and then in earlier backups for as long as the store has lost something. */
   backups(): AsyncIterable<BackedUpLog>;
-  /** Whether a person has decided to give up the records that no backup has; see `salvage.ts`. */
+  /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
   readonly acceptsLosses?: boolean;
   /** Returns whether the volume can spare so many bytes. */
   hasFreeSpace(bytes: number): Promise<boolean>;

@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { basename } from "node:path";
 import type { Clock } from "../../base/clock.ts";
-import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
 import {
   type AwaitedWal,
   type PartitionState,
@@ -14,12 +14,14 @@ import {
   type SegmentState,
   type WalPointer,
 } from "../../partition_state.ts";
-import { sizeInBytes } from "../../protocol/records/batch.ts";
+import { nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import type { DiskError, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, closingBatch } from "../segment/record_check.ts";
 import { SKIPPED_OFFSETS } from "../segment/segment.ts";
+import { readManifest } from "../side_files/manifest.ts";
 import { readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import type { LoggedPiece, LoggedTail, WalReader } from "../wal/wal_reader.ts";
 
@@ -41,7 +43,7 @@ export interface Patch {
 
 /** Records that may have been acknowledged, and that neither the segment nor the WAL has. */
 export interface WalLoss {
-  readonly pointer: WalPointer;
+  readonly pointer: WalPointer | AwaitedWal;
   /** The damaged, missing or unreadable files of the WAL, or its folder. */
   readonly paths: readonly string[];
   /** Ascending, and not empty. The last gap ends at Infinity if nothing tells yet how far the log got. */
@@ -57,12 +59,18 @@ export interface WalExamination {
   readonly loss: WalLoss | null;
 }
 
+export interface AwaitedExamination {
+  /** Set if the WAL can mend some of the gaps: the segment's file gets these patches, and this size. */
+  readonly mended: { readonly patches: readonly Patch[]; readonly sizeBytes: number } | null;
+  readonly loss: WalLoss | null;
+}
+
 /** Returns what a takeover would find lost in the WALs that a partition needs. @throws {DiskError} */
 export async function findWalLosses(examiner: Examiner, state: PartitionState): Promise<WalLoss[]> {
-  const examined: (WalExamination | null)[] = [];
-  for (const awaited of state.awaitedWals) examined.push(await examineAwaited(examiner, state, awaited));
-  for (const pointer of pendingWalPointers(state)) examined.push(await examinePending(examiner, state, pointer));
-  return examined.flatMap((one) => one?.loss ?? []);
+  const losses: (WalLoss | null)[] = [];
+  for (const awaited of state.awaitedWals) losses.push((await examineAwaited(examiner, state, awaited)).loss);
+  for (const pointer of pendingWalPointers(state)) losses.push((await examinePending(examiner, state, pointer)).loss);
+  return losses.filter((loss) => loss !== null);
 }
 
 /** Examines the WAL of the last leader. Reads the segment only if that WAL is damaged. @throws {DiskError} */
@@ -85,27 +93,52 @@ export async function examinePending(
   return { patches, syncedOffset, loss: lossOf(pointer, tail, lost) };
 }
 
-/** Examines an awaited WAL. Resolves to null if its segment is the last, whose pointer is still pending. @throws {DiskError} */
+/**
+ * Examines an awaited WAL. Finds nothing if its segment is still the last, since the pointer is pending then. Gaps below the
+ * log start offset do not count.
+ * @throws {DiskError}
+ */
 export async function examineAwaited(
   examiner: Examiner,
   state: PartitionState,
   awaited: AwaitedWal,
-): Promise<WalExamination | null> {
+): Promise<AwaitedExamination> {
   const segment = state.live.find(({ baseOffset }) => baseOffset === awaited.baseOffset)!;
-  if (segment.endOffset === null) return null;
+  const { baseOffset, endOffset } = segment;
+  if (endOffset === null) return { mended: null, loss: null };
+  const { value: manifest } = await readManifest(examiner.disk, examiner.folder);
+  const served = { firstOffset: manifest?.logStartOffset ?? 0, endOffset };
+  const gapsBefore = intersection((await checkPatched(examiner, segment, [])).gaps, served);
+  if (gapsBefore.length === 0) return { mended: null, loss: null };
+
   const tail = await readTail(examiner, awaited);
   const patches = patchesFor(segment, tail.pieces);
-  const { gaps, endPosition } = await checkPatched(examiner, segment, patches);
-  const last = gaps.at(-1);
-  const syncedOffset = Math.max(tail.syncedOffset, segment.endOffset - SKIPPED_OFFSETS);
-  const isOnlySkipped = tail.isEndKnown && last?.endOffset === segment.endOffset && last.firstOffset >= syncedOffset &&
-    segment.endOffset - segment.baseOffset >= SKIPPED_OFFSETS;
-  if (isOnlySkipped) {
-    // The WAL shows now that no record ever had the offsets which the takeover has skipped.
-    gaps.pop();
-    patches.push({ position: endPosition, bytes: closingBatch(segment.baseOffset, segment.endOffset) });
-  }
-  return { patches, syncedOffset, loss: lossOf(awaited, tail, gaps) };
+  const syncedOffset = Math.max(tail.syncedOffset, endOffset - SKIPPED_OFFSETS);
+  const { gaps, sizeBytes, end } = await checkPatched(examiner, segment, patches, syncedOffset);
+  const hasSkipped = endOffset - baseOffset >= SKIPPED_OFFSETS;
+  // The WAL may show now where the log has ended. Pieces behind a torn commit, and the skipped offsets, lie past that end.
+  const hasEnd = hasSkipped && tail.isEndKnown && end.offset >= syncedOffset;
+  const closing = { position: end.position, bytes: closingBatch(baseOffset, endOffset) };
+  const mended = hasEnd
+    ? { patches: [...patches, closing], sizeBytes: closing.position + closing.bytes.length }
+    : { patches, sizeBytes };
+  const gapsAfter = intersection(gaps, { ...served, endOffset: hasEnd ? end.offset : endOffset });
+  const isBetter = difference(gapsBefore, gapsAfter).length > 0;
+  return { mended: isBetter ? mended : null, loss: lossOf(awaited, tail, gapsAfter) };
+}
+
+/** Returns the bytes that a file would have with the patches and this size. */
+export function patchedSource(file: ScanSource, patches: readonly Patch[], sizeBytes: number): ScanSource {
+  return {
+    async read(at, into) {
+      into.fill(0, await file.read(at, into));
+      for (const { position, bytes } of patches) {
+        const part = bytes.subarray(Math.max(0, at - position), Math.max(0, at + into.length - position));
+        if (part.length > 0) into.set(part, Math.max(0, position - at));
+      }
+      return Math.max(0, Math.min(into.length, sizeBytes - at));
+    },
+  };
 }
 
 /** Describes the offsets of a loss, for people. */
@@ -141,33 +174,35 @@ function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]
 /**
  * Checks a segment as it would be with the patches, from the checkpoint on if that lies in the segment. The last segment
  * always ends with a gap up to Infinity.
- * @returns also the position after the last valid batch
+ * @returns also the end of the log: after the last batch before the first gap that begins at `syncedOffset` or later
  */
-async function checkPatched({ disk, folder }: Examiner, segment: SegmentState, patches: readonly Patch[]) {
+async function checkPatched(
+  { disk, folder }: Examiner,
+  segment: SegmentState,
+  patches: readonly Patch[],
+  syncedOffset = 0,
+) {
   const { value: checkpoint } = await readCheckpoint(disk, folder);
   const file = await disk.open(`${folder}/${segment.stem}.log`, "read");
   try {
     const fileBytes = await file.size();
     const sizeBytes = patches.reduce((size, { position, bytes }) => Math.max(size, position + bytes.length), fileBytes);
-    const read = async (at: number, into: Uint8Array) => {
-      into.fill(0, await file.read(at, into));
-      for (const { position, bytes } of patches) {
-        const part = bytes.subarray(Math.max(0, at - position), Math.max(0, at + into.length - position));
-        if (part.length > 0) into.set(part, Math.max(0, position - at));
-      }
-      return Math.min(into.length, sizeBytes - at);
-    };
     const isCheckpointed = segment.endOffset === null && checkpoint?.segmentBase === segment.baseOffset &&
       checkpoint.leaderEpoch === segment.epoch && checkpoint.position <= fileBytes;
-    const start = isCheckpointed
-      ? { position: checkpoint.position, minOffset: checkpoint.highWatermark }
-      : { position: 0, minOffset: segment.baseOffset };
-    const range = { ...start, endPosition: sizeBytes, endOffset: segment.endOffset ?? Infinity };
-    let endPosition = start.position;
-    const { gaps } = await checkRecords({ read }, range, (bytes, start, position) => {
-      endPosition = position + sizeInBytes(bytes, start);
+    let end = isCheckpointed
+      ? { position: checkpoint.position, offset: checkpoint.highWatermark }
+      : { position: 0, offset: segment.baseOffset };
+    const range = {
+      position: end.position,
+      minOffset: end.offset,
+      endPosition: sizeBytes,
+      endOffset: segment.endOffset ?? Infinity,
+    };
+    const { gaps } = await checkRecords(patchedSource(file, patches, sizeBytes), range, (bytes, start, position) => {
+      if (position !== end.position && end.offset >= syncedOffset) return;
+      end = { position: position + sizeInBytes(bytes, start), offset: nextOffset(bytes, start) };
     });
-    return { gaps, endPosition };
+    return { gaps, sizeBytes, end };
   } finally {
     await file.close();
   }

@@ -1,14 +1,15 @@
 /**
  * The WAL files of one node in one data folder, and how to read them. Each session of the node writes a WAL with a new id.
  *
- *     DATA/.wal@kaas/<node id>/manifest-<folder id>.json                  the files that must exist; has a .copy
+ *     DATA/.wal@kaas/<node id>/manifest-<WAL id>.json                     the files that must exist; has a .copy
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
  *
- * The files with the same WAL id and sequence number form a *set*. In kaas 0.2.0, a set was one file without a lane, and the
- * manifest had no id in its name.
+ * The files with the same WAL id and sequence number form a *set*. In kaas 0.2.0, a set was one file without a lane, and all
+ * WALs shared `manifest.json`.
  *
- * A file is in a manifest before its first commit, and leaves the manifest before it is removed. So a lost file is noticed.
- * So is a lost folder, because the next folder has another id. If the lost folder is put back, no name collides.
+ * A file is in the manifest before its first commit, and leaves the manifest before it is removed. So a lost file is noticed.
+ * The manifest outlasts the files, so a lost folder is noticed too, and so is the copy of an earlier session's folder. If a
+ * lost folder is put back, no name collides.
  */
 
 import * as z from "zod";
@@ -23,6 +24,8 @@ import { scanEntries, type WalEntry, type WalLabel, type WalScan } from "./wal_e
 const FILE_NAME = /^([0-9a-f]{8})-(\d+)(?:-(\d))?-(\d+)\.wal$/;
 const MANIFEST_NAME = /^manifest(-[0-9a-f]{8})?\.json/;
 
+export const SHARED_MANIFEST = "manifest.json";
+
 const fileSchema = z.object({
   walId: z.string(),
   sequence: z.int(),
@@ -33,19 +36,20 @@ const fileSchema = z.object({
   /** The synced size, which kaas 0.2.0 noted when it had finished with a file. */
   bytes: z.int().nullish(),
 });
-const manifestSchema = z.object({ folderId: z.string(), files: z.array(fileSchema) });
+const manifestSchema = z.object({
+  /** The id by which pointers name the manifest. */
+  folderId: z.string(),
+  /** That of the writer's session. */
+  brokerEpoch: z.int().default(-1),
+  files: z.array(fileSchema),
+});
 
 export type WalFile = Readonly<z.infer<typeof fileSchema>>;
 
-export interface WalManifest {
-  readonly name: string;
-  readonly folderId: string;
-  files: readonly WalFile[];
-}
+export type WalManifest = z.infer<typeof manifestSchema> & { readonly name: string };
 
 /** What a node's folder holds. */
 export interface WalListing {
-  /** More than one if a lost folder has been put back. */
   readonly manifests: readonly WalManifest[];
   /** The files that exist, whether or not a manifest has them. */
   readonly found: readonly WalFile[];
@@ -78,11 +82,20 @@ export function setsOf(files: readonly WalFile[]): WalFile[][] {
   return [...sets.values()].sort(([a], [b]) => a.walId.localeCompare(b.walId) || a.sequence - b.sequence);
 }
 
-/** Lists a node's folder, which may be missing, and reads its manifests. @throws {DiskError} */
-export async function readWalFolder(disk: ReadOnlyDisk, folder: string): Promise<WalListing> {
+export function manifestNameOf(walId: string): string {
+  return `manifest-${walId}.json`;
+}
+
+/**
+ * Lists a node's folder, which may be missing, and reads its manifests.
+ * @param walId leaves out the manifests of other WALs
+ * @throws {DiskError}
+ */
+export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: string): Promise<WalListing> {
   const names = (await listCurrent(disk, folder)).map(({ name }) => name);
   const manifests: WalManifest[] = [];
   for (const name of new Set(names.flatMap((name) => MANIFEST_NAME.exec(name)?.[0] ?? []))) {
+    if (walId !== undefined && name !== manifestNameOf(walId) && name !== SHARED_MANIFEST) continue;
     const { value } = await manifestFile(disk, folder, name).read();
     if (value !== undefined) manifests.push({ name, ...value });
   }

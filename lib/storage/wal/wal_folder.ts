@@ -11,8 +11,6 @@ import { Buffer } from "node:buffer";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import type { Random } from "../../base/clock.ts";
-import { stopOnFailure } from "../../base/lifecycle.ts";
 import { neededWals, partitionStateOf, type WalPointer } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
@@ -25,17 +23,21 @@ import type { WalLabel } from "./wal_entry.ts";
 import {
   allFilesOf,
   manifestFile,
+  manifestNameOf,
   readSet,
   readWalFolder,
   scanWalFile,
   type SetContents,
   setsOf,
+  SHARED_MANIFEST,
   type WalFile,
   walFileName,
   type WalManifest,
 } from "./wal_files.ts";
 
 const ASKED_AT_ONCE = 8;
+/** So many manifests without files stay, for the pointers that no takeover has removed yet. Each start opens such partitions. */
+const KEPT_MANIFESTS = 16;
 
 /** The entries of one member in one file set. */
 export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "memberId"> {
@@ -52,11 +54,6 @@ interface KeptSet extends SetContents {
   readonly unneededIds: Set<number>;
 }
 
-/** Returns an id for a WAL or its folder: 8 hexadecimal digits. */
-export function newId(random: Random): string {
-  return random.uuid().slice(0, 8);
-}
-
 /** A node's WAL folder, for its owner. Changes are durable when they resolve, and throw {@link DiskError}. */
 export class WalFolder implements AsyncDisposable {
   readonly #changing = new Mutex();
@@ -64,11 +61,17 @@ export class WalFolder implements AsyncDisposable {
   /** By WAL id and sequence number. */
   readonly #kept = new Map<string, KeptSet>();
 
-  /** @param manifests new files are added to the first */
-  private constructor(readonly fence: Fence, private readonly manifests: WalManifest[]) {}
+  /** The manifests of the other sessions, as the last sweep has read them. */
+  #others: WalManifest[] = [];
 
-  /** Creates the folder if needed, and deposes the owners up to this session's epoch. */
-  static async acquire({ disk, random }: Platform, folder: string, brokerEpoch: number): Promise<WalFolder> {
+  /** @param own the manifest of this session's WAL; null for the folder of another node */
+  private constructor(readonly fence: Fence, private readonly own: WalManifest | null) {}
+
+  /**
+   * Creates the folder if needed, and deposes the owners up to this session's epoch.
+   * @param walId that of the session's own WAL, if it writes in this folder
+   */
+  static async acquire({ disk }: Platform, folder: string, brokerEpoch: number, walId?: string): Promise<WalFolder> {
     for (const path of [folderOf(folder), folder]) {
       // No parents: a data folder that is gone must not come back empty.
       await disk.makeFolder(path, { parents: false }).catch((error) => {
@@ -77,40 +80,27 @@ export class WalFolder implements AsyncDisposable {
       await disk.syncFolder(folderOf(path));
     }
     const fence = await Fence.acquire(disk, folder, { role: "wal", epoch: brokerEpoch });
-    const { manifests } = await stopOnFailure({ stop: () => fence.release() }, () => readWalFolder(disk, folder));
-    if (manifests.length > 0) return new WalFolder(fence, [...manifests]);
-    const folderId = newId(random);
-    return new WalFolder(fence, [{ name: `manifest-${folderId}.json`, folderId, files: [] }]);
+    return new WalFolder(
+      fence,
+      walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, files: [] } : null,
+    );
   }
 
-  /** The id that pointers to the new files have. */
-  get folderId(): string {
-    return this.manifests[0].folderId;
-  }
-
-  /** Adds a set of empty files. */
-  create(walId: string, sequence: number): Promise<WalFile[]> {
-    const set = Array.from({ length: LANES }, (_, lane) => ({ walId, sequence, lane, version: 0 }));
+  /** Adds a set of empty files to the own WAL. */
+  create(sequence: number): Promise<WalFile[]> {
+    const own = this.own!;
+    const set = Array.from({ length: LANES }, (_, lane) => ({ walId: own.folderId, sequence, lane, version: 0 }));
     return this.#changing.run(async () => {
       await settleAll(set.map((file) => this.fence.create(this.pathOf(file))));
       await this.fence.sync();
-      await this.#save(this.manifests[0], [...this.manifests[0].files, ...set]);
+      await this.#save(own, [...own.files, ...set]);
       return set;
     });
   }
 
   /** Removes a set of the own WAL, none of whose entries is needed. */
-  remove(walId: string, sequence: number): Promise<void> {
-    const isOfSet = (file: WalFile) => file.walId === walId && file.sequence === sequence;
-    return this.#changing.run(() => this.#replace(this.manifests[0].files.filter(isOfSet), []));
-  }
-
-  /** Returns the file sets, including those that were put back or that a crash has left outside the manifests. */
-  async #sets(): Promise<WalFile[][]> {
-    const { manifests, found } = await readWalFolder(this.fence.disk, this.fence.folder);
-    const isKnown = ({ name }: WalManifest) => this.manifests.some((known) => known.name === name);
-    this.manifests.push(...manifests.filter((manifest) => !isKnown(manifest)));
-    return setsOf(allFilesOf({ manifests: this.manifests, found }));
+  remove(sequence: number): Promise<void> {
+    return this.#changing.run(() => this.#replace(this.own!.files.filter((file) => file.sequence === sequence), []));
   }
 
   /**
@@ -120,7 +110,7 @@ export class WalFolder implements AsyncDisposable {
   sweep(isChosen: (file: WalFile) => boolean, areNeeded: EntriesNeeded): Promise<boolean> {
     return this.#sweeping.run(async () => {
       const staying = new Map<string, KeptSet>();
-      for (const set of (await this.#sets()).filter(([file]) => isChosen(file))) {
+      for (const set of (await this.#listSets()).filter(([file]) => isChosen(file))) {
         const [{ walId, sequence }] = set;
         const kept = await this.#read(set);
         // The first commit of a set closes the set before, in case a crash has prevented that.
@@ -132,6 +122,7 @@ export class WalFolder implements AsyncDisposable {
           await this.#changing.run(() => this.#replace(set, []));
         }
       }
+      await this.#removeOldManifests();
       return staying.size > 0;
     });
   }
@@ -184,12 +175,33 @@ export class WalFolder implements AsyncDisposable {
     }
   }
 
-  /** Writes each manifest even if it lacks the files: an earlier write that left them out may not have been durable. */
+  /** Returns the file sets, including those that were put back or that a crash has left outside the manifests. */
+  async #listSets(): Promise<WalFile[][]> {
+    const { manifests, found } = await readWalFolder(this.fence.disk, this.fence.folder);
+    this.#others = manifests.filter(({ name }) => name !== this.own?.name);
+    return setsOf(allFilesOf({ manifests: this.#manifests, found }));
+  }
+
+  get #manifests(): WalManifest[] {
+    return this.own ? [this.own, ...this.#others] : this.#others;
+  }
+
+  async #removeOldManifests(): Promise<void> {
+    const { fence, fence: { disk, folder } } = this;
+    const empty = this.#others.filter(({ files }) => files.length === 0).sort((a, b) => b.brokerEpoch - a.brokerEpoch);
+    for (const { name } of empty.slice(KEPT_MANIFESTS)) await fence.remove(manifestFile(disk, folder, name).paths);
+  }
+
+  /** Writes the manifest even if it lacks the files: an earlier write that left them out may not have been durable. */
   async #replace(files: readonly WalFile[], replacement: readonly WalFile[]): Promise<void> {
     if (files.length === 0) return;
+    const [{ walId, lane }] = files;
     const names = new Set(files.map(walFileName));
+    const manifest = this.#manifests.find(({ name }) =>
+      name === (lane === null ? SHARED_MANIFEST : manifestNameOf(walId))
+    );
     if (replacement.length === 0) this.#kept.delete(keyOf(files));
-    for (const manifest of this.manifests) {
+    if (manifest !== undefined) {
       await this.#save(manifest, manifest.files.flatMap((file) => names.has(walFileName(file)) ? replacement : file));
     }
     await this.fence.remove(files.map((file) => this.pathOf(file)));
@@ -197,7 +209,8 @@ export class WalFolder implements AsyncDisposable {
 
   async #save(manifest: WalManifest, files: WalFile[]): Promise<void> {
     const { fence } = this;
-    await manifestFile(fence.disk, fence.folder, manifest.name).write(fence, { folderId: manifest.folderId, files });
+    const { name, folderId, brokerEpoch } = manifest;
+    await manifestFile(fence.disk, fence.folder, name).write(fence, { folderId, brokerEpoch, files });
     manifest.files = files;
   }
 }

@@ -109,7 +109,7 @@ class ReadWal {
   #questions = 0;
   #answered = 0;
 
-  constructor(private readonly folder: string, private readonly id: Pick<WalPointer, "folderId" | "walId">) {}
+  constructor(private readonly folder: string, private readonly id: Pick<WalPointer, "manifestId" | "walId">) {}
 
   /** Reads what is new, and answers. Callers that arrive during a read share the next read. */
   tailOf(disk: ReadOnlyDisk, memberId: number): Promise<LoggedTail> {
@@ -162,9 +162,9 @@ class ReadWal {
 
   /** @param missed the files that were gone after an earlier listing */
   async #readFiles(disk: ReadOnlyDisk, missed: Set<string>): Promise<void> {
-    const { manifests, found } = await readWalFolder(disk, this.folder);
+    const { manifests, found } = await readWalFolder(disk, this.folder, this.id.walId);
     const isOfWal = ({ walId }: WalFile) => walId === this.id.walId;
-    const listed = manifests.find(({ folderId }) => folderId === this.id.folderId)?.files.filter(isOfWal);
+    const listed = manifests.find(({ folderId }) => folderId === this.id.manifestId)?.files.filter(isOfWal);
     this.#listed = listed ?? null;
     this.#readErrors = [];
     for (const commits of this.#sets.values()) commits.lostLanes.clear();

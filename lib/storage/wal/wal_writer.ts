@@ -81,10 +81,22 @@ export class WalWriter {
   /**
    * Copies the pieces within the call, and writes them as the next commit; durable when it resolves. The commit that
    * used the same lane must have completed.
-   * @param isLast whether to say that no commit follows. All earlier commits must have completed then.
    * @throws {DiskError}
    */
-  commit(pieces: readonly CommittedPiece[], isLast = false): Promise<void> {
+  commit(pieces: readonly CommittedPiece[]): Promise<void> {
+    return this.#commit(pieces, false);
+  }
+
+  /** Notes in two files that the commits so far, which must have completed, are durable, and that none follows. */
+  async commitEnd(): Promise<void> {
+    await settleAll([this.#commit([], false), this.#commit([], true)]);
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.#lanes.map(({ handle }) => handle.close()));
+  }
+
+  #commit(pieces: readonly CommittedPiece[], isLast: boolean): Promise<void> {
     const { sequence, durableCount } = this;
     const number = this.commitCount++;
     const table = encodeTable({ sequence, number, durableCount, isLast, rows: pieces });
@@ -92,10 +104,6 @@ export class WalWriter {
     this.lastTable = table;
     const lane = this.#lanes[laneOf(number)];
     return this.#append(lane, this.#encode(lane, tables, pieces));
-  }
-
-  async close(): Promise<void> {
-    await Promise.all(this.#lanes.map(({ handle }) => handle.close()));
   }
 
   #encode(lane: Lane, tables: readonly Uint8Array[], pieces: readonly CommittedPiece[]): Uint8Array {

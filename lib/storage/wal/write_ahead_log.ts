@@ -30,7 +30,7 @@ import type { HandleBudget } from "../segment/handle_budget.ts";
 import { CommitPipeline } from "./commit_pipeline.ts";
 import { WalAdmission } from "./wal_admission.ts";
 import { type WalFile, walFolderOf } from "./wal_files.ts";
-import { type EntriesNeeded, newId, WalFolder } from "./wal_folder.ts";
+import { type EntriesNeeded, WalFolder } from "./wal_folder.ts";
 import type { CommittedPiece, WalMember } from "./wal_member.ts";
 import { WalWriter } from "./wal_writer.ts";
 
@@ -57,7 +57,7 @@ const MAX_LEAD = 1 / 4;
 const COMPLETION_TARGET = 0.9;
 const WRITE_BACKS_AT_ONCE = 16;
 const TICK_MS = 50;
-/** After this time without a commit, an empty commit proves that the last commit was synced. */
+/** After this time without a commit, empty commits prove that the last commits were synced. */
 const PROOF_MS = 100;
 const POINTER_CHECK_MS = 1000;
 const POINTERS_AT_ONCE = 4;
@@ -95,6 +95,7 @@ export class WriteAheadLog {
   readonly #limits: typeof WAL_LIMITS;
   readonly #counters: WalCounters;
   readonly #admission: WalAdmission;
+  /** 8 hexadecimal digits. */
   readonly #walId: string;
   #folder: Promise<WalFolder> | null = null;
   /** Takes the commits; null until the WAL is needed, and after a failure. */
@@ -131,7 +132,7 @@ export class WriteAheadLog {
     this.#limits = options.limits ?? WAL_LIMITS;
     this.#counters = options.counters ?? new WalCounters();
     this.#admission = new WalAdmission(this.#limits.fewLogs);
-    this.#walId = newId(options.random);
+    this.#walId = options.random.uuid().slice(0, 8);
     this.pipeline = new CommitPipeline(options.clock);
   }
 
@@ -156,9 +157,9 @@ export class WriteAheadLog {
   }
 
   /** Resolves to what a pointer to this WAL consists of; null if the WAL cannot be used now. */
-  async address(): Promise<Pick<WalPointer, "nodeId" | "folderId" | "walId"> | null> {
+  async address(): Promise<Pick<WalPointer, "nodeId" | "manifestId" | "walId"> | null> {
     if (this.#active === null) await this.#begin();
-    return this.#active && { nodeId: this.#options.nodeId, folderId: this.#active.folder.folderId, walId: this.#walId };
+    return this.#active && { nodeId: this.#options.nodeId, manifestId: this.#walId, walId: this.#walId };
   }
 
   /** Notes whether a member has a pointer to this WAL. */
@@ -271,15 +272,20 @@ export class WriteAheadLog {
     });
   }
 
-  /** Without a later commit, damage in the last commit would pass for a torn write. */
+  /**
+   * Without a later commit, damage in the last commits would pass for a torn write. The proof goes to two files, since
+   * either may be the damaged one.
+   */
   #proveWhenIdle(): void {
     const { commits } = this.#counters;
     this.#proofTimer = this.#options.clock.schedule(PROOF_MS, () => {
       this.#proofTimer = null;
       const writer = this.#active;
       const isBusy = this.#counters.commits > commits || this.pipeline.isBusy || this.#switching !== null;
-      if (isBusy) this.#proveWhenIdle();
-      else if (writer !== null && writer.members.size > 0 && this.#isUsable()) this.#commit(writer, []);
+      if (isBusy) return this.#proveWhenIdle();
+      if (writer === null || writer.members.size === 0 || !this.#isUsable()) return;
+      this.#commit(writer, []);
+      this.#commit(writer, []);
     });
   }
 
@@ -325,7 +331,7 @@ export class WriteAheadLog {
       const switched = Promise.withResolvers<void>();
       this.#switching = switched.promise;
       await this.pipeline.drained;
-      const closing = this.#isClosed || writer.hasFailed ? null : this.#attempt(writer.commit([], true));
+      const closing = this.#isClosed || writer.hasFailed ? null : this.#attempt(writer.commitEnd());
       if (next !== null) next.lastTable = writer.lastTable;
       this.#active = next;
       this.#former = writer;
@@ -354,7 +360,7 @@ export class WriteAheadLog {
     const members = this.#sets.get(sequence)!;
     for (const [member, endOffset] of members) if (member.flushedOffset >= endOffset) members.delete(member);
     if (members.size > 0) return;
-    await folder.remove(this.#walId, sequence);
+    await folder.remove(sequence);
     this.#sets.delete(sequence);
   }
 
@@ -399,7 +405,7 @@ export class WriteAheadLog {
     const { clock, handles } = this.#options;
     if (!this.#isUsable()) return null;
     const folder = await this.#attempt(this.#acquireFolder());
-    const files = folder && await this.#attempt(folder.create(this.#walId, ++this.#lastSequence));
+    const files = folder && await this.#attempt(folder.create(++this.#lastSequence));
     if (folder === null || files === null) return null;
     const writer = new WalWriter(folder, files, clock, handles);
     this.#sets.set(writer.sequence, writer.members);
@@ -408,7 +414,7 @@ export class WriteAheadLog {
 
   #acquireFolder(): Promise<WalFolder> {
     const { dataFolder, nodeId, brokerEpoch } = this.#options;
-    return this.#folder ??= WalFolder.acquire(this.#options, walFolderOf(dataFolder, nodeId), brokerEpoch)
+    return this.#folder ??= WalFolder.acquire(this.#options, walFolderOf(dataFolder, nodeId), brokerEpoch, this.#walId)
       .catch((error) => {
         this.#folder = null;
         throw error;

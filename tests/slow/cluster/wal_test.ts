@@ -27,6 +27,12 @@ async function admin(command: string, ...flags: string[]): Promise<string> {
   return JSON.stringify(result);
 }
 
+async function complaintOf(command: string, ...flags: string[]): Promise<string> {
+  const result = await run(["admin", ...command.split(" "), ...flags]);
+  assert.notEqual(result.code, 0, JSON.stringify(result));
+  return JSON.stringify(result);
+}
+
 function walHas({ dataFolder }: TestCluster, text: string): boolean {
   return succeeds("grep", "-rqF", text, `${dataFolder}/.wal@kaas`);
 }
@@ -172,11 +178,6 @@ troubleTest(
 
 clusterTest("All commands see a lost WAL, and its records return with it", { brokerCount: 1 }, async (cluster) => {
   const { dataFolder, brokers: [broker] } = cluster;
-  const complaintOf = async (command: string, ...flags: string[]) => {
-    const result = await run(["admin", ...command.split(" "), ...flags]);
-    assert.notEqual(result.code, 0, JSON.stringify(result));
-    return JSON.stringify(result);
-  };
   const load = await loggedTopic(cluster, "orders");
   await broker.kill();
   await Deno.rename(`${dataFolder}/.wal@kaas`, `${dataFolder}/.moved`);
@@ -191,11 +192,11 @@ clusterTest("All commands see a lost WAL, and its records return with it", { bro
   await until(async () => /partitions may have lost records.*kaas admin repair/.test(await health()), "a report");
   await load.progress();
   assert.match(await verify(), /LOST: offsets \d+ to 21474836\d+/);
-  assert.match(await repair(), /orders\/15: offsets \d+ to 21474836\d+/);
+  assert.match(await complaintOf("repair", "--data", dataFolder), /orders\/15: offsets \d+ to 21474836\d+/);
 
   assert.ok(succeeds("cp", "-r", `${dataFolder}/.moved/.`, `${dataFolder}/.wal@kaas`));
   await Deno.remove(`${dataFolder}/.moved`, { recursive: true });
-  assert.match(await repair(), /has their lost records again/);
+  assert.match(await repair(), /Their lost records are back/);
   await broker.terminate();
   await broker.restart();
   await load.verify();
@@ -222,5 +223,26 @@ clusterTest(
     assert.ok(walHas(cluster, "vanished "));
     assert.match(await admin("repair --yes", "--data", dataFolder), /The topic's folder is missing/);
     await until(() => walNames(cluster).length === 0, "the WAL to be swept");
+  },
+);
+
+clusterTest(
+  "A deleted topic with lost records comes back once those are given up",
+  { brokerCount: 1 },
+  async (cluster) => {
+    const { dataFolder, brokers: [broker] } = cluster;
+    await loggedTopic(cluster, "orders");
+    await broker.kill();
+    await Deno.remove(`${dataFolder}/.wal@kaas`, { recursive: true });
+    await broker.restart();
+    const later = new KeyedLoad(cluster, "orders", PARTITIONS);
+    await later.progress();
+    await admin("topics delete orders --yes", "--bootstrap", broker.bootstrap);
+    const undelete = ["topics undelete orders", "--bootstrap", broker.bootstrap] as const;
+    assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas admin repair/);
+    assert.match(await admin("repair --yes", "--data", dataFolder), /gives them up for good/);
+    await admin(...undelete);
+    await later.verify();
+    assert.match(await admin("repair", "--data", dataFolder), /Nothing needs a repair/);
   },
 );

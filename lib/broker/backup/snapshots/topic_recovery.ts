@@ -15,6 +15,7 @@ import {
 } from "../../../backup/restored_settings.ts";
 import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot_store.ts";
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
+import { repairAdvice } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
@@ -174,6 +175,11 @@ export class TopicRecovery {
       write: async (index, target, ending) => {
         const { directory } = locations[index];
         const image = await withUnservedLog(this.options, directory, async (log) => {
+          // The topic gets a new ID, to which the records could not return.
+          if (log.awaitsWal) {
+            const problem = `partition ${index} lacks records of a damaged write-ahead log`;
+            throw new KafkaError(ErrorCode.CORRUPT_MESSAGE, `${problem}: ${repairAdvice(dataFolder)}`);
+          }
           using cut = log.cut();
           return await cut.image(() => Promise.resolve());
         });

@@ -1,8 +1,10 @@
 /** Each file and entry of a crashed leader's WAL is damaged in each way. What kaas says must be what consumers get. */
 
 import assert from "node:assert/strict";
+import { sleep } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { contains } from "../../../../../lib/base/offset_range.ts";
+import { awaitedWalName } from "../../../../../lib/partition_state.ts";
 import { nextOffset } from "../../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
@@ -14,6 +16,7 @@ import { ENTRY_HEADER_BYTES, type WalEntry } from "../../../../../lib/storage/wa
 import { readWalFolder, scanWalFile, walFileName } from "../../../../../lib/storage/wal/wal_files.ts";
 import { WalReader } from "../../../../../lib/storage/wal/wal_reader.ts";
 import { DiskError, ignoreDiskError, type ReadOnlyDisk } from "../../../../../lib/volume/disk/disk.ts";
+import { forEachSeed } from "../../../../support/seeds.ts";
 import { DATA, folderOfPartition, type WalNode, WalWorld } from "./wal_world.ts";
 
 const WAL = `${DATA}/.wal@kaas/0`;
@@ -289,4 +292,121 @@ Deno.test("The entries of an earlier set, in the place of a later file, pass for
     concerned.push(...await takeOverDamaged(world));
   }
   assert.notDeepEqual(concerned, []);
+});
+
+/** Begins a commit of partition 1 in each lane, before the first of them is synced. */
+async function overlappingCommits(world: WalWorld, leader: WalNode): Promise<void> {
+  for (let lane = 0; lane < LANES; lane++) {
+    void leader.write([1]);
+    await world.pass(5, 5);
+  }
+}
+
+Deno.test("Each file of the last commits that overlapped may be cut off, and the loss is still seen", async () => {
+  for (let lane = 0; lane < LANES; lane++) {
+    const { world, leader } = await WalWorld.create();
+    await leader.write([1]);
+    await world.pass(300);
+    const { path, size } = (await world.walFiles())[lane];
+    leader.disk.before = (call) => call.startsWith("sync") && sleep(world.clock, 50);
+    await overlappingCommits(world, leader);
+    await world.pass(500, 10);
+    await world.crash();
+    await world.setFile(path, (await world.disk.readFile(path)).slice(0, size));
+    assert.deepEqual(await takeOverDamaged(world), [1]);
+  }
+});
+
+Deno.test("A WAL that is put back with a torn commit leaves no gap", () =>
+  forEachSeed(20, async (seed) => {
+    const { world, leader } = await WalWorld.create({ seed });
+    await leader.write();
+    const hung = Promise.withResolvers();
+    let syncs = 0;
+    leader.disk.before = (call) => call.startsWith("sync") && syncs++ === 0 && hung.promise;
+    await overlappingCommits(world, leader);
+    await world.crash();
+    hung.resolve(false);
+    await leader.wal.abandon();
+    const putBack = await moveFolderAway(world);
+    await takeOverDamaged(world);
+    await putBack();
+    await assertRecovers(world);
+  }));
+
+Deno.test("The folder of an earlier session does not pass for the lost one, before or after the loss is noted", async () => {
+  const { world, leader } = await WalWorld.create();
+  await leader.write();
+  await leader.stop();
+  const putBackEarlier = await moveFolderAway(world);
+  await putBackEarlier();
+  await (await world.node(0).lead()).write(BUSY);
+  await world.crash();
+  const putBack = await moveFolderAway(world);
+  await putBackEarlier();
+  assert.deepEqual(await takeOverDamaged(world), BUSY);
+  await putBackEarlier();
+  assert.ok((await world.node(0).lead()).logs[1].awaitsWal);
+  await putBack();
+  await assertRecovers(world);
+});
+
+Deno.test("Manifests of former sessions do not pile up", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 1 });
+  await leader.stop();
+  const counts = [];
+  for (let session = 0; session < 30; session++) {
+    const node = await world.node(0).lead();
+    await node.write();
+    await node.stop();
+    counts.push((await world.disk.list(WAL)).length);
+  }
+  assert.equal(counts[20], counts[29]);
+});
+
+Deno.test("Records that return do not change the file that a snapshot shares", async () => {
+  const world = await crashedWorld();
+  const putBack = await moveFolderAway(world);
+  await takeOverDamaged(world);
+  const { state } = await readPartitionFolder(world.disk, folderOfPartition(1));
+  await world.disk.link(`${folderOfPartition(1)}/${state.live[0].stem}.log`, `${DATA}/shared`);
+  await putBack();
+  await (await world.node(0).lead()).check();
+  assert.equal((await world.disk.stat(`${DATA}/shared`)).size, state.live[0].logBytes);
+});
+
+Deno.test("A loss ends when the log start passes it", async () => {
+  const world = await crashedWorld();
+  const [{ path }] = await world.walFiles();
+  const intact = await world.disk.readFile(path);
+  await world.setFile(path, flipped(intact.indexOf("<".charCodeAt(0), 200))(intact));
+  const [index] = await takeOverDamaged(world);
+  const { gaps: [{ endOffset }] } = (await lossesIn(world))[index]!;
+  const { logs } = await world.node(0).lead();
+  await logs[index].deleteRecords(endOffset);
+  assert.equal(logs[index].awaitsWal, false);
+  assert.deepEqual((await lossesIn(world)).filter(Boolean), []);
+});
+
+Deno.test("Records that are given up are passed by consumers, after a crash at any disk call", async () => {
+  for (let point = 1, hasCrashed = true; hasCrashed; point++) {
+    const world = await crashedWorld();
+    const folder = folderOfPartition(1);
+    await moveFolderAway(world);
+    const first = await world.node(1).lead([1]);
+    world.acknowledged[1].clear();
+    await first.write([1]);
+    await first.stop();
+    const [awaited] = (await readPartitionFolder(world.disk, folder)).state.awaitedWals;
+    const givenUp = { ...awaited, isGivenUp: true };
+    await world.disk.rename(`${folder}/${awaitedWalName(awaited)}`, `${folder}/${awaitedWalName(givenUp)}`);
+    await world.disk.syncFolder(folder);
+    world.disk.crashAfter(world.disk.operations + point);
+    await world.node(1).lead([1]).catch(ignoreDiskError);
+    hasCrashed = world.disk.crashed;
+    await world.crash();
+    const successor = await world.node(1).lead([1]);
+    await successor.check([1]);
+    assert.deepEqual([await consume(successor.logs[1]), successor.logs[1].awaitsWal], [ErrorCode.NONE, false]);
+  }
 });

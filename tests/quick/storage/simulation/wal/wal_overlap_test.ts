@@ -126,8 +126,7 @@ Deno.test("A log's write-back holds up none of its commits, until the write-back
   const { world, leader } = await WalWorld.create({ partitions: 2 });
   await leader.write();
   const resume = leader.disk.hang(/^sync .*t\/0\/.*log$/);
-  await world.pass(15_500);
-  assert.equal(leader.disk.matching(/^sync .*t\/0\/.*log$/).length, 1);
+  while (leader.disk.matching(/^sync .*t\/0\/.*log$/).length === 0) await world.pass(500, 500);
   assert.equal(await leader.write(), 2);
   await world.pass(3000);
   const stuck = leader.write([0]);

@@ -4,9 +4,9 @@ import { contains } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
-import type { AbortedTransaction } from "../segment/aborted_transactions.ts";
-import type { ScanSource } from "../segment/batch_scan.ts";
-import { checkRecords, closingBatch, wholeSegment } from "../segment/record_check.ts";
+import type { AbortedTransaction } from "./aborted_transactions.ts";
+import type { ScanSource } from "./batch_scan.ts";
+import { checkRecords, closingBatch, wholeSegment } from "./record_check.ts";
 
 export interface DamagedSegment {
   readonly segment: { readonly baseOffset: number; readonly endOffset: number };
