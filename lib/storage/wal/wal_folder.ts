@@ -205,6 +205,7 @@ export class WalFolder implements AsyncDisposable {
       await this.#save(manifest, manifest.files.flatMap((file) => names.has(walFileName(file)) ? replacement : file));
     }
     await this.fence.remove(files.map((file) => this.pathOf(file)));
+    await this.fence.sync();
   }
 
   async #save(manifest: WalManifest, files: WalFile[]): Promise<void> {
