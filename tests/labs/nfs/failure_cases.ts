@@ -145,7 +145,7 @@ export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void
   await load.progress(1, PATIENCE_MS);
   await load.verify();
   await deleteTopic(cluster.reachable[0], "overlap");
-  for (const action of ["on", "heal"] as const) await leader.guest.turn(action);
+  for (const action of ["heal", "on"] as const) await leader.guest.turn(action);
   for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /write-ahead log is damaged|synced records/);
 }
 
