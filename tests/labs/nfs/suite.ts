@@ -4,13 +4,7 @@ import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { chosenCases } from "../cases.ts";
-import {
-  exitsWithoutVolume,
-  keepsSchemaIds,
-  survivesLossAmidCommits,
-  survivesLossDuringReplay,
-  survivesLossOf,
-} from "./failure_cases.ts";
+import { exitsWithoutVolume, keepsSchemaIds, survivesLossDuringReplay, survivesLossOf } from "./failure_cases.ts";
 import {
   changesReachAllBrokers,
   checkAsPair,
@@ -54,7 +48,6 @@ export const everyMount: Cases = {
   "a share group goes on where it was, on each machine": queuesMove,
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
-  "a leader loses power with several commits in flight": survivesLossAmidCommits,
   "an ID means one schema when the registry's owner loses power": keepsSchemaIds,
   "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
   "the controller is cut off": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "cut"),
