@@ -68,7 +68,7 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
       subcommand("import", "Copy another registry, with its IDs. A second run adds what is new.")
         .argument(
           "<URL|FILE>",
-          "such as https://USER:PASSWORD@registry.example, or a file of diverged --export-schemas",
+          "such as https://USER:PASSWORD@registry.example, or a file of diverged --export",
         )
         .option("--context <NAME>", "copy into this context, which has IDs of its own")
         .action(async (source, options) => await (await actions()).importRegistry(context, source, options)),

@@ -1,9 +1,9 @@
 /** `kaas standby`, `kaas promote` and `kaas diverged`. */
 
 import { Command, Option } from "@commander-js/extra-typings";
+import { ACCEPT_DATA_LOSS } from "../../lib/base/advice.ts";
 import type { CommandContext } from "../command_context.ts";
-import { parseStoreUrl, URL_HELP } from "./backup.ts";
-import { collect } from "./cluster_options.ts";
+import { parseStoreUrl, URL_HELP, withSwitchOptions } from "./backup.ts";
 
 const actions = () => import("./actions/standby_actions.ts");
 const DATA_HELP = "(default: ./data; environment: KAAS_DATA)";
@@ -19,26 +19,19 @@ export function standbyCommand(context: CommandContext) {
     )
     .option("--interval <DURATION>", "between looks at the store; a promotion reads the rest itself", "5s")
     .option("--once", "catch up, and exit")
-    .option("--discard", "give up the records, schemas, snapshots and deleted topics that only this old site has")
-    .option("--hold", "stay up, unready, if --discard is needed, so that kaas diverged can run in the same container")
+    .option(ACCEPT_DATA_LOSS, "give up the records and schemas that only this folder has")
+    // For the chart: stays up, unready, if that flag is needed, so that kaas diverged can run in the same container.
+    .addOption(new Option("--hold").hideHelp())
     .action(async (url, options) => await (await actions()).standby(context, url, options));
 }
 
 export function promoteCommand(context: CommandContext) {
-  return new Command("promote")
-    .description("Make a standby's folder the cluster, and stop the old site.")
+  const command = new Command("promote")
+    .description("Make a standby's folder the cluster. An old site that answers is stopped first, and nothing is lost.")
     .option("--data <DIR>", `the standby's folder; the standby may be running ${DATA_HELP}`)
-    .option("--planned", "wait until the old site has uploaded all that it has acknowledged")
-    .option("--wait <DURATION>", "how long --planned waits", "2m")
-    .addOption(
-      new Option("--drill <DIR>", "make a separate cluster in this empty folder, and leave both sites alone").conflicts(
-        ["planned", "force"],
-      ),
-    )
-    .option("--allow-incomplete", "go on with what is left, if the store has lost something")
-    .option("--config <NAME=VALUE>", "a setting of each topic (repeatable)", collect)
-    .option("--force", "go on although kaas cannot rule out another promotion")
-    .option("--json", "print the result as JSON")
+    .option("--drill <DIR>", "make a separate cluster in this empty folder, and leave both sites alone")
+    .addOption(new Option("--cancel", "call an interrupted promotion off, at both sites").conflicts("drill"));
+  return withSwitchOptions(command)
     .addHelpText("after", "\nThen start the brokers on the folder. An interrupted promotion can be run again.")
     .action(async (options) => await (await actions()).promoteStandby(context, options));
 }
@@ -48,8 +41,10 @@ export function divergedCommand(context: CommandContext) {
     .description("After a promotion, list the records and schemas that only the old site has.")
     .argument("[URL]", "the store (default: where the old site has made its backups)", parseStoreUrl)
     .option("--data <DIR>", `the old site's folder, on which no broker runs ${DATA_HELP}`)
-    .option("--export <FILE>", "write the records to a new file, or - for standard output, as consume --json would")
-    .option("--export-schemas <FILE>", "write the schemas to a new file, or -, for kaas schemas import")
+    .option(
+      "--export <FILE>",
+      "write them to a new file, or - for standard output, for schemas import and produce --json",
+    )
     .option("--json", "print the result as JSON")
     .action(async (url, options) => await (await actions()).diverged(context, url, options));
 }

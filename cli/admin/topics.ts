@@ -1,7 +1,9 @@
 /** `kaas admin topics`: list, describe, create, alter, delete, undelete, clone and restore topics. */
 
-import { Command } from "@commander-js/extra-typings";
+import { Command, Option } from "@commander-js/extra-typings";
+import { ACCEPT_DATA_LOSS } from "../../lib/base/advice.ts";
 import type { CommandContext } from "../command_context.ts";
+import { parseStoreUrl } from "./backup.ts";
 import { collect, commaSeparated, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 export function topicsCommand(context: CommandContext) {
@@ -70,6 +72,15 @@ function recoveryCommands(context: CommandContext) {
     withClusterOptions(new Command(name).description(description))
       .option("--to-datetime <TIME>", 'only the records up to 2026-01-31T12:00:00Z, or "10m ago"')
       .option("--snapshot <SNAPSHOT>", "take the records from the snapshot with this ID or name")
+      .addOption(
+        new Option(
+          "--from <SOURCE>",
+          'take the records from the object store: "backup", or the URL of another repository',
+        )
+          .argParser((text) => text === "backup" ? text : parseStoreUrl(text)).conflicts(["snapshot", "groups"]),
+      )
+      .option("--backup <ID>", "with --from: exactly this backup, or this backup and the changes up to --to-datetime")
+      .option(ACCEPT_DATA_LOSS, "with --from: go on without the records that the command has named as lost")
       .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect);
   return [
     withClusterOptions(new Command("deleted").description("List the deleted topics that can be undeleted."))
@@ -88,7 +99,7 @@ function recoveryCommands(context: CommandContext) {
       .argument("<NEW>", "name of the clone")
       .option("--groups <GROUPS>", "copy the offsets of these comma-separated groups", commaSeparated)
       .action(async (topic, newName, options) => await (await actions()).clone(context, topic, newName, options)),
-    fromThePast("restore", "Take a topic back to a point in time, or to a snapshot.")
+    fromThePast("restore", "Take a topic back to a point in time, a snapshot or a backup.")
       .argument("<TOPIC>", "name of the topic")
       .option("--execute", "restore it (default: show what would happen)")
       .action(async (topic, options) => await (await actions()).restore(context, topic, options)),

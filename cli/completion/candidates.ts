@@ -6,7 +6,7 @@
 import type { CommandUnknownOpts } from "@commander-js/extra-typings";
 import { describeConfigs, ResourceType } from "../../lib/admin/operations/configs.ts";
 import { listGroups } from "../../lib/admin/operations/groups.ts";
-import { brokerSettings } from "../../lib/config/settings.ts";
+import { publicSettingNames } from "../../lib/config/settings.ts";
 import { topicSettings } from "../../lib/config/topic_settings.ts";
 import type { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { type ConnectedOptions, withCluster } from "../admin/cluster_options.ts";
@@ -68,7 +68,7 @@ async function wordsAfter(
     if (slot === "--delete <NAME>") return await ask((client) => alterable(client, typed));
     if (slot === "--set <NAME=VALUE>") return assignable(await ask((client) => alterable(client, typed)));
   }
-  if (slot === "--set <NAME=VALUE>") return assignable(Object.keys(brokerSettings));
+  if (slot === "--set <NAME=VALUE>") return assignable(publicSettingNames);
   return slot === "--config <NAME=VALUE>" ? assignable(Object.keys(topicSettings)) : [];
 }
 

@@ -14,6 +14,8 @@ export type Printer = (record: ReadRecord) => Uint8Array[];
 export interface InputLayout {
   /** What ends a record; null for the end of the file. */
   readonly terminator: Uint8Array | null;
+  /** Returns whether a piece of the input is no record. */
+  isSkipped?(bytes: Buffer): boolean;
   /** @throws {SyntaxError} */
   parse(bytes: Buffer): NewRecord;
 }

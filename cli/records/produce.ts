@@ -90,10 +90,10 @@ export async function produce(
 /** Returns the layout of the input. Its records are completed from the flags. */
 function layoutOf(options: ProduceOptions): InputLayout {
   const { format = DEFAULT_FORMAT, json, whole } = options;
-  const { terminator, parse } = json ? jsonLayout : whole ? wholeLayout : formatLayout(format);
+  const { parse, ...layout } = json ? jsonLayout : whole ? wholeLayout : formatLayout(format);
   const common = (options.header ?? []).map(parseHeader);
   return {
-    terminator,
+    ...layout,
     parse(bytes) {
       const { key, value, headers, timestamp, partition = options.partition } = parse(bytes);
       return {
@@ -120,14 +120,14 @@ async function createIfMissing(client: ClusterClient, clock: Clock, name: string
 }
 
 /** Yields records as they arrive, with their size in the input. @throws {CommandFailure} after the last good record */
-async function* readRecords(input: Input, { terminator, parse }: InputLayout) {
+async function* readRecords(input: Input, { terminator, isSkipped, parse }: InputLayout) {
   let count = 0;
   for await (const pieces of split(input, terminator)) {
     const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
     const records: NewRecord[] = [];
     let problem: string | null = null;
     try {
-      for (const piece of pieces) records.push(parse(piece));
+      for (const piece of pieces) if (!isSkipped?.(piece)) records.push(parse(piece));
     } catch (error) {
       if (!(error instanceof SyntaxError)) throw error;
       problem = error.message;

@@ -46,7 +46,7 @@ async function encoding(
   const registered = await registry.version(subject, version ? Number(version) : undefined);
   const schema = await parseSchema(await registry.sourceOf(registered));
   return {
-    terminator: layout.terminator,
+    ...layout,
     parse(bytes) {
       const record = layout.parse(bytes);
       const json = record[part];

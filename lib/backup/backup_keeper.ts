@@ -12,6 +12,7 @@
  */
 
 import { fileURLToPath } from "node:url";
+import { ACCEPT_DATA_LOSS } from "../base/advice.ts";
 import { Mutex } from "../base/async/mutex.ts";
 import type { Random } from "../base/clock.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
@@ -40,9 +41,10 @@ import { retainedBackups, windowStart } from "./good_copy.ts";
 import { INCREMENTS, numberOfIncrement } from "./increments/increment.ts";
 import { RepositoryOwnership } from "./ownership.ts";
 import { backupFolder } from "./paths.ts";
+import { removeLapsedPins } from "./pins.ts";
 import { gapText, isHole } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
-import { timelineText } from "./repository/promotions.ts";
+import { isInLineage, timelineOf, timelineText } from "./repository/promotions.ts";
 import {
   BACKUP_FORMAT,
   backupKey,
@@ -127,6 +129,8 @@ export class BackupKeeper {
   state: BackupState | null = null;
   /** The time for which this process has been the keeper since it last saved `uptimeMs`. The caller adds to it. */
   unsavedUptimeMs = 0;
+  /** See `UploadedSnapshot`. The caller adds to it. Without an entry, a topic's records are uploaded again. */
+  readonly copies = new Map<string, string>();
   readonly #operations = new Mutex();
   readonly #ownership: RepositoryOwnership;
   /** The snapshot of the last backup that this process has made. */
@@ -146,13 +150,24 @@ export class BackupKeeper {
     return this.#fenced((held) => held.save(change(held.state)));
   }
 
-  /** Saves the uptime, and protects the stubs from the sweeps of a twin. To be called far more often than sweeps run. */
+  /** Why objects that the cluster needs in other repositories are not protected. */
+  get pinProblems(): readonly string[] {
+    return this.#ownership.pinProblems;
+  }
+
+  /** Saves the uptime, and protects the stubs from the sweeps of others. To be called far more often than sweeps run. */
   checkOwnership(): Promise<void> {
     return this.#fenced(async (held) => {
       await held.save({});
-      await this.#ownership.renewPins(held);
+      await this.#ownership.protect(held);
+      await this.#ownership.announceMove(held).catch(ignoreDiskError);
       await this.#ownership.checkRepository(held);
     });
+  }
+
+  /** Has the next backup replace these objects, as far as the volume can. */
+  noteLost(keys: readonly string[]): Promise<void> {
+    return this.#fenced((held) => noteLost(held, keys));
   }
 
   /**
@@ -163,7 +178,7 @@ export class BackupKeeper {
     const { config, snapshots } = this.options;
     return this.#fenced(async (held) => {
       // Comes first, so that a store that is away costs the cluster no snapshot.
-      await this.#requireMounted(held.state);
+      await this.#requireMounted(held.state, acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
       let suspects = await this.#backUpOnce(held, url, { checksObjects }, progress);
@@ -184,6 +199,7 @@ export class BackupKeeper {
       // The next sweep reports a failure of these two.
       if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held).catch(ignoreDiskError);
       await this.#expire(held, url).catch(ignoreDiskError);
+      await this.#ownership.announceMove(held).catch(ignoreDiskError);
       return summarySchema.parse(held.state.backups.at(-1));
     });
   }
@@ -214,7 +230,7 @@ export class BackupKeeper {
   async sweep(progress: SharedProgress): Promise<number> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
     const { url, findings, deleted, trimmed } = await this.#fenced((held) => this.#planSweep(held, progress));
-    if (url === null) return 0;
+    if (url === null || !await this.#ownership.mayDelete(this.state!, url)) return 0;
     // Nothing will refer to these bytes again, so backups need not wait.
     await stores.delete(url, deleted);
     await this.#expireIncrements(url);
@@ -228,15 +244,21 @@ export class BackupKeeper {
     return deleted.length;
   }
 
+  /** Deletes the increments that have expired, and in time the backups that a restore has not continued. */
   async #expireIncrements(url: string): Promise<void> {
-    const { stores } = this.options;
+    const { stores, config } = this.options;
     const state = this.state!;
     if (state.url !== url) return;
     const last = state.backups.at(windowStart(state.backups, state.uptimeMs, this.#windowMs))?.after ?? 0;
-    if (last === 0) return;
-    const expired = (await stores.names(url, INCREMENTS)).filter((name) => numberOfIncrement(name) <= last);
-    await this.#ownership.refuseIfPromoted(state, url);
-    await stores.delete(url, expired.map((name) => INCREMENTS + name));
+    // A restore to an earlier time leaves increments behind whose numbers this timeline may never reach.
+    const dropsFormer = state.timeline > 0 && state.uptimeMs >= config.get("backup.retention.ms") &&
+      timelineOf(state.backups.at(-1)?.id ?? "") === state.timeline;
+    if (last === 0 && !dropsFormer) return;
+    const isExpired = (name: string) => numberOfIncrement(name) <= last || (dropsFormer && parseInt(name) < state.timeline);
+    const expired = (await stores.names(url, INCREMENTS)).filter(isExpired).map((name) => INCREMENTS + name);
+    const isAbandoned = (id: string) => timelineOf(id) < state.timeline && !state.backups.some((one) => one.id === id);
+    const abandoned = dropsFormer ? (await stores.ids(url)).filter(isAbandoned).map(backupKey) : [];
+    if (await this.#ownership.mayDelete(state, url)) await stores.delete(url, [...abandoned, ...expired]);
   }
 
   /** For how long increments are kept; 0 if there has never been any. */
@@ -257,18 +279,18 @@ export class BackupKeeper {
     await this.#auditStubs(held);
     const file = findingsFile(disk, dataFolders[0]);
     const before = (await file.read()).value;
-    const ids = held.state.backups.map(({ id }) => id);
+    if (url !== null) await held.save({ seenPins: await removeLapsedPins(stores, url, held.state) });
+    const basis = { ids: held.state.backups.map(({ id }) => id), timeline: held.state.timeline, dataFolders, before };
     const plan = url === null
       ? emptyPlan()
-      : await this.#withAllFolders(() => stores.planSweep(url, { ids, dataFolders, before }, progress));
+      : await this.#withAllFolders(() => stores.planSweep(url, basis, progress));
     await noteLost(held, plan.lost);
-    await held.save({ foreignPins: plan.pins });
     if (plan.unreadable) throw new StoreError("damaged", plan.unreadable, "nothing is deleted while it is in use");
     // The claim comes a sweep before the deletion, so a twin has time to pin what it needs.
     const findsUnused = plan.findings.keys.length + plan.trimmed.length > 0;
     if (findsUnused && !await this.#ownership.claim(held, url!)) return { ...emptyPlan(), url: null };
 
-    const needed = configured === null ? held.state.stubs.urls : neededRepositories(held.state, configured);
+    const needed = neededRepositories(held.state, configured);
     const idlePins = held.state.pins.filter((pin) => !needed.includes(pin.url));
     plan.findings.keys.push(...idlePins.map(({ key }) => key));
     await file.write(held.fence, plan.findings);
@@ -285,7 +307,9 @@ export class BackupKeeper {
     const { stores, clock, snapshots, chain } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
-    if (params.checksObjects || !isLatest) {
+    // A promotion may have read a standby's copies in place of the store.
+    const isInherited = held.state.backups.at(-1)?.madeMs === undefined;
+    if (params.checksObjects || !isLatest || isInherited) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
       const missingAnywhere = await this.#auditStubs(held).catch(ignoreDiskError) ?? [];
       const missing = missingAnywhere.filter((object) => object.startsWith(`${url}/`));
@@ -313,6 +337,8 @@ export class BackupKeeper {
     const isLastOfTopic = upload.dropsTopic || params.acceptsLosses;
     await this.#commit(held, url, { upload, backups, isLastOfTopic, snapshot });
     this.#lastSnapshot = snapshot;
+    const lacking = new Set(upload.gaps.map(({ topic }) => topic));
+    for (const { name, topicId } of snapshot.topics) if (!lacking.has(name)) this.copies.delete(topicId);
     return upload.suspects.filter((suspect) => suspect.offset >= 0 || !isKnownOffline(suspect));
   }
 
@@ -333,6 +359,7 @@ export class BackupKeeper {
       topics: snapshot.topics,
       partitions: await store.partitionsOf(snapshot),
       unchanged: snapshot.unchanged,
+      copies: Object.fromEntries(this.copies),
       clusterFolder: `${store.folderOf(snapshot.id)}/__cluster`,
       // Version 0.1.0 kept tombstones for only an hour, and deleted topics for a day.
       deletedIds: [
@@ -382,6 +409,7 @@ export class BackupKeeper {
     await held.save({
       url,
       ancestors,
+      leftUrl: before.url !== undefined && before.url !== url ? before.url : before.leftUrl,
       origin: undefined,
       backups: [
         ...backups.map((one) => one === backups.at(-1) ? replaced(one) : one),
@@ -415,7 +443,8 @@ export class BackupKeeper {
     if (place?.url === url) logger.error("the latest backup is lost", place);
     const backups: ListedBackup[] = [];
     let newest: FoundBackup | undefined;
-    for (const id of (await stores.ids(url)).filter((id) => !state.discarded.includes(id))) {
+    const isOwn = (id: string) => !state.discarded.includes(id) && isInLineage(id, state.takeover?.lineage ?? []);
+    for (const id of (await stores.ids(url)).filter(isOwn)) {
       const found = await stores.backup(url, backupKey(id)).catch(ignoreLost);
       if (found === undefined) continue;
       newest = found;
@@ -470,17 +499,15 @@ export class BackupKeeper {
   }
 
   /** Objects that went into an empty mount point would be hidden by the next mount, and tiered records with them. */
-  async #requireMounted(state: BackupState): Promise<void> {
+  async #requireMounted(state: BackupState, beginsAnew = false): Promise<void> {
     const { disk, config } = this.options;
     const url = repositoryUrl(config, state);
     if (url !== state.url || !url.startsWith("file:")) return;
     // The store's thread finds out first whether the volume hangs.
     if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
-    throw new StoreError(
-      "unavailable",
-      url,
-      "the folder is gone; mount its volume, or create the folder to begin anew",
-    );
+    if (beginsAnew) return await makeDurableFolder(disk, fileURLToPath(url));
+    const advice = `mount its volume, or begin anew with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
+    throw new StoreError("unavailable", url, `the folder is gone; ${advice}`);
   }
 
   /** Deletes the files of the backups that have expired. A sweep deletes their objects. */
@@ -492,7 +519,7 @@ export class BackupKeeper {
     const discarded = [...state.discarded.slice(-MAX_DISCARDED), ...expired];
     if (discarded.length === 0) return;
     await held.save({ backups, discarded });
-    await this.#ownership.refuseIfPromoted(state, url);
+    if (!await this.#ownership.mayDelete(state, url)) return;
     await stores.delete(url, discarded.map(backupKey));
     await held.save({ discarded: [] });
   }

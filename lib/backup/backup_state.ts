@@ -7,8 +7,10 @@ import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { JsonFile } from "../volume/disk/json_file.ts";
 import type { Fence } from "../volume/fence.ts";
 import { backupFolder } from "./paths.ts";
+import type { History } from "./repository/history.ts";
 import { gapSchema } from "./repository/layout.ts";
-import { type Backup, backupKey, summarySchema } from "./repository/repository.ts";
+import { type Promotion, promotionSchema, timelineSchema } from "./repository/promotions.ts";
+import { type Backup, backupKey, backupSchema, summarySchema } from "./repository/repository.ts";
 
 /** A backup as the cluster lists it. Times are the cluster's `uptimeMs`. */
 const listedSchema = summarySchema.extend({
@@ -45,14 +47,20 @@ const stateSchema = z.object({
   sweptMs: z.number(),
   /** The keys of objects that were found missing or damaged, until a backup does without them. */
   lost: z.array(z.string()),
-  /** This cluster's pins in the repositories that it was restored from. */
-  pins: z.array(placeSchema),
-  /** The keys of other clusters' pins in this repository, at the last sweep. */
-  foreignPins: z.array(z.string()).default([]),
+  /** This cluster's pins in other repositories; see `pins.ts`. */
+  pins: z.array(placeSchema.extend({ backup: backupSchema.optional() })),
+  /** By key: other clusters' pins in this repository, their last renewal, and the `uptimeMs` when a sweep first saw that. */
+  seenPins: z.record(z.string(), z.object({ renewedMs: z.number(), seenMs: z.number() })).default({}),
   /** For how long controllers have run. Backups age by this time. */
   uptimeMs: z.number().default(0),
   /** See `repository/promotions.ts`. */
   timeline: z.int().default(0),
+  /** How that timeline began, unless it is the first. */
+  takeover: timelineSchema.optional(),
+  /** The timeline of the former owner, until the store is known to have this site's promotion. */
+  replacedTimeline: z.int().optional(),
+  /** A repository that the cluster has left, until that repository's heartbeat says so. */
+  leftUrl: z.string().optional(),
   /** The number of the latest backup. */
   sequence: z.int().default(0),
   /** The URLs of the repositories that the cluster has come from, oldest first. */
@@ -72,6 +80,17 @@ export type BackupState = z.infer<typeof stateSchema>;
 
 export function backupStateFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<BackupState> {
   return new JsonFile(disk, `${backupFolder(dataFolder)}/state.json`, stateSchema.parse, { hasCopy: true });
+}
+
+/** The promotion by which this site has taken over. The site writes it to the store again, should the store lose it. */
+export function promotionFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Promotion> {
+  return new JsonFile(disk, `${backupFolder(dataFolder)}/promotion.json`, promotionSchema.parse, { isCompact: true });
+}
+
+/** Returns whether another site has taken the repository over. */
+export function isSuperseded({ timeline, takeover, replacedTimeline }: BackupState, { timelines }: History): boolean {
+  const owner = timelines.at(-1)!;
+  return owner.number > (replacedTimeline ?? timeline) && (owner.id === undefined || owner.id !== takeover?.id);
 }
 
 /** The state under its fence. */
@@ -115,6 +134,7 @@ export function earlierKeys(backups: readonly ListedBackup[]): string[] {
 
 /** Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup. */
 export function neededRepositories(state: BackupState, url: string | null): string[] {
-  const latest = latestBackup(state);
+  // A cluster that makes no backups does not need the backup that it has come from.
+  const latest = url === null ? undefined : latestBackup(state);
   return [...new Set([...state.stubs.urls, ...latest ? [latest.url] : []])].filter((other) => other !== url);
 }

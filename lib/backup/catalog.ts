@@ -1,50 +1,63 @@
-/** Finds backups in a store. */
+/** Finds and deletes the repositories of a store. */
 
+import { basename } from "node:path";
 import { CommandFailure } from "../base/command_errors.ts";
 import { counted } from "../base/counted.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { isRepositoryName } from "./backup_state.ts";
+import { PIN_RENEWAL_MS, readPins } from "./pins.ts";
+import { ownerState } from "./repository/promotions.ts";
 import { backupKey } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
 const NAMED_TOPICS = 5;
 
-/** A repository, and the IDs of its backups, newest first. */
-export interface FoundRepository {
-  readonly url: string;
-  readonly ids: string[];
-}
-
 /**
  * Returns the repository at `url`, or the only one below it.
- * @param id leaves out all other backups
+ * @param id leaves out the repositories that lack this backup
  * @throws {CommandFailure} unless there is exactly one such repository @throws {StoreError}
  */
-export async function findBackups(stores: Stores, url: string, id?: string): Promise<FoundRepository> {
+export async function findBackups(stores: Stores, url: string, id?: string): Promise<string> {
   const base = url.replace(/\/$/, "");
-  const names = await stores.names(base);
-  const below = names.filter(isRepositoryName).map((name) => `${base}/${name}`);
-  const found = await withBackups(stores, below.length > 0 ? below : [base], id);
-  if (found.length === 1) return found[0];
+  const below = (await stores.names(base)).filter(isRepositoryName).map((name) => `${base}/${name}`);
+  const all = await Array.fromAsync(below.length > 0 ? below : [base], async (url) => ({ url, ids: await stores.ids(url) }));
+  const found = all.filter(({ ids }) => id === undefined ? ids.length > 0 : ids.includes(id));
+  if (found.length === 1) return found[0].url;
   if (found.length === 0) throw new CommandFailure(`${base} has no backup${id === undefined ? "" : ` ${id}`}`);
   const choices = await Array.fromAsync(
     found,
-    async (one) => [`\n  ${one.url}`, ...await describe(stores, one)].join("\n    "),
+    async ({ url, ids }) => [`\n  ${url}`, ...await describe(stores, url, ids.toReversed())].join("\n    "),
   );
   throw new CommandFailure(`${base} has the backups of several clusters; name one of these:${choices.join("")}`);
 }
 
-/** Returns the given repositories that have a backup, or the backup `id`. @throws {StoreError} */
-export async function withBackups(stores: Stores, urls: readonly string[], id?: string): Promise<FoundRepository[]> {
-  const all = await Array.fromAsync(urls, async (url) => ({
-    url,
-    ids: (await stores.ids(url)).filter((one) => one === (id ?? one)).reverse(),
-  }));
-  return all.filter(({ ids }) => ids.length > 0);
+/**
+ * Returns why a repository should not be deleted. @param nowMs wall-clock time
+ * @throws {CommandFailure} if it is no repository, or its cluster is running @throws {StoreError}
+ */
+export async function needsOf(stores: Stores, url: string, nowMs: number): Promise<string[]> {
+  const names = await stores.names(url);
+  if (!isRepositoryName(basename(url)) || names.length === 0) {
+    throw new CommandFailure(`${url} is not a repository; "kaas backup status" names the repositories of a cluster`);
+  }
+  const { state, text } = ownerState((await stores.history(url)).timelines.at(-1)!.heartbeat, nowMs);
+  if (state === "running") throw new CommandFailure(`${url} is in use: ${text}`);
+  const pins = (await readPins(stores, url)).filter(([, renewedMs]) => nowMs - renewedMs < 3 * PIN_RENEWAL_MS);
+  return [
+    ...state === "moved" || (await stores.ids(url)).length === 0 ? [] : [`it has the only backups of a cluster; ${text}`],
+    ...pins.map(([, renewedMs]) => `a running cluster still needed it at ${new Date(renewedMs).toISOString()}`),
+  ];
 }
 
-/** Returns the lines by which a person tells a cluster from a drill, or from a broker that started on an empty volume. */
-async function describe(stores: Stores, { url, ids }: FoundRepository): Promise<string[]> {
+/** The backups go first, so that an interrupted deletion leaves nothing that looks restorable. @throws {StoreError} */
+export async function deleteRepository(stores: Stores, url: string): Promise<void> {
+  for (const folder of ["backups/", "increments/", "data/", "claims/", "pins/", "promotions/"]) {
+    await stores.delete(url, (await stores.names(url, folder)).map((name) => folder + name));
+  }
+}
+
+/** Returns the lines by which a person tells a cluster from its copy, or from a broker that started on an empty volume. */
+async function describe(stores: Stores, url: string, ids: readonly string[]): Promise<string[]> {
   const latest = await stores.backup(url, backupKey(ids[0])).catch(ignoreLost);
   const oldest = await stores.backup(url, backupKey(ids.at(-1)!)).catch(ignoreLost) ?? latest;
   const topics = latest && await stores.topics(latest).catch(ignoreLost);
@@ -54,7 +67,10 @@ async function describe(stores: Stores, { url, ids }: FoundRepository): Promise<
     ...topics.length > NAMED_TOPICS ? ["…"] : [],
   ];
   const times = [oldest!, latest].map(({ takenMs }) => new Date(takenMs).toISOString());
+  const { heartbeat } = (await stores.history(url)).timelines.at(-1)!;
   return [
+    // Without the present time, the last report stands.
+    ownerState(heartbeat, 0).text,
     `${Math.ceil(latest.bytes / 2 ** 20)} MiB in ${counted(topics.length, "topic")}${
       names.length > 0 ? `: ${names.join(", ")}` : ""
     }`,

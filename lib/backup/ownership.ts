@@ -13,6 +13,7 @@
  */
 
 import type { BrokerConfig } from "../config/broker_config.ts";
+import { StoreError } from "../storage/remote/object_store.ts";
 import { readIfExists } from "../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../volume/disk/disk.ts";
 import { type Fence, FencedError } from "../volume/fence.ts";
@@ -21,12 +22,18 @@ import { Witness } from "../volume/state/witness.ts";
 import {
   type BackupState,
   type FencedBackupState,
+  isSuperseded,
   latestBackup,
+  neededRepositories,
   newBackupState,
+  promotionFile,
   repositoryUrl,
 } from "./backup_state.ts";
 import { isOwnIncrement } from "./increments/attempts.ts";
-import { promotionKey } from "./repository/promotions.ts";
+import { renewPins } from "./pins.ts";
+import type { History } from "./repository/history.ts";
+import { SharedProgress } from "./repository/progress.ts";
+import { type Heartbeat, promotionKey, type SwitchRequest, timelineBegunBy, timelineOf, timelineSchema } from "./repository/promotions.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -39,6 +46,9 @@ interface OwnershipOptions extends Platform {
 
 /** Every method throws `DiskError`. */
 export class RepositoryOwnership {
+  /** Why objects that the cluster needs are not protected, as of the last {@link protect}. */
+  pinProblems: readonly string[] = [];
+
   constructor(private readonly options: OwnershipOptions) {}
 
   /** Durably notes the repository outside the state's folder. */
@@ -48,18 +58,19 @@ export class RepositoryOwnership {
 
   /** For a new state. A folder that has lost its state cannot prove that it owns its repository, but can heal from there. */
   async checkLostState(held: FencedBackupState): Promise<void> {
-    const { disk, stores, random, logger } = this.options;
+    const { disk, stores, logger } = this.options;
     const bytes = await readIfExists(disk, this.#witness.path);
     if (bytes === null) return;
     const url = new TextDecoder().decode(bytes);
     logger.error("the backup state is lost; beginning a new repository", { former: url });
-    const id = (await stores.ids(url).catch(ignoreDiskError))?.at(-1);
+    const { best } = await stores.assess(url, { readBytes: 0 }, new SharedProgress()).catch(ignoreDiskError) ?? {};
     await held.save({
       ancestors: [url],
-      origin: id === undefined ? undefined : { url, key: backupKey(id) },
+      leftUrl: url,
+      origin: typeof best === "object" ? { url, key: backupKey(best.backup.id) } : undefined,
       stubs: { urls: [url], unreadable: [] },
-      pins: [{ url, key: `pins/${random.uuid()}${PINS_ALL}` }],
     });
+    await this.protect(held);
   }
 
   get #witness(): Witness {
@@ -76,24 +87,66 @@ export class RepositoryOwnership {
   /** Leaves the repository if a twin has changed it. Resolves to whether the repository is still this folder's. */
   async checkRepository(held: FencedBackupState): Promise<boolean> {
     const { stores, config } = this.options;
-    const { backups, discarded, claim, nextClaim, inode } = held.state;
     const url = repositoryUrl(config, held.state);
     if (url === null) return true;
-    await this.refuseIfPromoted(held.state, url);
-    const isForeignBackup = (id: string) => id > (backups.at(-1)?.id ?? "") && !discarded.includes(id);
+    await this.#confirmTimeline(held, url, await this.#history(held.state, url));
+    const { backups, discarded, claim, nextClaim, inode, timeline } = held.state;
+    const isForeignBackup = (id: string) =>
+      timelineOf(id) >= timeline && id > (backups.at(-1)?.id ?? "") && !discarded.includes(id);
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
     const isShared = (await stores.ids(url)).some(isForeignBackup) ||
       (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
     // A site that has been promoted meanwhile is no twin.
-    if (isShared) await this.refuseIfPromoted(held.state, url);
+    if (isShared) await this.#history(held.state, url);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
   }
 
-  /** To be called between the decision to delete and the deletion. */
-  async refuseIfPromoted({ timeline }: BackupState, url: string): Promise<void> {
-    if (await this.options.stores.text(url, promotionKey(timeline + 1, "begun")) === undefined) return;
-    throw new FencedError(url, "another site has been promoted");
+  /** To be called between the decision to delete and the deletion. Nothing is deleted during an attempt at a switch. */
+  async mayDelete(state: BackupState, url: string): Promise<boolean> {
+    return (await this.#history(state, url)).open === undefined;
+  }
+
+  /** @throws {FencedError} if another site has taken over */
+  async #history(state: BackupState, url: string): Promise<History> {
+    const history = await this.options.stores.history(url);
+    if (isSuperseded(state, history)) throw new FencedError(url, "another site has been promoted");
+    return history;
+  }
+
+  /** Sees to it that the store has this site's promotion: the store may have lost it, or have been away at the time. */
+  async #confirmTimeline(held: FencedBackupState, url: string, history: History): Promise<void> {
+    const { disk, stores, dataFolders: [dataFolder] } = this.options;
+    const { timeline, takeover, replacedTimeline } = held.state;
+    if (timeline === 0) return;
+    const file = promotionFile(disk, dataFolder);
+    let promotion = url === held.state.url ? (await file.read()).value : undefined;
+    if (promotion === undefined) {
+      // Version 0.2.0 has kept the lineage only in the store.
+      const found = takeover ?? history.timelines.find(({ number }) => number === timeline) ??
+        { number: timeline, beganMs: 0, lineage: [{ timeline, backupId: "", increment: 0 }] };
+      return await held.save({ takeover: timelineSchema.parse(found), replacedTimeline: undefined });
+    }
+    const isRecorded = (await stores.switchObject(url, promotion.timeline, "done"))?.id === promotion.id;
+    if (replacedTimeline === undefined) {
+      if (!isRecorded) await stores.putJson(url, promotionKey(timeline, "done"), promotion);
+      return;
+    }
+    if (!isRecorded) {
+      promotion = { ...promotion, timeline: history.open ?? history.next, isLossless: false };
+      await file.write(held.fence, promotion);
+      const decision = await stores.decide(url, promotion);
+      if (decision?.id !== promotion.id) throw new StoreError("unavailable", url, "another switch has just been decided");
+    }
+    // The old site polls only for the request.
+    const request: SwitchRequest = { id: promotion.id, step: "stop", lost: [], renewals: null };
+    await stores.createJson(url, promotionKey(promotion.timeline, "request"), request);
+    await held.save({
+      timeline: promotion.timeline,
+      takeover: timelineBegunBy(promotion),
+      replacedTimeline: undefined,
+      claim: firstClaimOf(promotion.timeline),
+    });
   }
 
   async #hasForeignIncrement({ name: origin, timeline, backups }: BackupState, url: string): Promise<boolean> {
@@ -118,34 +171,52 @@ export class RepositoryOwnership {
 
   /** Begins a new repository. New pins keep what the stubs need; the pins so far are the other folder's to release. */
   async #leave(held: FencedBackupState, inode: string | undefined): Promise<void> {
-    const { random, logger, clusterId } = this.options;
+    const { logger, clusterId } = this.options;
     const { state } = held;
     // A deposed keeper would take its successor's backup for another cluster's.
     await held.save({});
     const own = state.url === undefined ? [] : [state.url];
     const urls = [...new Set([...own, ...state.pins.map(({ url }) => url), ...state.stubs.urls])];
-    const pins = urls.map((url) => ({ url, key: `pins/${random.uuid()}${PINS_ALL}` }));
     await held.save({
       ...newBackupState(this.options, clusterId),
       url: undefined,
       digest: undefined,
       nextClaim: undefined,
+      takeover: undefined,
+      replacedTimeline: undefined,
+      leftUrl: state.url,
       currentMs: state.currentMs,
       ancestors: [...state.ancestors, ...own],
       origin: latestBackup(state),
       stubs: { urls, unreadable: [] },
-      pins,
       inode,
     });
     logger.warn("the data folder was copied or rolled back; beginning a new repository", { former: state.url });
-    await this.renewPins(held);
+    await this.protect(held);
   }
 
-  /** Writes the pins of a folder that has left its repository. A store that is away gets them at the next call. */
-  async renewPins({ state }: FencedBackupState): Promise<void> {
-    for (const { url, key } of state.pins.filter(({ key }) => key.endsWith(PINS_ALL))) {
-      await this.options.stores.touch(url, key).catch(ignoreDiskError);
-    }
+  /** Pins what the cluster needs of other repositories, and notes the failures in {@link pinProblems}. */
+  async protect(held: FencedBackupState): Promise<void> {
+    const { config, random } = this.options;
+    const needed = neededRepositories(held.state, repositoryUrl(config, held.state));
+    const unpinned = needed.filter((url) => !held.state.pins.some((pin) => pin.url === url));
+    const added = unpinned.map((url) => ({ url, key: `pins/${random.uuid()}${PINS_ALL}` }));
+    if (added.length > 0) await held.save({ pins: [...held.state.pins, ...added] });
+    this.pinProblems = await renewPins(this.options, held.state.pins.filter(({ url }) => needed.includes(url)));
+  }
+
+  /** Says in the heartbeat of a repository that was left where the cluster is now. An owner that still runs undoes that. */
+  async announceMove(held: FencedBackupState): Promise<void> {
+    const { stores, clock } = this.options;
+    const { leftUrl, url: movedTo } = held.state;
+    if (leftUrl === undefined || movedTo === undefined || movedTo === leftUrl) return;
+    const owner = (await stores.history(leftUrl)).timelines.at(-1)!;
+    const last = owner.heartbeat ?? { timeline: owner, isStopped: false, backupId: "", increment: 0, currentMs: 0 };
+    const heartbeat: Heartbeat = { ...last, writtenMs: clock.wallMs(), movedTo };
+    // A repository that has been deleted stays deleted.
+    const isThere = (await stores.ids(leftUrl)).length > 0;
+    if (isThere) await stores.putJson(leftUrl, promotionKey(owner.number, "heartbeat"), heartbeat);
+    await held.save({ leftUrl: undefined });
   }
 }
 

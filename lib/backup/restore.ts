@@ -11,7 +11,7 @@ import type { Clock, Random } from "../base/clock.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
-import { STANDBY_FOLDER, UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
+import { STANDBY_FOLDER, STANDBY_STATE, UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
 import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
@@ -26,35 +26,35 @@ import { exists } from "../volume/disk/exists.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { createMarker } from "../volume/disk/marker_file.ts";
+import type { Omissions, RecoveryPoint } from "./assessment.ts";
 import { type BackupState, backupStateFile, newBackupState } from "./backup_state.ts";
-import { findBackups } from "./catalog.ts";
 import { beginGeneration, moveOffsetsBack } from "./generation.ts";
 import { backupFolder } from "./paths.ts";
+import { renewPins } from "./pins.ts";
 import { partitionsOf } from "./repository/layout.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import { backupKey, type BackupSummary } from "./repository/repository.ts";
-import { findPoint, type PointChoice } from "./restore_point.ts";
-import { type RestoreOmissions, RestoreSource } from "./restore_source.ts";
+import { RestoreSource } from "./restore_source.ts";
 import { type GivenSettings, parseGiven, RestoredSettings, type RetentionReport } from "./restored_settings.ts";
 import { recordInheritance, savedTopicDefaults } from "./settings/inheritance.ts";
 import type { Stores } from "./store_work.ts";
 
 const PARTITIONS_AT_ONCE = 16;
 
-export interface RestoreOptions extends PointChoice {
+export interface RestoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly random: Random;
   readonly stores: Stores;
-  readonly url: string;
+  readonly point: RecoveryPoint;
   /** Must be missing or empty, or hold an unfinished restore. */
   readonly dataFolder: string;
   /** Settings for every topic. */
   readonly configs?: GivenSettings;
-  /** See `VerificationScope`. */
-  readonly suspects?: readonly string[] | undefined;
-  /** Set for the promotion of a standby, which takes the repository over. Called last; resolves to the state of its owner. */
-  takeOver?(source: RestoreSource, clusterId: string): Promise<Partial<BackupState>>;
+  /** Set if the folder takes the repository over. Called last; resolves to the state of its owner. */
+  takeOver?(source: RestoreSource): Promise<Partial<BackupState>>;
+  /** Whether the folder must make no backups in this store, whatever its settings. */
+  readonly isDrill?: boolean;
   /** Counts partitions. */
   readonly progress: SharedProgress;
 }
@@ -68,7 +68,9 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
     readonly partitions: number;
     readonly retention: RetentionReport;
   }[];
-  readonly lacks: RestoreOmissions;
+  readonly lacks: Omissions;
+  /** See `Verification`. */
+  readonly unreadBytes: number;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
   /** Of a whole cluster: why the store has no record of the new generation; null if it has. */
@@ -79,20 +81,19 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
  * Restores a cluster, durably. @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError}
  */
 export async function restoreCluster(options: RestoreOptions): Promise<RestoreReport> {
-  const { disk, random, dataFolder, progress, takeOver } = options;
+  const { disk, random, dataFolder, progress, point, takeOver, isDrill } = options;
   const given = parseGiven(options.configs);
-  const source = await openSource(options);
-  const { backup: { url, id }, point: { takenMs }, topics } = source;
+  const source = await RestoreSource.open(options, point);
+  const { backup: { url, ...backup }, takenMs, topics, lacks, unreadBytes } = point;
   const marker = `${dataFolder}/${UNFINISHED_RESTORE}`;
   const attempt = `${random.uuid()}.json`;
   await begin(options, url, marker, attempt);
-  const pin = { url, key: `pins/${attempt}` };
-  const pinProblem = takeOver ? null : await source.pin(pin.key);
+  const pins = takeOver ? [] : [{ url, key: `pins/${attempt}`, backup }];
+  const [pinProblem = null] = await renewPins(options, pins);
 
   const clusterFolder = `${dataFolder}/__cluster`;
   await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
-  const { lacks } = source;
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));
   for (const { name } of topics) await disk.makeFolder(`${dataFolder}/${name}`, { parents: false });
   const partitions = partitionsOf(topics);
@@ -106,22 +107,14 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await source.tidy();
   const restored = await finishTopics(options, topics, given);
   const clusterId = await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder });
-  await writeBackupState(options, source, clusterId, pinProblem === null ? [pin] : []);
+  await writeBackupState(options, source, clusterId, pins);
 
-  await recordInheritance(disk, dataFolder, url, takeOver && { "backup.url": folderOf(url) });
+  await recordInheritance(disk, dataFolder, { repository: url, isDrill }, takeOver && { "backup.url": folderOf(url) });
   await disk.syncFolder(dataFolder);
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);
   await disk.syncFolder(dataFolder);
-  return { url, id, takenMs, clusterId, topics: restored, lacks, pinProblem, generationProblem };
-}
-
-/** Makes all checks that need no change of the folder. @throws {CommandFailure} @throws {DiskError} */
-export async function openSource(options: RestoreOptions): Promise<RestoreSource> {
-  const { disk, stores, suspects, allowsIncomplete = false } = options;
-  await requireEmpty(options);
-  const found = await findPoint(stores, await findBackups(stores, options.url, options.id), options);
-  return await RestoreSource.open({ disk, stores, ...found, suspects, allowsIncomplete });
+  return { url, id: backup.id, takenMs, clusterId, topics: restored, lacks, unreadBytes, pinProblem, generationProblem };
 }
 
 /** Durably records what the folder depends on. Until its own first backup, the cluster heals from `source`. */
@@ -132,10 +125,10 @@ async function writeBackupState(
   pins: BackupState["pins"],
 ) {
   const { disk, dataFolder } = options;
-  const { url, id, ancestors = [] } = source.backup;
+  const { url, id, ancestors = [] } = source.point.backup;
   // The next backup would take the topics that the increments have deleted for lost topics.
   const deletedIds = new Set(Object.keys(source.offsets)).difference(
-    new Set(source.topics.map(({ topicId }) => topicId)),
+    new Set(source.point.topics.map(({ topicId }) => topicId)),
   );
   await mapLimited([...deletedIds], PARTITIONS_AT_ONCE, (topicId) => tombstoneOf(disk, dataFolder, topicId).record());
   await makeDurableFolder(disk, backupFolder(dataFolder));
@@ -145,8 +138,8 @@ async function writeBackupState(
     ancestors: [...ancestors, url],
     stubs: { urls: [url], unreadable: [] },
     // Salvaged segments differ from their copies.
-    origin: source.isWhole ? pins.at(0) ?? { url, key: backupKey(id) } : undefined,
-    ...await options.takeOver?.(source, clusterId),
+    origin: source.isWhole ? { url, key: pins.at(0)?.key ?? backupKey(id) } : undefined,
+    ...await options.takeOver?.(source),
   });
   if (source.isWhole) await backedUpOffsetsFile(disk, dataFolder).write(unfenced(disk), { topics: source.offsets });
 }
@@ -171,12 +164,15 @@ async function finishTopics(
 }
 
 /** Returns what an unfinished restore has left beside its marker. @throws {CommandFailure} if there is anything else */
-async function requireEmpty({ disk, dataFolder, takeOver }: RestoreOptions): Promise<string[]> {
+export async function requireEmpty(
+  { disk, dataFolder, takeOver }: Pick<RestoreOptions, "disk" | "dataFolder" | "takeOver">,
+): Promise<string[]> {
+  const isStandbys = !takeOver && await exists(disk, `${dataFolder}/${STANDBY_STATE}`);
   const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
-    !takeOver || name !== STANDBY_FOLDER
+    isStandbys || name !== STANDBY_FOLDER
   );
   // A broker may have started just before the marker appeared.
-  const isUnfinished = names.includes(UNFINISHED_RESTORE) && !await exists(disk, brokersFolder(dataFolder));
+  const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys && !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);
   throw new CommandFailure(`${dataFolder} is not empty; a restore makes a new data folder`);
 }

@@ -11,12 +11,15 @@ import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
+import { exists } from "../volume/disk/exists.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER } from "../volume/state/change_lock.ts";
 import { findBackups } from "./catalog.ts";
-import { restoreCluster, type RestoreOptions, type RestoreReport } from "./restore.ts";
+import { drill, type PromotionOptions, type PromotionReport, restore } from "./standby/promotion.ts";
+import { standbyStateFile } from "./standby/standby_state.ts";
+import { StoreWork } from "./store_work.ts";
 
-type DataFolder = Pick<RestoreOptions, "disk" | "clock" | "dataFolder">;
+type DataFolder = Pick<PromotionOptions, "disk" | "clock" | "dataFolder">;
 
 const POLL = { intervalMs: 500 };
 /** A controller that had just looked for the marker shows itself within this time. */
@@ -26,14 +29,20 @@ const SESSION_MS = 10_000;
 
 /**
  * Node 0 restores, and the other nodes wait for that. Resolves to null if this call has restored nothing.
- * @throws the errors of {@link restoreCluster}
+ * @throws the errors of {@link restore}
  */
-export async function restoreAtStart(options: RestoreOptions, nodeId: number): Promise<RestoreReport | null> {
-  const { disk, clock, stores, url, id, dataFolder } = options;
+export async function restoreAtStart(
+  options: PromotionOptions,
+  { url, nodeId, isDrill }: { readonly url: string; readonly nodeId: number; readonly isDrill: boolean },
+): Promise<PromotionReport | null> {
+  const { disk, clock, id, dataFolder } = options;
+  // Nobody can be asked, and a second installation must never stop the first.
+  const run = () => isDrill ? drill(options, dataFolder, url) : restore({ confirmed: "all but stopping a site", ...options }, url);
   if (nodeId !== 0) await until(clock, async () => await stateOf(options) === "used", POLL);
   if (await stateOf(options) === "used") return null;
+  if (await isInterrupted(options)) return await run();
   // A wrong URL must not drive the controllers away.
-  await findBackups(stores, url, id);
+  await findBackups(new StoreWork(options, options.access), url, id);
   // Asking the store has taken a while, and the marker allows the removal of everything beside it.
   if (await stateOf(options) === "used") return null;
   await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
@@ -51,7 +60,7 @@ export async function restoreAtStart(options: RestoreOptions, nodeId: number): P
   if ((await disk.list(dataFolder)).some(({ name }) => name === "__cluster")) {
     await disk.remove(`${dataFolder}/__cluster`, { recursive: true });
   }
-  return await restoreCluster(options);
+  return await run();
 }
 
 /** For a dedicated controller: resolves to true when a restore begins, and to false once none can. */
@@ -69,10 +78,16 @@ async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "us
   const wasRestored = (await namesIn(`${dataFolder}/__cluster`)).includes("generation.json");
   const names = await namesIn(dataFolder);
   if (await hasBrokers(folder)) return "used";
-  if (names.includes(UNFINISHED_RESTORE)) return "restoring";
+  if (names.includes(UNFINISHED_RESTORE) || await isInterrupted(folder)) return "restoring";
   const hasData = names.some((name) => name !== "__cluster" && name !== DELETED_FOLDER) ||
     (await namesIn(`${dataFolder}/${DELETED_FOLDER}`)).length > 0;
   return hasData || wasRestored ? "used" : "unused";
+}
+
+/** Returns whether a restore has begun to take the repository over. */
+async function isInterrupted(folder: DataFolder): Promise<boolean> {
+  const file = standbyStateFile(folder);
+  return await exists(folder.disk, file.path) && (await file.read()).value?.isRestore === true;
 }
 
 async function hasBrokers({ disk, dataFolder }: DataFolder): Promise<boolean> {

@@ -49,6 +49,8 @@ export interface UploadedSnapshot {
   readonly partitions: readonly SnapshotPartition[];
   /** The partitions that are as in the previous backup, as `<topic id>/<index>`. */
   readonly unchanged?: readonly string[] | undefined;
+  /** By the ID of a topic that was undeleted, cloned or rewound: the ID of the topic whose segments it has. */
+  readonly copies?: Readonly<Record<string, string>> | undefined;
   /** The path of the snapshot's `__cluster`. */
   readonly clusterFolder: string;
   /** The IDs of the topics whose deletion is on record. */
@@ -111,6 +113,9 @@ export class SnapshotUpload {
   readonly #lost = new Set<string>();
   /** The paths of the partitions that stay as they were. */
   readonly #kept = new Set<string>();
+  /** The last backup that has a topic, by the topic's ID. */
+  readonly #sources = new Map<string, Promise<Backup | undefined>>();
+  #listed: Promise<Set<string>> | undefined;
   #previous: PreviousBackup | undefined;
 
   constructor(private readonly options: SnapshotUploadOptions) {
@@ -252,13 +257,40 @@ export class SnapshotUpload {
     const previous = place.shared?.files.get(name);
     if (segment.bytes === 0) return undefined;
     if (segment.files.some(isLogName)) {
-      return await upload.examine(path, `${prefix}${segment.stem}.log`, segment, previous);
+      const known = previous ?? await this.#copiedNode(place, name);
+      const examined = await upload.examine(path, `${prefix}${segment.stem}.log`, segment, known);
+      return previous ? examined : { ...examined, differs: false };
     }
     const { value: stub } = await stubFile(disk, prefix + name).read();
     if (stub === undefined) return undefined;
     const records = stub.records ?? place.former?.files.get(name)?.records ??
       assumedRecords(segment.endOffset, snapshot.takenMs);
     return { records, differs: false, store: () => upload.stub(path, { ...stub, records }, previous) };
+  }
+
+  /** Returns the stub that a segment has in the last backup of the topic from which it was copied. */
+  async #copiedNode({ topic, index }: Place, name: string): Promise<TreeNode | undefined> {
+    const sourceId = this.options.snapshot.copies?.[topic.topicId];
+    if (sourceId === undefined || !this.#previous?.isOwn) return undefined;
+    if (!this.#sources.has(sourceId)) this.#sources.set(sourceId, this.#lastBackupOf(sourceId));
+    const backup = await this.#sources.get(sourceId);
+    return backup && await this.#fromPrevious(async (repository) => {
+      const node = (await readLog(repository, backup, partitionPath(sourceId, index)))?.files.get(name);
+      const extents = node ? [...node.extents, ...(await repository.stub(node)).extents] : [];
+      // Nobody keeps track of what only earlier backups have lost.
+      const listed = await (this.#listed ??= repository.objects());
+      return extents.every(({ key }) => listed.has(key)) ? node : undefined;
+    });
+  }
+
+  async #lastBackupOf(topicId: string): Promise<Backup | undefined> {
+    for (const key of [undefined, ...this.options.previous!.earlierKeys]) {
+      const found = await this.#fromPrevious(async (repository, latest) => {
+        const backup = key === undefined ? latest : await repository.backup(key);
+        return await repository.find(backup.root, `topics/${topicId}`) && backup;
+      });
+      if (found) return found;
+    }
   }
 
   async #indexes({ shared }: Place, { stem, files, sparseIndex }: BoundedSegment, prefix: string): Promise<TreeNode[]> {

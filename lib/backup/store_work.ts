@@ -10,11 +10,12 @@ import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
 import { fileStore } from "../storage/remote/file_store.ts";
-import { ignoreLost, type ObjectStore } from "../storage/remote/object_store.ts";
+import { emptyStore, ignoreLost, type ObjectStore, StoreError, withUnreadableAsDamaged } from "../storage/remote/object_store.ts";
 import type { Stub } from "../storage/remote/stub.ts";
 import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
-import { Chain, type Point, type PointQuery } from "./increments/chain.ts";
+import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
+import { Chain } from "./increments/chain.ts";
 import { type ChainEnd, readChainEnd } from "./increments/chain_end.ts";
 import {
   type Changes,
@@ -27,12 +28,13 @@ import {
 } from "./increments/increment.ts";
 import { Replay, type Replayed, type ReplayOrder } from "./increments/replay.ts";
 import { downloadLog, downloadTree, type LogSelection } from "./repository/download.ts";
+import { type History, readHistory } from "./repository/history.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
 import { Mirror } from "./repository/mirror.ts";
 import { withObjectCache } from "./repository/object_cache.ts";
 import { SharedProgress } from "./repository/progress.ts";
-import type { Promotion } from "./repository/promotions.ts";
+import { type Decision, type Lineage, promotionKey, type SwitchObjects } from "./repository/promotions.ts";
 import {
   type Backup,
   backupKey,
@@ -43,9 +45,8 @@ import {
 } from "./repository/repository.ts";
 import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
 import { Upload } from "./repository/upload.ts";
-import { type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
 import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { planSweep, type SweepFindings, type SweepPlan } from "./sweep.ts";
+import { planSweep, type SweepBasis, type SweepPlan } from "./sweep.ts";
 import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;
@@ -65,6 +66,14 @@ interface Machine {
   readonly random: Random;
 }
 
+/** The copies from which a cluster is recovered. */
+interface Recovery {
+  /** A standby's copies, which are read in place of the store's objects. */
+  readonly mirror?: Mirror | undefined;
+  /** Set if the store is away, and counts as empty. */
+  readonly outage?: StoreError | undefined;
+}
+
 /** What an upload builds on; see `PreviousBackup` and `BackupState`. */
 interface UploadBasis {
   readonly previous: FoundBackup | undefined;
@@ -80,7 +89,7 @@ export interface StubSelection {
 }
 
 /** The public methods of {@link StoreWork}, on whichever thread. */
-export type Stores = Pick<StoreWork, keyof StoreWork>;
+export type Stores = Omit<StoreWork, "repository">;
 
 /** Every method throws `StoreError`, or `DiskError` for the volume. */
 export class StoreWork {
@@ -92,12 +101,17 @@ export class StoreWork {
   readonly #suspects = new Set<string>();
   #lastRoot = "";
 
-  /** @param mirror a standby's copies, which are read in place of the store's objects */
+  /** @param recovery set for a restore or a standby, which would rather use another copy than fail on one object */
   constructor(
     private readonly machine: Machine,
     private readonly access: StoreAccess,
-    private readonly mirror?: Mirror,
+    private readonly recovery?: Recovery,
   ) {}
+
+  /** For callers on the same thread. */
+  repository(url: string): Promise<Repository> {
+    return this.#open(url);
+  }
 
   async extent(url: string, extent: Extent): Promise<Uint8Array> {
     return await readExtent((await this.#open(url)).store, extent);
@@ -128,7 +142,7 @@ export class StoreWork {
     return { ...await (await this.#open(url)).backup(key), url };
   }
 
-  /** Durably writes a backup or a pin, and reads it back. */
+  /** Durably writes a backup, and reads it back. */
   async publish(url: string, key: string, backup: Backup): Promise<void> {
     const repository = await this.#open(url);
     await repository.store.put(key, compactJson(backup));
@@ -145,13 +159,48 @@ export class StoreWork {
     return await (await this.#store(url)).create(key, bytes);
   }
 
-  /** Returns a small object, or undefined if the object is missing. */
-  async text(url: string, key: string): Promise<string | undefined> {
-    return await (await this.#store(url)).get(key).then((bytes) => new TextDecoder().decode(bytes), ignoreLost);
+  /** Like {@link create}, for an object that {@link json} reads. */
+  createJson(url: string, key: string, value: object): Promise<boolean> {
+    return this.create(url, key, compactJson(value));
   }
 
-  async promotions(url: string): Promise<Promotion[]> {
-    return await (await this.#open(url)).promotions();
+  /** Durably writes or replaces a small object. Never the first object, which would hide an empty mount point. */
+  async putJson(url: string, key: string, value: object): Promise<void> {
+    const store = await this.#store(url);
+    if (url.startsWith("file:") && (await store.list("")).length === 0) {
+      throw new StoreError("unavailable", url, "the folder is empty or gone");
+    }
+    await store.put(key, compactJson(value));
+  }
+
+  /** Returns a small object, or undefined if it is lost. */
+  async json(url: string, key: string): Promise<Record<string, unknown> | undefined> {
+    return await (await this.#open(url)).json(key).catch(ignoreLost);
+  }
+
+  /** See {@link Repository.switchObject}. */
+  async switchObject<Kind extends keyof SwitchObjects>(url: string, number: number, kind: Kind) {
+    return await (await this.#open(url)).switchObject(number, kind);
+  }
+
+  /** Durably decides an attempt at a switch, unless it is decided. Resolves to the decision that stands, if readable. */
+  async decide(url: string, decision: Decision): Promise<Decision | undefined> {
+    const { timeline } = decision;
+    // The first look is for stores without conditional writes.
+    const standing = await this.switchObject(url, timeline, "done");
+    if (standing !== undefined) return standing;
+    await this.createJson(url, promotionKey(timeline, "done"), decision);
+    return await this.switchObject(url, timeline, "done");
+  }
+
+  /** See {@link readHistory}. */
+  async history(url: string): Promise<History> {
+    return await readHistory(await this.#open(url));
+  }
+
+  /** See {@link assess}. */
+  async assess(url: string, query: AssessmentQuery, { cells }: SharedProgress): Promise<Assessment> {
+    return await assess(await this.#openForWalk(url, this.recovery ?? {}), query, new SharedProgress(cells));
   }
 
   /** Durably writes an increment, unless its number is taken. Resolves to the size of the object, or to null. */
@@ -166,8 +215,8 @@ export class StoreWork {
   }
 
   /** See {@link readChainEnd}. */
-  async chainEnd(backup: FoundBackup): Promise<ChainEnd> {
-    return await readChainEnd(await this.#chain(backup));
+  async chainEnd(backup: FoundBackup, lineage: Lineage): Promise<ChainEnd> {
+    return await readChainEnd(new Chain(await this.#open(backup.url), backup, lineage));
   }
 
   /** Returns the last increment of a timeline, if its number is above `after`. The ID of a lost increment is null. */
@@ -187,14 +236,9 @@ export class StoreWork {
     return { number: numberOfIncrement(name), id };
   }
 
-  /** See {@link Chain.point}. */
-  async point(backup: FoundBackup, query: PointQuery): Promise<Point> {
-    return await (await this.#chain(backup)).point(query);
-  }
-
   /** See {@link Replay}. */
-  async replay(backup: FoundBackup, order: ReplayOrder): Promise<Replayed> {
-    return await new Replay(this.machine.disk, await this.#chain(backup), order).run();
+  async replay(backup: FoundBackup, lineage: Lineage, order: ReplayOrder): Promise<Replayed> {
+    return await new Replay(this.machine.disk, new Chain(await this.#open(backup.url), backup, lineage), order).run();
   }
 
   async delete(url: string, keys: readonly string[]): Promise<void> {
@@ -229,24 +273,6 @@ export class StoreWork {
     await moveStubs(disk, await this.#newUpload(url, new SharedProgress(cells), []), url, found.flat());
   }
 
-  /** See {@link Verifier}. */
-  async verify(
-    url: string,
-    id: string,
-    scope: VerificationScope & { readonly readsIncrements?: boolean },
-    { cells }: SharedProgress,
-  ): Promise<Verification> {
-    // A restore goes on to read the same trees, so it fills the cache.
-    const repository = await (scope.readsAll ? this.#openForWalk(url) : this.#open(url));
-    const found = await new Verifier(repository, new SharedProgress(cells)).run(id, scope);
-    if (!scope.readsIncrements || found.losses.some(({ paths }) => paths.includes("/"))) return found;
-    const chain = await Chain.open(repository, await repository.backup(backupKey(id)));
-    const { takenMs, loss } = await chain.point({ readsAll: true });
-    if (loss === undefined) return found;
-    const paths = [`the changes after ${new Date(takenMs).toISOString()}`];
-    return { ...found, losses: [...found.losses, { key: loss.key, problem: loss.problem, paths }] };
-  }
-
   /** Returns the keys of a backup's objects that the store does not list, and of its trees that cannot be read. */
   async lostObjects(url: string, id: string, { cells }: SharedProgress): Promise<string[]> {
     const repository = await this.#openForWalk(url);
@@ -266,11 +292,11 @@ export class StoreWork {
   /** See {@link planSweep}. */
   async planSweep(
     url: string,
-    { ids, dataFolders, before }: { ids: string[]; dataFolders: readonly string[]; before: SweepFindings | undefined },
+    { dataFolders, ...basis }: SweepBasis & { readonly dataFolders: readonly string[] },
     { cells }: SharedProgress,
   ): Promise<SweepPlan> {
     const stubs = await findStubs(this.machine.disk, dataFolders);
-    return await planSweep(await this.#openForWalk(url), { ids, stubs, before }, new SharedProgress(cells));
+    return await planSweep(await this.#openForWalk(url), { ...basis, stubs }, new SharedProgress(cells));
   }
 
   /** See {@link trimPack}. Resolves to the keys of the packs that are lost. */
@@ -343,25 +369,26 @@ export class StoreWork {
     return repository;
   }
 
-  async #chain(backup: FoundBackup): Promise<Chain> {
-    return await Chain.open(await this.#open(backup.url), backup);
-  }
-
   #open(url: string): Promise<Repository> {
-    const { objectsAtOnce } = this.access.sizes;
-    const open = async () => new Repository(withTrimmedPacks(await this.#store(url)), this.mirror, objectsAtOnce);
+    const { recovery, access: { sizes: { objectsAtOnce } } } = this;
+    const open = async () => new Repository(await this.#view(url, recovery), recovery?.mirror, objectsAtOnce);
     if (!this.#repositories.has(url)) this.#repositories.set(url, open());
     return this.#repositories.get(url)!;
   }
 
   /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
-  async #openForWalk(url: string): Promise<Repository> {
+  async #openForWalk(url: string, recovery?: Recovery): Promise<Repository> {
     const { cacheBytes, objectsAtOnce } = this.access.sizes;
-    const store = withObjectCache(withTrimmedPacks(await this.#store(url)), cacheBytes);
-    return new Repository(store, undefined, objectsAtOnce);
+    return new Repository(withObjectCache(await this.#view(url, recovery), cacheBytes), recovery?.mirror, objectsAtOnce);
+  }
+
+  async #view(url: string, recovery: Recovery | undefined): Promise<ObjectStore> {
+    const store = await this.#store(url);
+    return withTrimmedPacks(recovery ? withUnreadableAsDamaged(store) : store);
   }
 
   #store(url: string): Promise<ObjectStore> {
+    if (this.recovery?.outage) return Promise.resolve(emptyStore(url, this.recovery.outage));
     if (!this.#stores.has(url)) this.#stores.set(url, connectStore(url, this.machine, this.access));
     return this.#stores.get(url)!;
   }
@@ -374,7 +401,7 @@ export function limitStoreGarbage(clock: Clock, { sizes: { maxGarbageBytes } }: 
   return { [Symbol.dispose]: () => void limit.stop?.() };
 }
 
-export async function connectStore(
+async function connectStore(
   url: string,
   { disk, clock }: Machine,
   { environment, timeoutMs }: StoreAccess,

@@ -11,6 +11,7 @@ import { backupFolder } from "./paths.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { PACK_BYTES } from "./repository/object_writer.ts";
 import type { SharedProgress } from "./repository/progress.ts";
+import { timelineOf } from "./repository/promotions.ts";
 import { backupKey, PINS_ALL, type Repository } from "./repository/repository.ts";
 import type { PackUse } from "./repository/trimmed_packs.ts";
 import type { FoundStub } from "./volume_stubs.ts";
@@ -29,6 +30,14 @@ export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<S
   return new JsonFile(disk, `${backupFolder(dataFolder)}/unused.json`, findingsSchema.parse, { isCompact: true });
 }
 
+export interface SweepBasis {
+  /** The backups that must exist, whatever the store lists. */
+  readonly ids: readonly string[];
+  /** Of the repository's owner. Other backups of earlier timelines are *abandoned*: the owner has not continued them. */
+  readonly timeline: number;
+  readonly before: SweepFindings | undefined;
+}
+
 export interface SweepPlan {
   readonly findings: SweepFindings;
   /** The keys of the objects to delete. */
@@ -36,28 +45,27 @@ export interface SweepPlan {
   readonly trimmed: PackUse[];
   /** The keys of objects that backups or pins refer to, but that are missing or unreadable. */
   readonly lost: string[];
-  /** The keys of other clusters' pins. */
-  readonly pins: string[];
   /** The lost list of references, if there is one. Nothing is unused then. */
   readonly unreadable?: string | undefined;
 }
 
 export function emptyPlan(): SweepPlan {
-  return { findings: { keys: [], packs: {} }, deleted: [], trimmed: [], lost: [], pins: [] };
+  return { findings: { keys: [], packs: {} }, deleted: [], trimmed: [], lost: [] };
 }
 
 /**
  * Compares a repository's objects with what its backups and pins, and the stubs on the volume, refer to.
  * @param repository a new one: its cache would hide losses
- * @param ids the backups that must exist, whatever the store lists
  * @throws {StoreError}
  */
 export async function planSweep(
   repository: Repository,
-  { ids, stubs, before }: { ids: readonly string[]; stubs: readonly FoundStub[]; before: SweepFindings | undefined },
+  { ids, timeline, stubs, before }: SweepBasis & { readonly stubs: readonly FoundStub[] },
   progress: SharedProgress,
 ): Promise<SweepPlan> {
-  const backups = [...new Set([...ids, ...await repository.ids()])].map(backupKey);
+  const listed = new Set(await repository.ids()).difference(new Set(ids));
+  const { own = [], abandoned = [] } = Object.groupBy(listed, (id) => timelineOf(id) < timeline ? "abandoned" : "own");
+  const backups = [...ids, ...own].map(backupKey);
   // Listed second: a restore writes its pin before the backup expires.
   const pins = (await repository.store.list("pins/")).map((name) => `pins/${name}`);
   const inventory = await new Inventory(repository, progress).addBackups([
@@ -68,7 +76,10 @@ export async function planSweep(
   const missing = new Set(inventory.extents.map(({ key }) => key)).difference(present);
   const unreadable = inventory.unreadable.map((key) => `${repository.store.url}/${key}`).at(0) ??
     stubs.find(({ stub }) => stub === undefined)?.path;
-  const plan = { ...emptyPlan(), lost: [...inventory.unreadable, ...missing], pins, unreadable };
+  const lost = [...inventory.unreadable, ...missing];
+  // A restore may have passed over these because they are damaged.
+  await inventory.addBackups(abandoned.map(backupKey));
+  const plan = { ...emptyPlan(), lost, unreadable };
   if (unreadable !== undefined || pins.some((key) => key.endsWith(PINS_ALL))) return plan;
 
   const used = Map.groupBy([...inventory.extents, ...stubs.flatMap(({ stub }) => stub!.extents)], ({ key }) => key);

@@ -13,3 +13,6 @@ export function repairAdvice(dataFolder: string): string {
 export function repairAdviceAt(path: string): string {
   return repairAdvice(path.replace(/\/__cluster\/.*|\/[^/]+\/\d+(\/\.[^/]*)?$/, ""));
 }
+
+/** The one flag with which a person gives records up. */
+export const ACCEPT_DATA_LOSS = "--accept-data-loss";

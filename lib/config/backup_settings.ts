@@ -1,6 +1,6 @@
 /** Broker settings for deleted topics, snapshots, backups and tiering. Credentials come from AWS's variables. */
 
-import { atLeast, between, boolean, int, list, long, matching, named, optionalString, orExactly } from "./setting.ts";
+import { atLeast, between, boolean, int, list, long, matching, named, optionalLong, optionalString, orExactly } from "./setting.ts";
 
 /** Accepts the URL of an object store. */
 export const storeUrl = matching(
@@ -9,6 +9,7 @@ export const storeUrl = matching(
 );
 
 const dynamic = { update: "cluster-wide" } as const;
+const internal = { isInternal: true };
 
 export const backupSettings = named({
   "backup.url": optionalString(
@@ -23,12 +24,6 @@ export const backupSettings = named({
     "Interval at which changes go to the store. With 0, backups are made only on request.",
     dynamic,
   ),
-  "backup.base.interval.ms": long(
-    300000,
-    atLeast(1),
-    "Least interval between the backups on which increments build. Tiering and healing use only those backups.",
-    dynamic,
-  ),
   "backup.max.lag.ms": long(
     0,
     atLeast(0),
@@ -36,27 +31,21 @@ export const backupSettings = named({
       "With 0, there is no bound. Use several times backup.interval.ms.",
     dynamic,
   ),
-  "backup.increment.retention.ms": long(
-    86400000,
-    atLeast(0),
-    "For how much of the cluster's running time `restore --to-datetime` is exact. At most backup.retention.ms.",
-  ),
   "backup.retention.ms": long(
     604800000,
     atLeast(0),
-    "For how much of the cluster's running time a backup is kept after the next one was made. Older backups are thinned.",
+    "For how much of the cluster's running time a backup is kept after the next one was made. Older backups are thinned. " +
+      "For 24 hours of that time, any second can be restored.",
   ),
   "backup.restore.urls": list(
     [],
     null,
-    "The repositories of other clusters, or the URLs above them, from which `restore --topic` may read.",
+    "The repositories of other clusters, or the URLs above them, from which `topics restore --from` may read.",
   ),
-  "backup.sweep.interval.ms": long(
-    21600000,
-    atLeast(1),
-    "Interval between sweeps of the store. An object is deleted when two sweeps in a row have found no use for it.",
-  ),
-  "backup.request.timeout.ms": int(30000, atLeast(1), "How long the store may take for one request of up to 4 MiB."),
+  "backup.base.interval.ms": long(300_000, atLeast(1), "Least interval between backups.", { ...dynamic, ...internal }),
+  "backup.increment.retention.ms": long(86_400_000, atLeast(0), "How long increments are kept at most.", internal),
+  "backup.sweep.interval.ms": optionalLong(atLeast(1), "Interval between sweeps of the store.", internal),
+  "backup.request.timeout.ms": int(30_000, atLeast(1), "How long the store may take for a large request.", internal),
   "remote.fetch.max.wait.ms": int(
     500,
     atLeast(1),

@@ -34,6 +34,8 @@ export class CommitBarrier {
   readonly #planned = new Set<PlannedCut>();
   readonly #holds = new Set<Promise<void>>();
   #frozen: PromiseWithResolvers<void> | null = null;
+  /** The number of the attempt at a switch for which the broker is frozen; 0 if it is not. */
+  frozenFor = 0;
 
   /** @param confirmSession returns whether the broker's session is valid; see `Session.confirm` */
   constructor(private readonly clock: Clock, readonly confirmSession: () => boolean | Promise<boolean> = () => true) {}
@@ -89,10 +91,18 @@ export class CommitBarrier {
     }
   }
 
-  /** Lets no change pass any more. Cuts remain possible. */
-  freeze(): void {
-    this.#frozen ??= Promise.withResolvers();
+  /** Lets no change pass before {@link thaw}. Cuts remain possible. */
+  freeze(attempt: number): void {
+    this.frozenFor = Math.max(this.frozenFor, attempt);
+    if (this.#frozen !== null) return;
+    this.#frozen = Promise.withResolvers();
     this.hold(this.#frozen.promise);
+  }
+
+  thaw(): void {
+    this.#frozen?.resolve();
+    this.#frozen = null;
+    this.frozenFor = 0;
   }
 
   /** Fails the changes that wait in a frozen broker, so that the process can stop. */

@@ -1,106 +1,111 @@
-/** Implements `kaas admin backup` and `kaas admin restore`. */
+/** Implements `kaas admin backup`. */
 
-import { resolve, sep } from "node:path";
-import {
-  restoreBackedUpTopic,
-  runBackup,
-  unreadableRecords,
-  verifyServedBackup,
-} from "../../../lib/admin/operations/backup.ts";
+import { runBackup, unreadableRecords, verifyServedBackup } from "../../../lib/admin/operations/backup.ts";
 import { backupHealth } from "../../../lib/admin/operations/health.ts";
-import { findBackups } from "../../../lib/backup/catalog.ts";
+import { deleteRepository, findBackups, needsOf } from "../../../lib/backup/catalog.ts";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
+import { ownerState } from "../../../lib/backup/repository/promotions.ts";
 import {
   backupKey,
   type BackupSummary,
   REQUESTS_AT_ONCE,
   summarySchema,
 } from "../../../lib/backup/repository/repository.ts";
-import { restoreCluster, type RestoreReport } from "../../../lib/backup/restore.ts";
-import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
-import { findPoint } from "../../../lib/backup/restore_point.ts";
-import { omissionLines } from "../../../lib/backup/restore_source.ts";
+import type { RestoreReport } from "../../../lib/backup/restore.ts";
 import { limitStoreGarbage, type StoreAccess, type Stores, StoreWork } from "../../../lib/backup/store_work.ts";
+import {
+  listOf,
+  omissionLines,
+  SAMPLE_BYTES,
+  unreadLines,
+  type VerifiedStore,
+  verifiedStore,
+} from "../../../lib/backup/verdict.ts";
+import { ACCEPT_DATA_LOSS } from "../../../lib/base/advice.ts";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
 import { keepAlive, repeat, systemClock, systemRandom } from "../../../lib/base/clock.ts";
-import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
+import { CommandFailure } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { KafkaError } from "../../../lib/base/errors.ts";
 import { errorText } from "../../../lib/base/observability/logger.ts";
 import type { Progress } from "../../../lib/broker/backup/snapshots/jobs.ts";
 import { commandSizes } from "../../../lib/config/memory_plan.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
-import { ignoreLost } from "../../../lib/storage/remote/object_store.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../../lib/volume/disk/json_file.ts";
 import { memoryLimit } from "../../../lib/volume/disk/machine.ts";
-import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { ProgressBar, withProgress } from "../../progress_bar.ts";
-import { parsePastTime } from "../../records/position.ts";
 import { sizeText, timeText } from "../../text_table.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
-import { restoreAdvice } from "./restore_advice.ts";
 import { liftedRetentionLines, limitsText } from "./retention_text.ts";
-import { configsOf } from "./topics_actions.ts";
 
 const DEFAULT_REQUEST_TIMEOUT_S = 30;
 
-type Options =
-  & ConnectedOptions
-  & { readonly [Name in "backup" | "data" | "topic" | "as" | "toDatetime"]?: string | undefined };
+type Options = ConnectedOptions & { readonly backup?: string | undefined };
 
-export async function run(context: CommandContext, options: Options & { readonly acceptLosses?: true }): Promise<void> {
-  const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptLosses, show));
+export async function run(
+  context: CommandContext,
+  options: Options & { readonly acceptDataLoss?: true },
+): Promise<void> {
+  const report = await withJob(context, options, (client, show) => runBackup(client, options.acceptDataLoss, show));
   printResult(context, options, report, ({ id, bytes, uploadedBytes, problems }) => {
     const sizes = `${sizeText(bytes)} of records, ${sizeText(uploadedBytes)} uploaded`;
     if (problems.length === 0) return `backup ${id} is up to date: ${sizes}\n`;
-    return `backup ${id} was made, but not every record can be read back:\n${bulleted(problems)}`;
+    return [`backup ${id} was made, but not every record can be read back:`, ...listOf(problems), ""].join("\n");
   });
   if (report.problems.length > 0) throw new CommandFailure("the backup is incomplete");
 }
 
-function bulleted(lines: readonly string[]): string {
-  return lines.map((line) => `- ${line}\n`).join("");
-}
-
 export async function status(context: CommandContext, from: string | undefined, options: Options): Promise<void> {
-  if (from !== undefined) {
-    const found = await withStores(context, options, async (stores) => {
-      const { url, ids } = await findBackups(stores, from);
-      const read = async (id: string) =>
-        await stores.backup(url, backupKey(id)).then(summarySchema.parse, ignoreLost) ?? [];
-      const { point } = await findPoint(stores, { url, ids }, {});
-      const backups = (await mapLimited(ids.toReversed(), REQUESTS_AT_ONCE, read)).flat();
-      return { url, backups, lastPointMs: point?.takenMs ?? null, problem: point?.loss?.message ?? null };
-    });
-    printResult(
-      context,
-      options,
-      found,
-      ({ url, backups, lastPointMs }) =>
-        `${url}\n${lastPointMs === null ? "" : `has the changes up to ${timeText(lastPointMs)}\n`}\n${
-          backupTable(backups)
-        }`,
-    );
-    if (found.problem !== null) throw new CommandFailure(found.problem);
-    return;
-  }
-  const found = await withCluster(context, options, backupHealth);
-  if (found.url === null) throw new CommandFailure("the brokers have no backup.url");
-  printResult(context, options, found, ({ url, intervalMs, ageMs, running, backups, neededUrls, formerUrls, pins }) =>
+  if (from !== undefined) return await storeStatus(context, from, options);
+  const found = await withCluster(context, options, (client) => backupHealth(client, { assesses: true }));
+  const { url, intervalMs, ageMs, problems, neededUrls } = found;
+  const verdict = url === null
+    ? "The brokers make no backups: they have no backup.url, or are a drill."
+    : ageMs === null
+    ? "There is no backup yet."
+    : problems.length > 0
+    ? "The backups need attention:"
+    : `Everything but the last ${Math.ceil(ageMs / 1000)} s can be restored.`;
+  printResult(context, options, found, ({ notes, running, backups, formerUrls, pins }) =>
     [
-      `${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`,
-      ...ageMs === null ? [] : [`holds all but the last ${Math.ceil(ageMs / 1000)} s`],
+      verdict,
+      ...listOf(problems),
+      ...notes,
+      ...url === null ? [] : [`${url}, ${intervalMs === 0 ? "on request" : `every ${intervalMs / 1000} s`}`],
       ...running,
       ...neededUrls.map((other) => `still needs ${other}`),
       ...formerUrls.filter((other) => !neededUrls.includes(other)).map((other) => `no longer uses ${other}`),
       ...pins.map((pin) => `another cluster keeps objects from expiring: ${pin}`),
-      `\n${backupTable(backups)}`,
+      backups.length > 0 ? `\n${backupTable(backups)}` : "",
     ].join("\n"));
-  if (found.problems.length > 0 || found.ageMs === null) {
-    throw new CommandFailure(found.problems.join("; ") || "there is no backup yet");
-  }
+  if (url === null) throw new CommandFailure("the brokers have no backup.url");
+  if (problems.length > 0 || ageMs === null) throw new CommandFailure(problems.join("; ") || "there is no backup yet");
+}
+
+async function storeStatus(context: CommandContext, from: string, options: Options): Promise<void> {
+  const found = await withStores(context, options, async (stores, progress) => {
+    const url = await findBackups(stores, from);
+    const assessed = await stores.assess(url, { readBytes: SAMPLE_BYTES }, progress);
+    const read = async (id: string) => await stores.backup(url, backupKey(id)).then(summarySchema.parse, () => []);
+    const backups = (await mapLimited(await stores.ids(url), REQUESTS_AT_ONCE, read)).flat();
+    return { ...verifiedStore(assessed), cluster: ownerState(assessed.owner.heartbeat, Date.now()), backups };
+  });
+  const { verdict, url, cluster, backups } = found;
+  printResult(
+    context,
+    options,
+    found,
+    () => [...verdict, `${url}: ${cluster.text}`, "", backupTable(backups)].join("\n"),
+  );
+  requireIntact(found);
+}
+
+function requireIntact({ isComplete, losses }: VerifiedStore): void {
+  if (losses.length > 0) throw new CommandFailure(`the store has lost ${counted(losses.length, "object")}`);
+  if (!isComplete) throw new CommandFailure("not every record can be read back");
 }
 
 function backupTable(backups: readonly BackupSummary[]): string {
@@ -114,90 +119,67 @@ export async function verify(context: CommandContext, from: string | undefined, 
   const found = from === undefined
     ? await withJob(context, options, (client, show) => verifyServedBackup(client, options.backup ?? null, show))
     : await withStores(context, options, async (stores, progress) => {
-      const { url, ids: [id] } = await findBackups(stores, from, options.backup);
-      return {
-        ...await stores.verify(url, id, { readsAll: true, readsIncrements: options.backup === undefined }, progress),
-        unreadableStubs: [],
-      };
+      const query = { id: options.backup, readBytes: Infinity };
+      const assessed = await stores.assess(await findBackups(stores, from, query.id), query, progress);
+      return { ...verifiedStore(assessed), unreadableStubs: [] };
     });
   const rows = found.losses.flatMap(({ key, problem, paths }) =>
-    paths.map((path) => [`${found.url}/${key}`, problem, path])
+    (paths.length > 0 ? paths : ["-"]).map((path) => [`${found.url}/${key}`, problem, path])
   );
-  const lines = unreadableRecords(found);
-  const objects = rows.length === 0 ? "" : table(["OBJECT", "PROBLEM", "PART OF"], rows);
-  printResult(context, options, found, ({ id }) => objects + bulleted(lines) || `backup ${id} is intact\n`);
-  if (rows.length > 0) {
-    throw new CommandFailure(`backup ${found.id} has lost ${counted(found.losses.length, "object")}`);
-  }
-  if (lines.length > 0) throw new CommandFailure("not every record can be read back");
+  const unreadable = unreadableRecords(found);
+  const stubs = unreadable.length === 0 ? [] : ["Not every record of the cluster can be read:", ...listOf(unreadable)];
+  const objects = rows.length === 0 ? "" : `\n${table(["OBJECT", "PROBLEM", "PART OF"], rows)}`;
+  printResult(context, options, found, ({ verdict }) => [...stubs, ...verdict, objects].join("\n"));
+  requireIntact({ ...found, isComplete: found.isComplete && unreadable.length === 0 });
 }
 
-export async function restore(
+export async function remove(
   context: CommandContext,
-  url: string | undefined,
-  options: Options & { readonly config?: string[]; readonly allowIncomplete?: true; readonly beforeNode?: number },
+  given: string,
+  { acceptDataLoss, yes }: { readonly acceptDataLoss?: true; readonly yes?: true },
 ): Promise<void> {
-  const { data, topic, backup: id, allowIncomplete: allowsIncomplete = false } = options;
-  const configs = configsOf(options);
-  const timeMs = options.toDatetime === undefined
-    ? undefined
-    : parsePastTime("--to-datetime", options.toDatetime, Date.now());
-  let report: RestoreReport | null;
-  if (topic !== undefined && data === undefined) {
-    const params = {
-      url: url ?? null,
-      backup: id ?? null,
-      topic,
-      newName: options.as ?? topic,
-      timeMs: timeMs ?? -1,
-      configs,
-      allowsIncomplete,
-    };
-    report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, params, show));
-  } else if (url !== undefined && data !== undefined && (topic ?? options.as ?? options.bootstrap) === undefined) {
-    const dataFolder = resolve(data).replaceAll(sep, "/");
-    await keepOwnerOf(dataFolder);
-    report = await withStores(
-      context,
-      options,
-      (stores, progress) => {
-        const order = { ...machine, stores, url, id, timeMs, dataFolder, configs, allowsIncomplete, progress };
-        return options.beforeNode === undefined
-          ? restoreCluster(order)
-          : keepAlive(restoreAtStart(order, options.beforeNode));
-      },
-    );
-  } else throw new UsageError(["expected URL and --data DIR for a whole cluster, or else --topic TOPIC"]);
-  if (report === null) return printResult(context, options, null, () => `${data} holds a cluster.\n`);
-  const advice = data === undefined ? [] : await restoreAdvice(context, data, report);
-  printResult(
-    context,
-    options,
-    report,
-    (report) => restoreText(report, [`Brokers read from ${report.url} until they have copied the records.`, ...advice]),
-  );
+  const url = given.replace(/\/$/, "");
+  await withStores(context, {}, async (stores) => {
+    const needs = await needsOf(stores, url, Date.now());
+    if (needs.length > 0 && !acceptDataLoss) {
+      throw new CommandFailure(
+        [`${url} is still needed:`, ...listOf(needs), `Add ${ACCEPT_DATA_LOSS} to delete it`].join("\n"),
+      );
+    }
+    if (!yes && !context.confirm(`Delete ${url} and all backups in it, for good?`)) {
+      throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
+    }
+    await deleteRepository(stores, url);
+  });
+  context.terminal.out(`${url} was deleted\n`);
 }
 
-export function restoreText(
-  { topics, id, takenMs, lacks, pinProblem, generationProblem }: RestoreReport,
+/** Begins with the verdict, and what is lacking. @param verdict a sentence that the time completes */
+export function reportText(
+  verdict: string,
+  { topics, id, takenMs, lacks, unreadBytes, pinProblem, generationProblem }: RestoreReport,
   advice: readonly string[],
 ): string {
+  const lacking = omissionLines(lacks);
   return [
-    table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
-    ...liftedRetentionLines(topics),
-    `Restored as of ${timeText(takenMs)}, from backup ${id}.`,
-    ...omissionLines(lacks).map((line) => `- ${line}`),
+    `${verdict} as of ${new Date(takenMs).toISOString()}${lacking.length > 0 ? ", but not everything is there:" : "."}`,
+    ...listOf(lacking),
     ...lacks.gaps.length > 0 ? ["Transactions that wrote to these partitions may be incomplete."] : [],
-    ...pinProblem === null ? [] : [`If its cluster still runs, the backup may expire meanwhile: ${pinProblem}`],
+    ...unreadLines(unreadBytes),
+    ...pinProblem === null ? [] : [`Until the brokers can write to the store, ${pinProblem}`],
     ...generationProblem
       ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]
       : [],
+    "",
+    table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
+    ...liftedRetentionLines(topics),
+    `The records come from backup ${id}, and the changes after that.`,
     ...advice,
     "",
   ].join("\n");
 }
 
-function withJob<T>(
+export function withJob<T>(
   context: CommandContext,
   options: Options,
   run: (client: ClusterClient, show: Progress) => Promise<T>,

@@ -1,6 +1,9 @@
 /** Implements `kaas admin topics deleted`, `undelete`, `clone` and `restore`. */
 
+import { restoreBackedUpTopic } from "../../../lib/admin/operations/backup.ts";
 import { cloneTopic, listDeletedTopics, undeleteTopic } from "../../../lib/admin/operations/snapshots.ts";
+import { omissionLines } from "../../../lib/backup/verdict.ts";
+import { ACCEPT_DATA_LOSS } from "../../../lib/base/advice.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -11,6 +14,7 @@ import { withProgress } from "../../progress_bar.ts";
 import { parsePastTime } from "../../records/position.ts";
 import { timeText } from "../../text_table.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
+import { reportText, withJob } from "./backup_actions.ts";
 import { retentionText } from "./retention_text.ts";
 import { configsOf } from "./topics_actions.ts";
 
@@ -22,6 +26,9 @@ interface CloneOptions extends RecoveryOptions {
   readonly toDatetime?: string;
   readonly snapshot?: string;
   readonly groups?: string[];
+  readonly from?: string;
+  readonly backup?: string;
+  readonly acceptDataLoss?: true;
 }
 
 export async function deleted(context: CommandContext, options: ConnectedOptions): Promise<void> {
@@ -69,6 +76,7 @@ export async function clone(
   options: CloneOptions,
 ): Promise<void> {
   if (topic === newName) throw new UsageError(["a clone needs a new name; kaas admin topics restore replaces a topic"]);
+  if (isFromBackup(options)) return await fromBackup(context, options, { topic, newName });
   const report = await run(context, options, { topic, newName });
   printResult(
     context,
@@ -90,8 +98,16 @@ export async function restore(
   topic: string,
   options: CloneOptions & { readonly execute?: true },
 ): Promise<void> {
+  if (isFromBackup(options)) {
+    return await fromBackup(context, options, {
+      topic,
+      newName: topic,
+      replaces: true,
+      validateOnly: !options.execute,
+    });
+  }
   if (options.toDatetime === undefined && options.snapshot === undefined) {
-    throw new UsageError(["expected --to-datetime TIME or --snapshot SNAPSHOT"]);
+    throw new UsageError(["expected --to-datetime TIME, --snapshot SNAPSHOT or --from backup"]);
   }
   printResult(
     context,
@@ -101,19 +117,41 @@ export async function restore(
   );
 }
 
+function isFromBackup({ from, backup, acceptDataLoss }: CloneOptions): boolean {
+  if (from === undefined && (backup ?? acceptDataLoss)) {
+    throw new UsageError(["expected --from backup with these flags"]);
+  }
+  return from !== undefined;
+}
+
+async function fromBackup(
+  context: CommandContext,
+  options: CloneOptions,
+  target: { topic: string; newName: string; replaces?: boolean; validateOnly?: boolean },
+): Promise<void> {
+  const { from, backup = null, acceptDataLoss: acceptsLosses } = options;
+  const url = from === "backup" ? null : from!;
+  const params = { ...target, url, backup, timeMs: timeOf(options), configs: configsOf(options), acceptsLosses };
+  const report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, params, show));
+  const isWhole = omissionLines(report.lacks).length === 0;
+  const verdict = `Topic ${target.newName} ${target.validateOnly ? "can be" : "was"} restored`;
+  const flags = isWhole ? "--execute" : `--execute and ${ACCEPT_DATA_LOSS}`;
+  const advice = target.validateOnly ? [`Nothing was changed. Add ${flags} to restore the topic.`] : [];
+  printResult(context, options, report, () => reportText(verdict, report, advice));
+}
+
+function timeOf({ toDatetime }: CloneOptions): number {
+  return toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
+}
+
 function run(
   context: CommandContext,
   options: CloneOptions,
   target: { topic: string; newName: string; validateOnly?: boolean },
 ): Promise<CloneReport> {
-  const { toDatetime, snapshot = null, groups = [] } = options;
-  const timeMs = toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
-  const params = { ...target, snapshot, groups, timeMs, configs: configsOf(options) };
-  return withCluster(
-    context,
-    options,
-    (client) => withProgress(context.terminal, (report) => cloneTopic(client, params, report)),
-  );
+  const { snapshot = null, groups = [] } = options;
+  const params = { ...target, snapshot, groups, timeMs: timeOf(options), configs: configsOf(options) };
+  return withJob(context, options, (client, show) => cloneTopic(client, params, show));
 }
 
 function olderRecordsText({ olderRecordsIn }: CloneReport): string {

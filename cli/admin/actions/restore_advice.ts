@@ -18,25 +18,20 @@ interface Restored {
   readonly dataFolder: string;
   readonly settings: SavedSettings | null;
   readonly isSecure: boolean;
-  /** A drill is thrown away, and should leave no repository of its own in the store. */
-  readonly isDrill: boolean;
 }
 
 /** Returns lines of text. @throws {CommandFailure} @throws {DiskError} */
 export async function restoreAdvice(
   context: CommandContext,
   dataFolder: string,
-  { url, isLossless, isDrill = false }: {
-    readonly url: string;
-    readonly isLossless?: boolean;
-    readonly isDrill?: boolean;
-  },
+  { url, isLossless }: { readonly url: string; readonly isLossless?: boolean },
 ): Promise<string[]> {
-  const { settings } = (await readInheritance(realDisk, dataFolder))!;
+  const { settings, isDrill } = (await readInheritance(realDisk, dataFolder))!;
   const isSecure = settings?.isSecure ?? await exists(realDisk, secureFolder(dataFolder));
-  const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure, isDrill };
+  const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure };
   const { mechanisms } = await withState(context, dataFolder, storedUsers);
   return [
+    ...isDrill ? ["This is a drill: it makes no backups in that store, and can be thrown away at any time."] : [],
     `Every broker needs ${url.startsWith("file:") ? `${url} at the same path` : "this command's AWS_* variables"}.`,
     "",
     ...isLossless ? [] : [
@@ -50,7 +45,7 @@ export async function restoreAdvice(
   ];
 }
 
-function startAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored): string[] {
+function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string[] {
   const command = `  ${kaas} broker --data ${shellWord(dataFolder)}`;
   if (settings === null) {
     return [
@@ -69,7 +64,7 @@ function startAdvice({ kaas, dataFolder, settings, isSecure, isDrill }: Restored
   return [
     ...lines,
     "Start the brokers as before, or with this command and their own --advertise and --node-id, if they need those:",
-    [command, ...startFlags(settings), ...isDrill ? ["--set backup.interval.ms=0"] : []].join(" "),
+    [command, ...startFlags(settings)].join(" "),
   ];
 }
 

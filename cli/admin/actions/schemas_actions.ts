@@ -151,10 +151,17 @@ export async function importRegistry(context: CommandContext, source: string, op
   );
 }
 
-async function readExported(context: CommandContext, file: string): Promise<RegisteredSchema[]> {
-  const found = await Promise.try(JSON.parse, await textOf(context, file)).catch(() => null);
+/** The schemas are the first line of an export, and its records may be many. */
+async function readExported({ streams }: CommandContext, file: string): Promise<RegisteredSchema[]> {
+  const read: Uint8Array[] = [];
+  for await (const chunk of (await streams.input(file)).chunks) {
+    read.push(chunk);
+    if (chunk.includes(0x0a)) break;
+  }
+  const [line] = Buffer.concat(read).toString().split("\n", 1);
+  const found = await Promise.try(() => JSON.parse(line).schemas).catch(() => null);
   if (Array.isArray(found) && found.every((one) => typeof one?.subject === "string" && one.id > 0)) return found;
-  throw new CommandFailure(`${file} is not a file of kaas diverged --export-schemas`);
+  throw new CommandFailure(`${file} is not a file of kaas diverged --export that has schemas`);
 }
 
 async function textOf({ streams }: CommandContext, file: string): Promise<string> {

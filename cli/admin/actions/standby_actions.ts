@@ -1,11 +1,18 @@
-/** Implements `kaas standby`, `kaas promote` and `kaas diverged`. */
+/** Implements `kaas standby`, `kaas promote`, `kaas restore` and `kaas diverged`. */
 
 import { closeSync, fsyncSync, openSync, writeFileSync } from "node:fs";
 import { resolve, sep } from "node:path";
 import { isControllerRunning } from "../../../lib/admin/operations/volume.ts";
-import type { RestoreReport } from "../../../lib/backup/restore.ts";
+import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
 import { type Divergence, OldSite } from "../../../lib/backup/standby/old_site.ts";
-import { drill, promote, type PromotionReport } from "../../../lib/backup/standby/promotion.ts";
+import {
+  cancelPromotion,
+  drill,
+  promote,
+  type PromotionOptions,
+  type PromotionReport,
+  restore,
+} from "../../../lib/backup/standby/promotion.ts";
 import { Standby } from "../../../lib/backup/standby/standby.ts";
 import { DivergedError, prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
 import { serveStandbyHealth, type StandbyStatus } from "../../../lib/backup/standby/standby_health.ts";
@@ -19,14 +26,14 @@ import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../lib/protocol/records/record.ts";
 import { exists } from "../../../lib/volume/disk/exists.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { jsonPrinter } from "../../records/json_lines.ts";
-import { parseInterval } from "../../records/position.ts";
+import { parseInterval, parsePastTime } from "../../records/position.ts";
 import { timeText } from "../../text_table.ts";
 import { dataFolderOf, requireStopped, usedDataFolderOf } from "../../volume/data_folder.ts";
 import { printResult, table } from "../cluster_options.ts";
-import { restoreText, withStores } from "./backup_actions.ts";
+import { reportText, withStores } from "./backup_actions.ts";
 import { restoreAdvice } from "./restore_advice.ts";
 import { configsOf } from "./topics_actions.ts";
 
@@ -34,6 +41,13 @@ const platform = { disk: realDisk, clock: systemClock, random: systemRandom, log
 /** A promotion in the standby's container must end before the standby does. */
 const PROMOTED_MS = 2000;
 const STANDARD_OUTPUT = 1;
+/** By what became of the old site. The time completes each sentence. */
+const VERDICTS = {
+  stopped: "The old site has stopped. This folder has its records",
+  silent: "Took over from an old site that did not answer. This folder has its records",
+  unasked: "Took over without the store, so the old site was not stopped. This folder has its records",
+  untouched: "Made a separate cluster, and left the old site alone. It has the records",
+};
 
 type Options<Texts extends string, Flags extends string> =
   & { readonly [Name in "data" | Texts]?: string }
@@ -42,7 +56,7 @@ type Options<Texts extends string, Flags extends string> =
 export async function standby(
   context: CommandContext,
   store: string,
-  options: Options<"healthListen" | "interval", "once" | "discard" | "hold">,
+  options: Options<"healthListen" | "interval", "once" | "acceptDataLoss" | "hold">,
 ): Promise<void> {
   const { terminal, environment } = context;
   const intervalMs = parseInterval("--interval", options.interval!);
@@ -62,7 +76,7 @@ export async function standby(
     const url = await prepareStandby({
       ...volume,
       url: store,
-      discards: options.discard ?? false,
+      acceptsLosses: options.acceptDataLoss ?? false,
       requireStopped: () => requireSiteStopped(dataFolder),
     });
     return { url, follower: await Standby.open(volume, url) };
@@ -78,7 +92,8 @@ export async function standby(
   if (options.once) {
     await follower.follow();
     if (follower.problem !== null) throw new CommandFailure(follower.problem);
-    return terminal.out(`${dataFolder} has the changes up to ${timeText(follower.pointMs!)}\n`);
+    const time = new Date(follower.pointMs!).toISOString();
+    return terminal.out(`${dataFolder} has everything up to ${time}; ${follower.owner.text}\n`);
   }
   const stopSignal = context.nextStopSignal();
   logger.info("kaas standby started", { url, data: dataFolder, health: health?.port });
@@ -103,68 +118,107 @@ async function requireSiteStopped(dataFolder: string): Promise<void> {
   if (hasController) throw new CommandFailure("a controller is running: stop all controllers first");
 }
 
+type SwitchOptions = Options<"wait", "acceptDataLoss" | "yes"> & {
+  readonly config?: string[];
+  readonly timeout?: number;
+};
+
 export async function promoteStandby(
   context: CommandContext,
-  options: Options<"wait" | "drill", "planned" | "allowIncomplete" | "force"> & { readonly config?: string[] },
+  options: SwitchOptions & Options<"drill", "cancel">,
 ): Promise<void> {
   const dataFolder = absolute(await dataFolderOf(context, options));
   const target = absolute(options.drill ?? dataFolder);
   if (target.startsWith(`${dataFolder}/`)) throw new UsageError(["--drill: expected a folder outside the standby's"]);
+  const report = await withSwitch(context, options, dataFolder, (order) => {
+    if (options.cancel) return cancelPromotion(order);
+    return options.drill === undefined ? promote(order) : drill(order, target);
+  });
+  if (report === undefined) {
+    const text = "No switch is under way any more. An old site that had stopped goes on, and so does the standby.\n";
+    return printResult(context, options, { isCancelled: true }, () => text);
+  }
+  await printReport(context, options, target, report);
+  if (options.cancel) {
+    throw new CommandFailure("it was too late to cancel: this folder is the cluster, so start its brokers");
+  }
+}
+
+export async function restoreCluster(
+  context: CommandContext,
+  url: string,
+  options: SwitchOptions & Options<"backup" | "toDatetime", "drill"> & { readonly beforeNode?: number },
+): Promise<void> {
+  const { toDatetime, backup: id, beforeNode: nodeId, drill: isDrill = false } = options;
+  const timeMs = toDatetime === undefined ? undefined : parsePastTime("--to-datetime", toDatetime, Date.now());
+  const dataFolder = absolute(options.data!);
+  await keepOwnerOf(dataFolder);
+  const report = await withSwitch(context, options, dataFolder, (given) => {
+    const order = { ...given, id, timeMs };
+    if (nodeId !== undefined) return restoreAtStart(order, { url, nodeId, isDrill });
+    return isDrill ? drill(order, dataFolder, url) : restore(order, url);
+  });
+  if (report === null) return printResult(context, options, null, () => `${options.data} holds a cluster.\n`);
+  await printReport(context, options, dataFolder, report);
+}
+
+function withSwitch<T>(
+  context: CommandContext,
+  options: SwitchOptions,
+  dataFolder: string,
+  run: (order: PromotionOptions) => Promise<T>,
+): Promise<T> {
   const order = {
     ...platform,
     dataFolder,
     configs: configsOf(options),
-    allowsIncomplete: options.allowIncomplete,
-    isForced: options.force,
-    waitMs: options.planned && parseInterval("--wait", options.wait!),
+    acceptsLosses: options.acceptDataLoss,
+    waitMs: parseInterval("--wait", options.wait!),
+    confirm: context.confirm,
+    ...options.yes && { confirmed: "all" as const },
   };
-  const report = await withStores<RestoreReport & Partial<PromotionReport>>(
-    context,
-    {},
-    (_stores, progress, access) =>
-      options.drill === undefined
-        ? promote({ ...order, progress, access })
-        : drill({ ...order, progress, access }, target),
-  );
-  const advice = await restoreAdvice(context, target, { ...report, isDrill: options.drill !== undefined });
-  printResult(context, options, report, () => restoreText(report, [...outcomeLines(report), ...advice]));
+  return withStores(context, options, (_stores, progress, access) => run({ ...order, progress, access }));
 }
 
-function outcomeLines({ url, takenMs, isLossless }: RestoreReport & Partial<PromotionReport>): string[] {
-  if (isLossless === undefined) return [`This is a drill. When you throw it away, delete its pin in ${url}/pins.`];
-  if (isLossless) return ["The old site has stopped, and nothing that it has acknowledged is lost."];
-  return [
-    `This site has what the old site acknowledged before ${new Date(takenMs).toISOString()}.`,
-    "An old site that cannot reach the store still acknowledges: keep the clients away from it.",
+async function printReport(
+  context: CommandContext,
+  options: SwitchOptions,
+  dataFolder: string,
+  report: PromotionReport,
+) {
+  const { oldSite, isLossless } = report;
+  const verdict = isLossless
+    ? "Switched without loss: the old site has stopped, and this folder has all that it acknowledged,"
+    : VERDICTS[oldSite ?? "untouched"];
+  const laterRecords = [
+    "An old site that is cut off from the store still acknowledges: keep the clients away from it.",
     "If its volume is left, kaas diverged --data DIR lists and exports the later records there.",
   ];
+  const advice = [
+    ...oldSite && oldSite !== "stopped" ? laterRecords : [],
+    ...await restoreAdvice(context, dataFolder, report),
+  ];
+  printResult(context, options, report, () => reportText(verdict, report, advice));
 }
 
 export async function diverged(
   context: CommandContext,
   store: string | undefined,
-  options: Options<"export" | "exportSchemas", never>,
+  options: Options<"export", never>,
 ): Promise<void> {
-  const paths = [options.export, options.exportSchemas];
-  if (paths[0] !== undefined && paths[0] === paths[1]) {
-    throw new UsageError(["--export-schemas: needs a file of its own"]);
-  }
   const dataFolder = absolute(await usedDataFolderOf(context, options));
   const report = await withStores(context, {}, async (_stores, _progress, access) => {
     const site = await OldSite.open({ ...platform, dataFolder, access }, store);
     await requireStopped(dataFolder);
-    const partitions = options.export === undefined
-      ? await site.diverged()
-      : await exportTo("--export", options.export, (file) => writeDiverged(site, file));
     const { lacking, referenced } = await site.divergedSchemas();
-    if (options.exportSchemas !== undefined) {
-      const text = `${JSON.stringify([...referenced, ...lacking], null, 2)}\n`;
-      await exportTo("--export-schemas", options.exportSchemas, (file) => writeFileSync(file, text));
-    }
+    const partitions = options.export === undefined ? await site.diverged() : await exportTo(options.export, (file) => {
+      if (lacking.length > 0) writeFileSync(file, `${JSON.stringify({ schemas: [...referenced, ...lacking] })}\n`);
+      return writeDiverged(site, file);
+    });
     const schemas = lacking.map(({ subject, version, id }) => ({ subject, version, id }));
-    return { takenMs: site.promotion.takenMs, partitions, schemas };
+    return { takenMs: site.kept.takenMs, partitions, schemas };
   });
-  if (paths.includes("-")) return;
+  if (options.export === "-") return;
   printResult(context, options, report, ({ takenMs, partitions, schemas }) => {
     const records = partitions.map((one) => [one.topic, one.partition, one.firstOffset, one.records, one.uncommitted]);
     const versions = schemas.map(({ subject, version, id }) => [subject, version, id]);
@@ -175,15 +229,16 @@ export async function diverged(
       ...versions.length > 0 ? [table(["SUBJECT", "#VERSION", "#SCHEMA ID"], versions)] : [],
     ];
     if (tables.length === 0) return "The new site has all records and schemas that this site has acknowledged.\n";
-    return `${tables.join("\n")}\nThe new site went on from ${timeText(takenMs)}, without these.\n`;
+    const parted = takenMs > 0 ? ` The sites parted at ${timeText(takenMs)}.` : "";
+    return `This site has records or schemas that the store cannot give back.${parted}\n\n${tables.join("\n")}`;
   });
 }
 
 /** A named file is durable when this resolves. */
-async function exportTo<T>(flag: string, path: string, write: (file: number) => T | Promise<T>): Promise<T> {
+async function exportTo<T>(path: string, write: (file: number) => Promise<T>): Promise<T> {
   if (path === "-") return await write(STANDARD_OUTPUT);
   const file = await Promise.try(openSync, path, "wx", 0o600).catch((error) => {
-    throw new CommandFailure(`${flag}: ${errorText(error, { forPeople: true })}`);
+    throw new CommandFailure(`--export: ${errorText(error, { forPeople: true })}`);
   });
   try {
     const written = await write(file);

@@ -1,6 +1,5 @@
 /** The backups of a running cluster. Every function throws `BrokerRefusal` or `CommandFailure`. */
 
-import { gapText } from "../../backup/repository/layout.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
 import type { BackupReport, ClusterVerification } from "../../broker/backup/backups.ts";
 import type { Progress } from "../../broker/backup/snapshots/jobs.ts";
@@ -18,9 +17,10 @@ import {
 import type { InputOf } from "../../protocol/schema.ts";
 import { requireSuccess, runJob } from "./jobs.ts";
 
-export async function backupStatus(client: ClusterClient) {
+/** @param assesses whether the controller should check the store now, which costs requests */
+export async function backupStatus(client: ClusterClient, { assesses = false } = {}) {
   await client.metadata([]);
-  const reply = requireSuccess("backup", await client.controller(describeBackupRequest, describeBackupResponse, {}));
+  const reply = requireSuccess("backup", await client.controller(describeBackupRequest, describeBackupResponse, { assesses }));
   const { errorCode: _code, errorMessage: _message, ...status } = reply;
   return { ...status, ageMs: status.ageMs < 0 ? null : status.ageMs };
 }
@@ -42,9 +42,9 @@ export async function verifyServedBackup(client: ClusterClient, backup: string |
   return await runJob(client, verifyBackupRequest, verifyBackupResponse, { backup }, options) as ClusterVerification;
 }
 
-/** Returns one line for each range of records that cannot be read back. */
-export function unreadableRecords({ gaps, unreadableStubs }: ClusterVerification): string[] {
-  return [...gaps.map(gapText), ...unreadableStubs.map((path) => `the records of ${path} cannot be read`)];
+/** Returns one line for each remote segment on the volume that cannot be read back. */
+export function unreadableRecords({ unreadableStubs }: Pick<ClusterVerification, "unreadableStubs">): string[] {
+  return unreadableStubs.map((path) => `the records of ${path} cannot be read`);
 }
 
 export async function restoreBackedUpTopic(

@@ -139,9 +139,9 @@ export async function clusterHealth(client: ClusterClient) {
 }
 
 /** Returns the status of the backups. Its problems include the remote reads that fail on any broker. */
-export async function backupHealth(client: ClusterClient) {
-  const status = await backupStatus(client);
-  const nodeIds = status.url === null ? [] : await client.nodeIds();
+export async function backupHealth(client: ClusterClient, { assesses = false } = {}) {
+  const status = await backupStatus(client, { assesses });
+  const nodeIds = status.url === null && status.neededUrls.length === 0 ? [] : await client.nodeIds();
   const answers = await Promise.all(nodeIds.map((nodeId) => nullIfUnreachable(describeHealth(client, nodeId))));
   const failing = answers.flatMap((answer) => answer?.problems ?? []).filter(({ check }) => check === "store");
   return { ...status, problems: [...status.problems, ...failing.map(({ text }) => text)] };
@@ -149,11 +149,12 @@ export async function backupHealth(client: ClusterClient) {
 
 async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, "verdict" | "text">[]> {
   try {
-    const status = await nullIfUnreachable(backupStatus(client));
+    const status = await nullIfUnreachable(backupStatus(client, { assesses: true }));
     if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not tell its status" }];
     return [
       ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
-      ...status.ageMs === null
+      ...status.notes.map((text) => ({ verdict: "healthy" as const, text: `backup: ${text}` })),
+      ...status.ageMs === null || status.problems.length > 0
         ? []
         : [{ verdict: "healthy" as const, text: `backup: holds all but the last ${Math.ceil(status.ageMs / 1000)} s` }],
       ...status.neededUrls.map((url) => ({

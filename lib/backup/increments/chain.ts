@@ -1,12 +1,9 @@
 /** Reads the increments that follow a backup. Each is a *point* to which the cluster can be restored. */
 
-import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { crc32c } from "../../protocol/records/crc32c.ts";
-import { ignoreLost, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
-import { readTopics, renamedAsLost } from "../repository/layout.ts";
-import type { Promotion } from "../repository/promotions.ts";
+import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import type { Lineage } from "../repository/promotions.ts";
 import { type Backup, backupKey, Repository } from "../repository/repository.ts";
-import { isAmongAttempts } from "./attempts.ts";
 import {
   type Changes,
   decodeIncrement,
@@ -28,52 +25,22 @@ export interface StoredIncrement extends Increment {
   readParts(): AsyncIterable<{ readonly key: string; readonly object: Uint8Array; readonly bytes: Uint8Array }>;
 }
 
-/** The cluster at a backup, or at one of the increments after that backup. */
-export interface Point extends Pick<Increment, "number" | "takenMs" | "gaps"> {
-  readonly topics: readonly TopicDefinition[];
-  /** The object that keeps a later point from being reached. */
-  readonly loss?: { readonly key: string; readonly problem: string; readonly message: string };
-}
-
-export interface PointQuery {
-  /** In wall-clock ms. Default: the last point. */
-  readonly untilMs?: number | undefined;
-  /** The number of the last increment to consider, which must exist. Default: the last that the store lists. */
-  readonly last?: number | undefined;
-  /** Selects the last point that has a topic of this name, if there is such a point. */
-  readonly topic?: string | undefined;
-  /** Whether to verify the records too. */
-  readonly readsAll?: boolean;
-}
-
 /** Every method throws `StoreError`. */
 export class Chain {
   /** The number of the last increment before the backup. */
   readonly after: number;
 
-  private constructor(
-    readonly repository: Repository,
-    readonly backup: Backup,
-    readonly promotions: readonly Promotion[],
-  ) {
+  constructor(readonly repository: Repository, readonly backup: Backup, private readonly lineage: Lineage) {
     this.after = backup.chain?.after ?? 0;
   }
 
-  static async open(repository: Repository, backup: Backup): Promise<Chain> {
-    return new Chain(repository, backup, await repository.promotions());
-  }
-
-  /** Returns the highest number that the store lists or a promotion names; at least `after`. */
-  async last(after = this.after): Promise<number> {
-    if (this.backup.chain === undefined) return after;
-    const { store, mirror } = this.repository;
-    const first = this.#keyOf(after).slice(INCREMENTS.length);
-    const names = [...await store.list(INCREMENTS, first), ...await mirror?.objects.list(INCREMENTS, first) ?? []];
-    return names.filter((name) => INCREMENTS + name === this.#keyOf(numberOfIncrement(name)))
-      .reduce(
-        (last, name) => Math.max(last, numberOfIncrement(name)),
-        Math.max(after, this.promotions.at(-1)?.increment ?? 0),
-      );
+  /** Lists the keys of the later increments and their parts. `last` is the highest number that the store must have. */
+  async list(): Promise<{ keys: Set<string>; last: number }> {
+    if (this.backup.chain === undefined) return { keys: new Set(), last: this.after };
+    const names = await this.repository.list(INCREMENTS, this.keyOf(this.after).slice(INCREMENTS.length));
+    const own = names.filter((name) => INCREMENTS + name === this.keyOf(numberOfIncrement(name)));
+    const last = Math.max(this.after, this.lineage.at(-1)?.increment ?? 0, numberOfIncrement(own.at(-1) ?? "0-0"));
+    return { keys: new Set(names.map((name) => INCREMENTS + name)), last };
   }
 
   /** Yields the increments after `previous`, or after the backup, up to `last`. */
@@ -99,9 +66,10 @@ export class Chain {
 
   /** @param readsAll whether the parts will be read, so that one request should get the whole object */
   read(number: number, readsAll = false): Promise<StoredIncrement> {
-    const key = this.#keyOf(number);
+    const key = this.keyOf(number);
     return this.#mirrorFirst(async (store) => {
       let object = await store.get(key, readsAll ? undefined : { position: 0, length: HEAD_BYTES });
+      const isWhole = readsAll || object.length < Math.max(HEAD_BYTES, headLength(object));
       if (!readsAll && object.length < headLength(object)) object = await store.get(key);
       const url = `${store.url}/${key}`;
       const increment = await Promise.try(decodeIncrement, object).catch(() => {
@@ -117,42 +85,16 @@ export class Chain {
       const { parts } = increment;
       const readPart = (part: Part) =>
         this.#mirrorFirst(async (from) => {
-          const isRead = readsAll && part.key === key && from === store;
+          const isRead = isWhole && part.key === key && from === store;
           return verifiedPart(from, part, isRead ? object : await from.get(part.key));
         });
       return { ...increment, readParts: () => this.#readAhead(parts.length, (at) => readPart(parts[at])) };
     });
   }
 
-  /** Returns the last point that matches. A lost increment is no error, and ends the search. */
-  async point({ untilMs = Infinity, last, topic, readsAll }: PointQuery): Promise<Point> {
-    const { repository, backup } = this;
-    let topics = await readTopics(repository, backup);
-    let point: Point = { number: this.after, takenMs: backup.takenMs, gaps: {}, topics };
-    if (backup.chain === undefined) return point;
-    try {
-      for await (const increment of this.increments({ last: last ?? await this.last(), readsAll })) {
-        const { number, takenMs, gaps } = increment;
-        if (takenMs > untilMs) break;
-        if (readsAll) { for await (const _ of increment.readParts()); }
-        topics = topicsAfter(topics, increment);
-        const isWanted = topic === undefined || topics.some(({ name }) => name === topic);
-        if (isWanted && !isAmongAttempts(increment.id, backup.chain.earlierIds)) {
-          point = { number, takenMs, gaps, topics };
-        }
-      }
-      return point;
-    } catch (error) {
-      if (!isLost(error)) throw error;
-      return { ...point, loss: { key: repository.keyOf(error), problem: error.problem, message: error.message } };
-    }
-  }
-
-  #keyOf(number: number): string {
-    return incrementKey({
-      number,
-      timeline: this.promotions.findLast(({ increment }) => increment < number)?.timeline ?? 0,
-    });
+  keyOf(number: number): string {
+    const timeline = this.lineage.findLast(({ increment }) => increment < number)?.timeline ?? 0;
+    return incrementKey({ number, timeline });
   }
 
   async #mirrorFirst<T>(read: (store: ObjectStore) => Promise<T>): Promise<T> {
@@ -175,15 +117,6 @@ export class Chain {
       await Promise.allSettled(reading);
     }
   }
-}
-
-/** A topic that has a namesake, but was not deleted, has vanished from the volume. */
-function topicsAfter(before: TopicDefinition[], { topics, deletedIds }: Increment): TopicDefinition[] {
-  if (topics.length + deletedIds.length === 0) return before;
-  const replaced = new Set([...deletedIds, ...topics.map(({ topicId }) => topicId)]);
-  const names = new Set(topics.map(({ name }) => name));
-  const others = before.filter(({ topicId }) => !replaced.has(topicId));
-  return [...others.map((topic) => names.has(topic.name) ? renamedAsLost(topic) : topic), ...topics];
 }
 
 function verifiedPart({ url }: ObjectStore, { key, length, crc }: Part, object: Uint8Array) {

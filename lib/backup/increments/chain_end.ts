@@ -56,7 +56,7 @@ export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
     if (isInIncrements(`__cluster${below}`)) end.files.set(`__cluster${below}`, node.hash);
     return Promise.resolve();
   });
-  for await (const increment of chain.increments({ last: await chain.last() })) {
+  for await (const increment of chain.increments({ last: (await chain.list()).last })) {
     advance(end, increment, increment.changes());
   }
   return end;

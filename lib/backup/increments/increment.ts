@@ -41,6 +41,8 @@ const incrementSchema = z.object({
   previousId: z.string().nullable(),
   /** The oldest backup from which the chain leads here. */
   backupId: z.string(),
+  /** The latest backup at the cut, so this increment has all that is in that backup. Version 0.2.0 did not record it. */
+  latestBackupId: z.string().optional(),
   /** Of the cut, in wall-clock ms. */
   takenMs: z.number(),
   /** Those that are new or changed. */

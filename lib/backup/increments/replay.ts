@@ -36,18 +36,13 @@ export interface ReplayOrder {
   readonly tailsFolder: string;
 }
 
-/** By `logKey`. */
-export interface Replayed {
-  readonly tails: ReadonlyMap<string, TailImage>;
-  /** The partitions that the increments could not continue, because the backup has kept them as they were earlier. */
-  readonly behind: ReadonlySet<string>;
-}
+/** The logs that the increments have changed, by `logKey`. */
+export type Replayed = ReadonlyMap<string, TailImage>;
 
 /** One replay. */
 export class Replay {
   readonly #wanted: ReadonlyMap<string, { topicId: string; index: number }>;
   readonly #tails = new Map<string, LogTail>();
-  readonly #behind = new Set<string>();
   readonly #journals = new Map<string, { readonly state: JournalState; readonly epoch: number }>();
   /** Null for a removed file. */
   readonly #files = new Map<string, Uint8Array[] | null>();
@@ -69,7 +64,7 @@ export class Replay {
       REQUESTS_AT_ONCE,
       async ([key, tail]) => [key, await tail.finish()] as const,
     );
-    return { tails: new Map(tails), behind: this.#behind };
+    return new Map(tails);
   }
 
   async #apply(increment: StoredIncrement): Promise<void> {
@@ -102,23 +97,15 @@ export class Replay {
   async #openLog(key: string): Promise<void> {
     const { repository, backup } = this.chain;
     const partition = this.#wanted.get(key)!;
-    try {
-      const log = await readLog(repository, backup, partitionPath(partition.topicId, partition.index));
-      this.#tails.set(
-        key,
-        new LogTail(this.disk, linkPrefix(this.order.tailsFolder, partition), log?.image ?? EMPTY_IMAGE),
-      );
-    } catch (error) {
-      ignoreLost(error);
-      this.#behind.add(key);
-    }
+    const reading = readLog(repository, backup, partitionPath(partition.topicId, partition.index));
+    const base = await reading.then((log) => log?.image ?? EMPTY_IMAGE, ignoreLost);
+    if (base) this.#tails.set(key, new LogTail(this.disk, linkPrefix(this.order.tailsFolder, partition), base));
   }
 
+  /** Returns undefined for a log that the change does not continue. The point's gaps name that log. */
   #begin(log: LogChange): LogTail | undefined {
     const tail = this.#tails.get(log.key);
-    if (tail === undefined) return undefined;
-    if (!continues(log, tail.endOffset)) return void this.#behind.add(log.key);
-    this.#behind.delete(log.key);
+    if (tail === undefined || !continues(log, tail.endOffset)) return undefined;
     tail.begin(log);
     return tail;
   }

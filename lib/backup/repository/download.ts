@@ -12,6 +12,7 @@ import { writeSynced } from "../../volume/disk/atomic_replace.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { compactJson } from "../../volume/disk/json_file.ts";
 import { gapInFront, type StoredLog } from "./layout.ts";
+import { fileKey } from "./mirror.ts";
 import { type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
 
 interface Target {
@@ -70,7 +71,7 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
     const stub = isStubName(name) && await repository.stub(node);
     const isLinked = stub
       ? await mirror?.linkSegment(selection.path, segment, stub, `${folder}/${segment.stem}.log`)
-      : node.inline === undefined && await mirror?.linkFile(node.hash, path);
+      : node.inline === undefined && await mirror?.link(fileKey(node.hash), path);
     if (isLinked) return;
     // The leader rebuilds a lost index.
     const bytes = stub ? compactJson(stub) : await repository.content(node).catch(ignoreLost);

@@ -37,9 +37,9 @@ export const gapSchema = z.object({
   /**
    * `damaged`: on the volume, before the upload. `lost`: in the store. For the other causes, the backup has the
    * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
-   * Only an increment says `uploading`.
+   * Only an increment says `uploading`. `remote`: the records are only in a store that cannot be reached.
    */
-  cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading"]),
+  cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading", "remote"]),
 });
 export type Gap = z.infer<typeof gapSchema>;
 
@@ -50,6 +50,7 @@ const CAUSES: Record<Gap["cause"], string> = {
   damaged: "they were damaged on the volume",
   lost: "an object is missing or damaged",
   offline: "the partition was offline",
+  remote: "they are only in the store, and cannot be read until the store is back",
   unreadable: "its files could not be read, or had to make room for producers",
   unhealed: "the volume has lost earlier records, and is not healed yet",
   uploading: "the topic had just been cloned or restored, and was still being uploaded",

@@ -3,7 +3,7 @@
  * whatever is missing here, so the folder is usable after any crash.
  *
  *     files/<hash>                               a tree, stub, index or file of `__cluster`
- *     increments/…                               as in the repository
+ *     backups/…, increments/…, promotions/…      as in the repository
  *     <topic id>-<n>.<stem>.<hash>.sealed        a segment, which never changes
  *     <topic id>-<n>.<stem>.<hash>.growing       a segment, from which the standby will make the next version
  *     <topic id>-<n>.<stem>.partial              any bytes, of which the right blocks need no download
@@ -13,18 +13,20 @@ import { createHash } from "node:crypto";
 import { pathToFileURL } from "node:url";
 import type { Clock } from "../../base/clock.ts";
 import type { BoundedSegment } from "../../storage/image/log_image.ts";
+import { blocksOf, hasBlocks, lengthOf } from "../../storage/remote/extent.ts";
 import { fileStore } from "../../storage/remote/file_store.ts";
 import type { ObjectStore } from "../../storage/remote/object_store.ts";
 import type { Stub } from "../../storage/remote/stub.ts";
-import { linkOrCopy } from "../../volume/disk/copy_file.ts";
+import { copyFile, linkOrCopy } from "../../volume/disk/copy_file.ts";
 import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
+import { exists } from "../../volume/disk/exists.ts";
 
 /** The deadline for one file. */
 const TIMEOUT_MS = 600_000;
 
 /** Methods throw `DiskError`. */
 export class Mirror {
-  /** The folders `files/` and `increments/`. */
+  /** Everything but the segments. */
   readonly objects: ObjectStore;
   readonly #disk: Disk;
 
@@ -38,17 +40,30 @@ export class Mirror {
     this.objects = fileStore(pathToFileURL(folder).href, disk, { clock, timeoutMs: TIMEOUT_MS });
   }
 
-  /** Gives a file the further name `path`. Resolves to false if the mirror lacks the file. */
-  linkFile(hash: string, path: string): Promise<boolean> {
-    return this.#link(fileKey(hash), path);
+  /**
+   * Returns whether the mirror has a segment.
+   * @param partition its path in a backup @param isRead whether to compare the content too
+   */
+  async hasSegment(partition: string, segment: BoundedSegment, stub: Stub, isRead: boolean): Promise<boolean> {
+    const path = `${this.folder}/${mirroredName(partition, segment, stub)}`;
+    if (!isRead) return await exists(this.#disk, path);
+    const file = await this.#disk.open(path, "read").catch(ignoreGone);
+    return file !== undefined && await hasBlocks(file, blocksOf(stub.extents)).finally(() => file.close());
   }
 
-  /** Like {@link linkFile}. @param partition its path in a backup */
+  /** Like {@link link}. The standby appends the next version of a growing segment to the same file. */
   async linkSegment(partition: string, segment: BoundedSegment, stub: Stub, path: string): Promise<boolean> {
-    return (this.isFinal || !segment.isGrowing) && await this.#link(mirroredName(partition, segment, stub), path);
+    const name = mirroredName(partition, segment, stub);
+    if (!segment.isGrowing) return await this.link(name, path);
+    const from = `${this.folder}/${name}`;
+    const end = lengthOf(stub.extents);
+    const found = await this.#disk.stat(from).catch(ignoreGone);
+    if (this.isFinal && found?.size === end) return await this.link(name, path);
+    return await copyFile(this.#disk, from, path, { end }).then(() => true, ignoreGone) ?? false;
   }
 
-  async #link(name: string, path: string): Promise<boolean> {
+  /** Gives a file or segment of this name the further name `path`. Resolves to false if the mirror lacks it. */
+  async link(name: string, path: string): Promise<boolean> {
     return await linkOrCopy(this.#disk, `${this.folder}/${name}`, path).then(() => true, ignoreGone) ?? false;
   }
 }

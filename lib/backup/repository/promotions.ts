@@ -1,19 +1,39 @@
 /**
- * A promotion passes a repository to another site, and begins the next *timeline*, as in PostgreSQL. Backups and increments
- * have their timeline in their names, so nothing that the old site still writes is ever read. These objects stay for good:
+ * A promotion or a restore passes a repository to another site, and begins a new *timeline*, as in PostgreSQL. Backups and
+ * increments have their timeline in their names, so nothing that the old site still writes is mistaken for the new site's.
  *
- *     promotions/<timeline>.begun      tells the old site to stop
- *     promotions/<timeline>.drained    the old site's answer: the increment that has all that it acknowledged
- *     promotions/<timeline>.done       where the former timeline ends; written conditionally, which decides who wins
+ * Each *attempt* at such a switch has a number that is never used again, and that becomes the number of the timeline:
  *
- * The old site looks for `begun` after it has decided to delete something, and before it deletes. The new site writes
- * `begun` before it chooses a backup. So the old site deletes only what that backup does not need.
+ *     promotions/<n>.request      what the new site wants of the old site; renewed while the attempt runs
+ *     promotions/<n>.answer       the old site's answer
+ *     promotions/<n>.done         the *decision*: promoted or cancelled; written once, conditionally
+ *     promotions/<n>.heartbeat    written by the timeline's owner every minute; repeats where the timeline begins
+ *
+ * Either site may cancel, and the conditional write lets only one decision stand. So the old site goes on or the new site
+ * starts, and never both.
+ *
+ * The old site looks for a request after it has decided to delete something, and before it deletes. The new site writes
+ * its request before it chooses a backup. So the old site deletes only what that backup does not need.
  */
 
-import { Buffer } from "node:buffer";
 import * as z from "zod";
-import { type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
-import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
+
+/** Where a timeline leaves the timeline before: after this backup, and after the increment of this number. */
+const branchSchema = z.object({ timeline: z.int(), backupId: z.string(), increment: z.int() });
+/** The branches that lead to a timeline, oldest first. Empty for the first timeline. */
+export type Lineage = readonly z.infer<typeof branchSchema>[];
+
+export const timelineSchema = z.object({
+  number: z.int(),
+  /** Lets a site recognize its own promotion. */
+  id: z.string().optional(),
+  lineage: z.array(branchSchema),
+  /** When the promotion took place, in wall-clock ms. */
+  beganMs: z.number(),
+});
+export type Timeline = z.infer<typeof timelineSchema>;
+
+export const FIRST_TIMELINE: Timeline = { number: 0, lineage: [], beganMs: 0 };
 
 const logEndSchema = z.object({
   endOffset: z.int(),
@@ -25,15 +45,11 @@ const logEndSchema = z.object({
 /** What a restore has kept of a partition. */
 export type LogEnd = z.infer<typeof logEndSchema>;
 
-const promotionSchema = z.object({
-  timeline: z.int(),
-  /** Lets the winner recognize its own promotion. */
+export const promotionSchema = branchSchema.extend({
   id: z.string(),
-  /** Of the new site. */
-  clusterId: z.string().optional(),
-  /** The last backup and the last increment of the timelines before. */
-  backupId: z.string(),
-  increment: z.int(),
+  /** The earlier branches of the lineage. Version 0.2.0 always continued the latest timeline, and did not record these. */
+  ancestors: z.array(branchSchema).optional(),
+  beganMs: z.number().optional(),
   /** The new site has all that was acknowledged before this wall-clock time. */
   takenMs: z.number(),
   /** Whether the old site has acknowledged nothing else. */
@@ -45,8 +61,61 @@ const promotionSchema = z.object({
 });
 export type Promotion = z.infer<typeof promotionSchema>;
 
-export function promotionKey(timeline: number, stage: "begun" | "drained" | "done"): string {
-  return `promotions/${timelineText(timeline)}.${stage}`;
+const cancellationSchema = z.object({ timeline: z.int(), id: z.undefined().optional(), isCancelled: z.literal(true) });
+
+const stepSchema = z.enum(["answer", "prepare", "stop"]);
+/** `prepare`: bring the store up to date, and go on serving. `stop`: acknowledge nothing more, and upload the rest. */
+export type SwitchStep = z.infer<typeof stepSchema>;
+
+const requestSchema = z.object({
+  /** Of the promotion. */
+  id: z.string(),
+  step: stepSchema,
+  /** The keys of the objects that the new site has found missing or damaged. */
+  lost: z.array(z.string()),
+  /** The old site cancels an attempt whose request is no longer renewed. Null if the store cannot decide between the two. */
+  renewals: z.int().nullable(),
+});
+
+const answerSchema = z.object({
+  id: z.string(),
+  step: stepSchema,
+  /** The increment that has all that the old site has acknowledged, except for what `problem` names. */
+  increment: z.int().optional(),
+  problem: z.string().optional(),
+});
+
+const heartbeatSchema = z.object({
+  timeline: timelineSchema,
+  /** In wall-clock ms. */
+  writtenMs: z.number(),
+  isStopped: z.boolean(),
+  /** The repository in which the cluster, or a copy of its data folder, has gone on. */
+  movedTo: z.string().optional(),
+  /** The latest backup and the last increment. Together they hold all that was acknowledged before `currentMs`. */
+  backupId: z.string(),
+  increment: z.int(),
+  currentMs: z.number(),
+});
+
+/** By the end of the key. */
+export const switchSchemas = {
+  request: requestSchema,
+  answer: answerSchema,
+  done: z.union([promotionSchema, cancellationSchema]),
+  heartbeat: heartbeatSchema,
+};
+export type SwitchObjects = { [Kind in keyof typeof switchSchemas]: z.infer<(typeof switchSchemas)[Kind]> };
+export type SwitchRequest = SwitchObjects["request"];
+export type SwitchAnswer = SwitchObjects["answer"];
+export type Decision = SwitchObjects["done"];
+export type Heartbeat = SwitchObjects["heartbeat"];
+
+export const PROMOTIONS = "promotions/";
+export const HEARTBEAT_MS = 60_000;
+
+export function promotionKey(number: number, kind: keyof SwitchObjects): string {
+  return `${PROMOTIONS}${timelineText(number)}.${kind}`;
 }
 
 /** Sorts as the numbers do. */
@@ -58,9 +127,27 @@ export function timelineOf(backupId: string): number {
   return Number(/^t(\d+)-/.exec(backupId)?.[1] ?? 0);
 }
 
-/** @throws {StoreError} */
-export async function readPromotion(store: ObjectStore, key: string): Promise<Promotion> {
-  const body = withoutChecksum(await store.get(key));
-  if (body === null) throw new StoreError("damaged", `${store.url}/${key}`, "wrong checksum");
-  return promotionSchema.parse(JSON.parse(`${Buffer.from(body)}}`));
+/** @param before the lineage of the timeline before, for a promotion of version 0.2.0 */
+export function timelineBegunBy(promotion: Promotion, before: Lineage = []): Timeline {
+  const { timeline, id, backupId, increment, ancestors = before, takenMs, beganMs = takenMs } = promotion;
+  return { number: timeline, id, beganMs, lineage: [...ancestors, { timeline, backupId, increment }] };
+}
+
+/** Returns whether a backup is part of the past of a timeline. */
+export function isInLineage(backupId: string, lineage: Lineage): boolean {
+  const own = timelineOf(backupId);
+  const isOfAncestor = own === 0 || lineage.some(({ timeline }) => timeline === own);
+  return isOfAncestor && lineage.every((branch) => own >= branch.timeline || backupId <= branch.backupId);
+}
+
+/** Tells an idle cluster from one that is stopped, dead or has left. @param nowMs wall-clock time */
+export function ownerState(heartbeat: Heartbeat | undefined, nowMs: number) {
+  if (heartbeat === undefined) return { state: "unknown", text: "no cluster has reported to this repository" } as const;
+  const { movedTo, isStopped, writtenMs } = heartbeat;
+  const time = new Date(writtenMs).toISOString();
+  if (movedTo) return { state: "moved", text: `the cluster, or a copy of its folder, has gone on in ${movedTo}` } as const;
+  if (isStopped) return { state: "stopped", text: `the cluster was shut down at ${time}` } as const;
+  return nowMs - writtenMs < 3 * HEARTBEAT_MS
+    ? { state: "running", text: `the cluster was running at ${time}` } as const
+    : { state: "silent", text: `the cluster is down or cut off, and has not reported since ${time}` } as const;
 }

@@ -4,8 +4,8 @@
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     increments/…         what has changed since, see `../increments/increment.ts`
  *     promotions/…         which site owns the repository, see `promotions.ts`
- *     pins/<name>.json     a copy of such a file, which keeps the objects alive for a restored cluster
- *     pins/<name>.all      empty; keeps all objects alive for a cluster that has left the repository
+ *     pins/<name>.json     a copy of a backup's file, which keeps its objects alive for another cluster; see `../pins.ts`
+ *     pins/<name>.all      the same for all objects
  *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`
  *     data/<uuid>          up to 4 MiB of one file, or a *pack* of small extents
  *     trimmed/<uuid>       in place of a pack of which only a part is still used, see `trimmed_packs.ts`
@@ -20,11 +20,11 @@ import { gunzipSync } from "node:zlib";
 import * as z from "zod";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { extentSchema, readExtent } from "../../storage/remote/extent.ts";
-import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
+import { ignoreLost, isLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
 import { checkedRecordsSchema, type Stub, stubSchema } from "../../storage/remote/stub.ts";
 import { withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { fileKey, Mirror } from "./mirror.ts";
-import { type Promotion, readPromotion, timelineOf } from "./promotions.ts";
+import { promotionKey, type SwitchObjects, switchSchemas } from "./promotions.ts";
 
 /** Requests for small extents that run at a time. */
 export const REQUESTS_AT_ONCE = 16;
@@ -73,7 +73,7 @@ export type ChainPlace = z.infer<typeof chainPlaceSchema>;
 /** The `formatVersion` of a backup's manifest. */
 export const BACKUP_FORMAT = 1;
 
-const backupSchema = summarySchema.extend({
+export const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
   root: nodeSchema,
   /** Version 0.1.0 had no increments. */
@@ -92,6 +92,12 @@ export function backupKey(id: string): string {
   return `backups/${id}.json`;
 }
 
+/** Returns the time in a backup's ID, in wall-clock ms and rounded down to seconds. */
+export function timeOfBackup(id: string): number {
+  const [, year, month, day, hour, minute, second] = /(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)/.exec(id) ?? [];
+  return Date.parse(`${year}-${month}-${day}T${hour}:${minute}:${second}Z`) || 0;
+}
+
 /** Returns 132 bits of SHA-256. A CRC would not do: many small files end with their own CRC. */
 export function hashOf(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("base64url").slice(0, 22);
@@ -104,28 +110,37 @@ export class Repository {
   #older = new Map<string, Uint8Array>();
   readonly #parsed = new WeakMap<Uint8Array, ReadonlyMap<string, TreeNode>>();
 
-  readonly #promotions = new Map<string, Promotion>();
-
   /** @param objectsAtOnce how many whole objects a reader or writer may hold */
   constructor(readonly store: ObjectStore, readonly mirror: Mirror | undefined, readonly objectsAtOnce: number) {}
 
-  /** Returns the IDs of the backups, oldest first. Leaves out those that a site has made after its successor took over. */
-  async ids(): Promise<string[]> {
-    const ids = (await this.store.list("backups/")).flatMap((name) => /^(.+)\.json$/.exec(name)?.[1] ?? []);
-    const promotions = await this.promotions();
-    return ids.filter((id) =>
-      promotions.every(({ timeline, backupId }) => id <= backupId || timelineOf(id) >= timeline)
-    );
+  /** Lists a folder of the store and of the mirror; see `ObjectStore.list`. */
+  async list(folder: string, after?: string): Promise<string[]> {
+    const mirrored = await this.mirror?.objects.list(folder, after) ?? [];
+    return [...new Set([...await this.store.list(folder, after), ...mirrored])].sort();
   }
 
-  /** Returns the finished promotions, oldest first. */
-  async promotions(): Promise<Promotion[]> {
-    const names = (await this.store.list("promotions/")).filter((name) => name.endsWith(".done"));
-    return await Array.fromAsync(names, async (name) => {
-      if (!this.#promotions.has(name)) {
-        this.#promotions.set(name, await readPromotion(this.store, `promotions/${name}`));
-      }
-      return this.#promotions.get(name)!;
+  /** Returns the IDs of the backups of all timelines, oldest first. */
+  async ids(): Promise<string[]> {
+    return (await this.list("backups/")).flatMap((name) => /^([^.].*)\.json$/.exec(name)?.[1] ?? []);
+  }
+
+  /** Reads an object of `promotions/`. Resolves to undefined if that is missing, damaged or another timeline's. */
+  async switchObject<Kind extends keyof SwitchObjects>(number: number, kind: Kind) {
+    const json = await this.json(promotionKey(number, kind)).catch(ignoreLost);
+    const isMisplaced = json?.timeline !== undefined && (json.timeline.number ?? json.timeline) !== number;
+    return isMisplaced ? undefined : switchSchemas[kind].safeParse(json).data as SwitchObjects[Kind] | undefined;
+  }
+
+  /** Reads an object that `compactJson` has made. The mirror's copy stands in for a lost object. */
+  async json(key: string) {
+    const read = async (store: ObjectStore) => {
+      const body = withoutChecksum(await store.get(key));
+      if (body === null) throw new StoreError("damaged", `${store.url}/${key}`, "wrong checksum");
+      return JSON.parse(`${Buffer.from(body)}}`);
+    };
+    return await read(this.store).catch(async (error) => {
+      const mirrored = isLost(error) && this.mirror && await read(this.mirror.objects).catch(ignoreLost);
+      return mirrored || Promise.reject(error);
     });
   }
 
@@ -142,9 +157,9 @@ export class Repository {
   /** Reads a backup or a pin. */
   async backup(key: string): Promise<Backup> {
     const url = `${this.store.url}/${key}`;
-    const body = withoutChecksum(await this.store.get(key));
-    if (body === null) throw new StoreError("damaged", url, "wrong checksum");
-    const json = JSON.parse(`${Buffer.from(body)}}`);
+    const json = await this.json(key);
+    const isMisplaced = key.startsWith("backups/") && key !== backupKey(json.id);
+    if (isMisplaced) throw new StoreError("damaged", url, "it has the content of another object");
     if (json.formatVersion === BACKUP_FORMAT) return backupSchema.parse(json);
     throw new StoreError("unavailable", url, `this kaas does not know formatVersion ${json.formatVersion}`);
   }

@@ -163,7 +163,7 @@ export class Upload {
       const begun = unfinished.get(path);
       const goesOn = begun !== undefined && lengthOf(begun) <= size && await hasBlocks(file, blocksOf(begun));
       const store = async () => {
-        const extents = await this.#extend(path, logPath, goesOn ? begun : isPrefix ? stored : [], size);
+        const extents = await this.#extend(path, logPath, goesOn ? begun : isEqual ? within(stored, size) : [], size);
         return await this.#stubNode(path, { extents, modifiedMs, records }, former && previous, identity);
       };
       return { records, differs: !isEqual && isFlawless && this.isIntact(former), store };
@@ -273,6 +273,12 @@ function withoutSmallEnd(extents: readonly Extent[], size: number): Extent[] {
     rest += kept.pop()!.length;
   }
   return kept;
+}
+
+/** Returns the first extents that end within `size` bytes. */
+function within(extents: readonly Extent[], size: number): Extent[] {
+  let end = 0;
+  return extents.filter(({ length }) => (end += length) <= size);
 }
 
 function isMadeFrom({ source }: TreeNode, size: number, modifiedMs: number): boolean {

@@ -15,7 +15,6 @@ import {
   type Gap,
   gapInFront,
   gapsOfSegment,
-  isHole,
   partitionPath,
   partitionsOf,
   readCoverage,
@@ -32,22 +31,26 @@ const SEGMENTS_AT_ONCE = 2;
 export interface Loss {
   readonly key: string;
   readonly problem: string;
-  /** The files and folders that have bytes in the object. Each begins with a topic's name or `__cluster`, or is `/`. */
+  /** The files and folders that cannot be read without the object. Each begins with a topic's name or `__cluster`, or is `/`. */
   readonly paths: string[];
 }
 
 export interface Verification {
-  readonly url: string;
   readonly id: string;
   readonly losses: readonly Loss[];
+  /** Only the holes; see `isHole`. */
   readonly gaps: readonly Gap[];
+  /** Of the records that were taken for intact because the store lists their objects. */
+  readonly unreadBytes: number;
 }
 
 export interface VerificationScope {
-  /** Whether to read every byte. Otherwise an object that the store lists counts as intact. */
-  readonly readsAll: boolean;
-  /** If set, only these objects are read, and the store is not listed. A standby has read the others. */
+  /** So many bytes of objects are read. Beyond that, an object that the store lists counts as intact. */
+  readonly readBytes: number;
+  /** The keys of objects that are read in any case, since somebody has found them damaged. */
   readonly suspects?: readonly string[] | undefined;
+  /** Whether to take the mirror's segments for intact without reading them. */
+  readonly trustsMirror?: boolean | undefined;
   /** Default: all topics. */
   readonly topicId?: string | undefined;
 }
@@ -55,56 +58,63 @@ export interface VerificationScope {
 /** One verification. */
 export class Verifier {
   readonly #losses = new Map<string, Loss>();
-  /** The objects that need not be read. */
-  #trusted: Pick<ReadonlySet<string>, "has"> = new Set();
-  #readsAll = false;
+  readonly #unread = new Set<string>();
+  #unreadBytes = 0;
 
-  constructor(private readonly repository: Repository, private readonly progress: SharedProgress) {}
+  constructor(
+    private readonly repository: Repository,
+    private readonly scope: VerificationScope,
+    private readonly progress: SharedProgress,
+  ) {}
 
-  /** @throws {StoreError} if the store is unavailable */
-  async run(id: string, scope: VerificationScope): Promise<Verification> {
-    const gaps = await this.#noting("/", this.#backup(id, scope)) ?? [];
-    return { url: this.repository.store.url, id, losses: [...this.#losses.values()], gaps };
+  /** @param listed the keys of the data objects @throws {StoreError} if the store is unavailable */
+  async run(id: string, listed: ReadonlySet<string>): Promise<Verification> {
+    const gaps = await this.#noting("/", this.#backup(id, listed)) ?? [];
+    return { id, losses: [...this.#losses.values()], gaps, unreadBytes: this.#unreadBytes };
   }
 
-  async #backup(id: string, { readsAll, suspects, topicId }: VerificationScope): Promise<Gap[]> {
-    const { repository } = this;
+  async #backup(id: string, listed: ReadonlySet<string>): Promise<Gap[]> {
+    const { repository, scope: { readBytes, topicId } } = this;
     const backup = await repository.backup(backupKey(id));
-    this.#readsAll = readsAll;
-    if (readsAll) this.#trusted = await this.#readObjects(backup, topicId);
-    else this.#trusted = suspects ? { has: (key) => !suspects.includes(key) } : await repository.objects();
     const topics = (await readTopics(repository, backup)).filter((one) => one.topicId === (topicId ?? one.topicId));
     const coverage = await readCoverage(repository, backup);
-    await repository.walk((await repository.find(backup.root, "cluster"))!, async (node, path) => {
+    const cluster = (await repository.find(backup.root, "cluster"))!;
+    const topic = topicId && await repository.find(backup.root, `topics/${topicId}`).catch(ignoreLost);
+    await this.#checkObjects(topicId === undefined ? [backup.root] : [cluster, ...topic ? [topic] : []], listed);
+    await repository.walk(cluster, async (node, path) => {
       const reading = node.isTree ? repository.tree(node) : this.#file(node);
       return await this.#noting<unknown>(`__cluster${path}`, reading) !== undefined;
     });
     const holes = await mapLimited(
       partitionsOf(topics),
-      readsAll ? Math.ceil(repository.objectsAtOnce / SEGMENTS_AT_ONCE) : REQUESTS_AT_ONCE,
+      readBytes === Infinity ? Math.ceil(repository.objectsAtOnce / SEGMENTS_AT_ONCE) : REQUESTS_AT_ONCE,
       ({ topic, index }) => this.#partition(backup, coverage, topic, index),
     );
-    const names = new Set(topics.map(({ name }) => name));
-    return [...holes.flat(), ...coverage.gaps.filter((gap) => !isHole(gap) && names.has(gap.topic))];
+    return holes.flat();
   }
 
-  /** Reads each object once, and returns those whose extents have the checksums from their upload. */
-  async #readObjects({ root }: Backup, topicId: string | undefined): Promise<Set<string>> {
-    const { repository, progress } = this;
-    const tree = topicId === undefined ? root : await repository.find(root, `topics/${topicId}`).catch(ignoreLost);
+  /** Notes the objects that are not listed, or lack the checksums from their upload. Reads each object at most once. */
+  async #checkObjects(trees: readonly TreeNode[], listed: ReadonlySet<string>): Promise<void> {
+    const { repository, progress, scope } = this;
     const inventory = new Inventory(repository, progress);
-    if (tree) await inventory.add(tree);
-    progress.expect(lengthOf(inventory.extents));
-    const intact = new Set<string>();
-    const objects = [...Map.groupBy(inventory.extents, ({ key }) => key)];
-    await mapLimited(objects, repository.objectsAtOnce, async ([key, extents]) => {
+    for (const tree of trees) await inventory.add(tree);
+    const suspects = new Set(scope.suspects);
+    const wanted: [string, Extent[]][] = [];
+    let leftBytes = scope.readBytes;
+    for (const [key, extents] of Map.groupBy(inventory.extents, ({ key }) => key)) {
+      if (!listed.has(key)) this.#lose(key, "missing");
+      else if (leftBytes <= 0 && !suspects.has(key)) this.#unread.add(key);
+      else wanted.push([key, extents]);
+      leftBytes -= Math.max(...extents.map(({ position, length }) => position + length));
+    }
+    progress.expect(lengthOf(wanted.flatMap(([, extents]) => extents)));
+    await mapLimited(wanted, repository.objectsAtOnce, async ([key, extents]) => {
       const bytes = await repository.store.get(key).catch(ignoreLost);
       const matches = (one: Extent) =>
         bytes && matchesExtent(one, bytes.subarray(one.position, one.position + one.length));
-      if (extents.every(matches)) intact.add(key);
+      if (!extents.every(matches)) this.#lose(key, "damaged");
       progress.advance(lengthOf(extents));
     });
-    return intact;
   }
 
   async #partition(
@@ -115,7 +125,8 @@ export class Verifier {
   ): Promise<Gap[]> {
     const folder = `${topic.name}/${index}`;
     const named = { topic: topic.name, partition: index };
-    const reading = readLog(this.repository, backup, partitionPath(topic.topicId, index));
+    const partition = partitionPath(topic.topicId, index);
+    const reading = readLog(this.repository, backup, partition);
     const log = await this.#noting(folder, reading.then((log) => log ?? null));
     // The partition was offline before its first backup.
     if (log === null) return [];
@@ -136,20 +147,34 @@ export class Verifier {
         gap.cause === "lost" && gap.topic === topic.name && gap.partition === index &&
         gap.endOffset === segment.endOffset
       );
-      const { gaps, cause } = await this.#segment(`${folder}/${segment.stem}.log`, segment, node, isSuspect);
+      const place = { path: `${folder}/${segment.stem}.log`, partition };
+      const { gaps, cause } = await this.#segment(place, segment, node, isSuspect);
       return [...gapsOf(known, "damaged"), ...gapsOf(difference(gaps, known), cause)];
     });
     return joined([...gapsOf(gapInFront(log.image), "damaged"), ...found.flat()]);
   }
 
-  async #segment(path: string, segment: BoundedSegment, node: TreeNode | undefined, isSuspect: boolean) {
-    const { repository, progress } = this;
+  async #segment(
+    { path, partition }: { path: string; partition: string },
+    segment: BoundedSegment,
+    node: TreeNode | undefined,
+    isSuspect: boolean,
+  ) {
+    const { repository, progress, scope } = this;
     const stub = node && await this.#noting(path, repository.stub(node));
     let cause: Gap["cause"] = stub ? "damaged" : "lost";
+    const lost = stub?.extents.filter(({ key }) => this.#losses.has(key)) ?? [];
+    const isRead = (lost.length > 0 || isSuspect) && !scope.trustsMirror;
+    if (stub && await repository.mirror?.hasSegment(partition, segment, stub, isRead)) return { gaps: [], cause };
     // An upload checks the batches, except in version 0.1.0.
-    const isUnchecked = this.#readsAll && node?.records?.isAssumed;
-    if (!isSuspect && !isUnchecked && stub?.extents.every(({ key }) => this.#trusted.has(key))) {
+    const isUnchecked = scope.readBytes === Infinity && node?.records?.isAssumed;
+    if (stub && lost.length === 0 && !isSuspect && !isUnchecked) {
+      this.#unreadBytes += lengthOf(stub.extents.filter(({ key }) => this.#unread.has(key)));
       return { gaps: [], cause };
+    }
+    if (stub?.extents.every(({ key }) => this.#losses.get(key)?.problem === "missing")) {
+      for (const { key } of lost) this.#lose(key, "missing", path);
+      return { gaps: [{ firstOffset: segment.baseOffset, endOffset: segment.endOffset }], cause: "lost" as const };
     }
     const unread = new Set(stub?.extents);
     const load = async (extent: Extent) => {
@@ -167,7 +192,7 @@ export class Verifier {
   }
 
   async #file(node: TreeNode): Promise<void> {
-    if (!node.extents.every(({ key }) => this.#trusted.has(key))) await this.repository.content(node);
+    if (node.extents.some(({ key }) => this.#losses.has(key))) await this.repository.content(node);
   }
 
   /** Resolves to undefined, and notes the loss, if `reading` meets a lost object. */
@@ -176,11 +201,14 @@ export class Verifier {
       return await reading;
     } catch (error) {
       if (!isLost(error)) throw error;
-      const key = this.repository.keyOf(error);
-      if (!this.#losses.has(key)) this.#losses.set(key, { key, problem: error.problem, paths: [] });
-      const { paths } = this.#losses.get(key)!;
-      if (!paths.includes(path)) paths.push(path);
+      this.#lose(this.repository.keyOf(error), error.problem, path);
     }
+  }
+
+  #lose(key: string, problem: string, path?: string): void {
+    if (!this.#losses.has(key)) this.#losses.set(key, { key, problem, paths: [] });
+    const { paths } = this.#losses.get(key)!;
+    if (path !== undefined && !paths.includes(path)) paths.push(path);
   }
 }
 

@@ -13,7 +13,7 @@ import { brokersFolder } from "../../cluster/membership/membership.ts";
 import { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { brokerSynonyms } from "../../config/topic_settings.ts";
-import type { Replacement } from "../../volume/disk/atomic_replace.ts";
+import { folderOf, type Replacement } from "../../volume/disk/atomic_replace.ts";
 import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
@@ -36,6 +36,8 @@ const inheritanceSchema = z.object({
   settings: savedSettingsSchema.nullable(),
   /** The URL of the repository that the folder was restored from. */
   repository: z.string().optional(),
+  /** A drill makes no backups in the store of that repository. */
+  isDrill: z.boolean().optional(),
 });
 type Inheritance = z.infer<typeof inheritanceSchema>;
 
@@ -62,14 +64,14 @@ export function inheritanceFiles(disk: ReadOnlyDisk, settings: SavedSettings): R
 export async function recordInheritance(
   disk: Disk,
   dataFolder: string,
-  repository: string,
+  origin: Pick<Inheritance, "repository" | "isDrill">,
   changed?: Record<string, string>,
 ): Promise<void> {
   const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
   const saved = (await file.read()).value?.settings ?? null;
   await file.write(unfenced(disk), {
     settings: saved && { ...saved, values: { ...saved.values, ...changed } },
-    repository,
+    ...origin,
   });
 }
 
@@ -98,7 +100,7 @@ export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): P
  */
 export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
   const inheritance = await readInheritance(setup.disk, dataFoldersOf(setup.config)[0]);
-  return inheritance?.settings ? withInherited(setup, inheritance.settings) : setup.config;
+  return inheritance ? withInherited(setup, inheritance) : setup.config;
 }
 
 /**
@@ -110,7 +112,7 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   const inheritance = await readInheritance(setup.disk, dataFolder);
   if (inheritance === null) return setup.config;
   const { settings } = inheritance;
-  const config = settings === null ? setup.config : withInherited(setup, settings);
+  const config = withInherited(setup, inheritance);
   const given = givenTexts(config);
   const problems = await missingMounts({ ...setup, config }, inheritance);
   if (settings !== null) {
@@ -138,10 +140,15 @@ export function reportInherited(logger: Logger, names: readonly string[]): void 
   }
 }
 
-function withInherited({ config, logger }: Setup, settings: SavedSettings): BrokerConfig {
-  const inherited = inheritedValues(settings, givenTexts(config)).filter(([name]) => definitionOf(name));
-  reportInherited(logger, inherited.map(([name]) => name));
-  return config.with(Object.fromEntries(inherited));
+function withInherited({ config, logger }: Setup, { settings, repository = "", isDrill }: Inheritance): BrokerConfig {
+  const values = settings ? inheritedValues(settings, givenTexts(config)).filter(([name]) => definitionOf(name)) : [];
+  reportInherited(logger, values.map(([name]) => name));
+  const inherited = config.with(Object.fromEntries(values));
+  const url = inherited.get("backup.url")?.replace(/\/$/, "");
+  const formerStores = [folderOf(repository), settings?.values["backup.url"]?.replace(/\/$/, "")];
+  if (!isDrill || (url !== undefined && !formerStores.includes(url))) return inherited;
+  logger.info("this is a drill, which makes no backups unless it is given another backup.url");
+  return inherited.with({ "backup.url": undefined, "remote.log.storage.system.enable": true });
 }
 
 /** Names the stores that the first broker does not find. Later, a store that is away must not keep brokers down. */

@@ -3,10 +3,12 @@
  * content is durable. No name needs to be durable: what is missing is downloaded again.
  */
 
+import { Buffer } from "node:buffer";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { boundedSegments } from "../../storage/image/log_image.ts";
 import { type Block, blocksOf, hasBlocks, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { DiskError } from "../../volume/disk/disk.ts";
 import { Fence } from "../../volume/fence.ts";
 import { partitionPath, partitionsOf, readLog, readTopics } from "../repository/layout.ts";
 import { fileKey, Mirror, mirroredName, mirroredPrefix } from "../repository/mirror.ts";
@@ -34,39 +36,46 @@ interface UpdateOptions {
 /** One update. */
 export class MirrorUpdate {
   readonly #losses: StoreError[] = [];
+  #unusedFiles = new Set<string>();
+  #unusedSegments = new Set<string>();
 
   constructor(private readonly options: UpdateOptions) {}
 
-  /** Resolves to the objects that are lost. Everything else is mirrored then. @throws {DiskError} */
+  /** Resolves to the objects that are lost. Everything else is mirrored then, beside the former backup. @throws {DiskError} */
   async run(backup: Backup): Promise<StoreError[]> {
-    const { fence, repository, mirror, known, progress } = this.options;
+    const { fence, repository, progress } = this.options;
     repository.age();
-    const unusedFiles = await this.#copyFiles(backup);
+    this.#unusedFiles = await this.#copyFiles(backup);
     const wanted = await this.#segmentsOf(backup);
-    const present = (await fence.disk.list(fence.folder)).map(({ name }) => name).filter((name) =>
-      /\.(sealed|growing|partial)$/.test(name)
-    );
-    const unused = new Set(present);
+    const names = (await fence.disk.list(fence.folder)).map(({ name }) => name);
+    const unused = this.#unusedSegments = new Set(names.filter((name) => /\.(sealed|growing|partial)$/.test(name)));
     const missing = wanted.filter(({ name }) => !unused.delete(name));
-    // A drill may share the file of a sealed segment.
-    const reusable = Map.groupBy(
-      [...unused].filter((name) => !name.endsWith(".sealed")),
-      (name) => name.split(".", 2).join("."),
-    );
-    for (const { prefix } of missing) unused.delete(reusable.get(prefix)?.[0] ?? "");
+    const versions = Map.groupBy(unused, (name) => name.split(".", 2).join("."));
     // Below a lost tree, nobody knows what is still wanted.
-    if (this.#losses.length === 0) {
-      await fence.remove(Array.from(unused, (name) => `${fence.folder}/${name}`));
-      for (const name of unused) known.delete(name);
-      await mapLimited([...unusedFiles], REQUESTS_AT_ONCE, (hash) => mirror.objects.delete(fileKey(hash)));
-    }
+    const isWantedKnown = this.#losses.length === 0;
     progress.expect(missing.reduce((sum, { node }) => sum + node.source!.size, 0));
-    await mapLimited(
-      missing,
-      this.options.repository.objectsAtOnce,
-      (one) => this.#noting(this.#download(one, reusable.get(one.prefix)?.[0])),
-    );
+    try {
+      const download = (one: WantedSegment) => this.#noting(this.#download(one, versions.get(one.prefix) ?? []));
+      await mapLimited(missing, repository.objectsAtOnce, download);
+    } catch (error) {
+      const isFull = error instanceof DiskError && error.kind === "no-space";
+      if (isFull && isWantedKnown) await this.#removeSegments([...unused].filter((name) => name.endsWith(".sealed")));
+      throw error;
+    }
     return this.#losses;
+  }
+
+  /** Removes what only other backups have needed. @throws {DiskError} */
+  async removeUnused(): Promise<void> {
+    const { objects } = this.options.mirror;
+    await this.#removeSegments([...this.#unusedSegments]);
+    await mapLimited([...this.#unusedFiles], REQUESTS_AT_ONCE, (hash) => objects.delete(fileKey(hash)));
+  }
+
+  async #removeSegments(names: readonly string[]): Promise<void> {
+    const { fence, known } = this.options;
+    await fence.remove(names.map((name) => `${fence.folder}/${name}`));
+    for (const name of names) known.delete(name);
   }
 
   /** Resolves to the names of the files that the backup does not have. */
@@ -103,15 +112,22 @@ export class MirrorUpdate {
     return wanted;
   }
 
-  /** @param former the name of another version, whose right blocks stay */
-  async #download({ prefix, name, node }: WantedSegment, former: string | undefined): Promise<void> {
-    const { fence, fence: { folder }, repository, known, progress } = this.options;
+  /**
+   * Extends the file of an earlier version, whose right blocks stay. That version keeps its name unless its bytes change.
+   * @param versions the names of the segment's other versions
+   */
+  async #download({ prefix, name, node }: WantedSegment, versions: readonly string[]): Promise<void> {
+    const { fence, fence: { folder }, repository, mirror, known, progress } = this.options;
     const { extents } = await repository.stub(node);
     const blocks = blocksOf(extents);
+    const partial = `${prefix}.partial`;
+    const path = `${folder}/${partial}`;
+    // A drill may share the file of a sealed segment.
+    const growing = versions.some((one) => one.endsWith(".sealed")) ? [] : versions.filter((one) => one !== partial);
+    const former = versions.includes(partial) ? undefined : growing.at(0);
+    if (former !== undefined) await mirror.link(former, path);
+    else if (!versions.includes(partial)) await fence.create(path);
     const verified = known.get(former ?? "") ?? [];
-    known.delete(former ?? "");
-    const path = `${folder}/${prefix}.partial`;
-    await (former === undefined ? fence.create(path) : fence.move(`${folder}/${former}`, path));
     const file = await fence.open(path, "write");
     try {
       const sizeBytes = await file.size();
@@ -120,9 +136,15 @@ export class MirrorUpdate {
         const isVerified = verified[at]?.key === key && verified[at].position === position &&
           verified[at].start === start;
         const isThere = start + length <= sizeBytes && (isVerified || await hasBlocks(file, [block]));
-        if (!isThere) await file.write(start, await readExtent(repository.store, block));
         progress.advance(length);
+        if (isThere) return;
+        const bytes = await readExtent(repository.store, block);
+        const replaced = new Uint8Array(Math.max(0, Math.min(length, sizeBytes - start)));
+        await file.read(start, replaced);
+        if (Buffer.compare(replaced, bytes.subarray(0, replaced.length)) !== 0) await this.#removeSegments(growing);
+        await file.write(start, bytes);
       });
+      if (lengthOf(extents) < sizeBytes) await this.#removeSegments(growing);
       await file.truncate(lengthOf(extents));
       await file.sync();
     } finally {

@@ -12,13 +12,16 @@ import { FolderResources } from "../../storage/log/resources.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { backupStateFile } from "../backup_state.ts";
+import type { Assessment } from "../assessment.ts";
+import { type BackupState, backupStateFile, isSuperseded, promotionFile } from "../backup_state.ts";
 import { logKey } from "../increments/increment.ts";
 import { demotionMark } from "../paths.ts";
+import { SharedProgress } from "../repository/progress.ts";
 import type { LogEnd, Promotion } from "../repository/promotions.ts";
 import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { readCoordinators } from "../snapshots/stored_coordinators.ts";
-import { StoreWork } from "../store_work.ts";
+import { type Stores, StoreWork } from "../store_work.ts";
+import { SAMPLE_BYTES } from "../verdict.ts";
 import type { StandbyVolume } from "./standby_state.ts";
 import { type DivergedSchemas, readDivergedSchemas } from "./stored_schemas.ts";
 
@@ -47,7 +50,8 @@ export class OldSite {
   private constructor(
     private readonly volume: StandbyVolume,
     readonly url: string,
-    readonly promotion: Promotion,
+    /** What of this site's records and schemas a restore would bring back. */
+    readonly kept: Kept,
     private readonly folders: DataFolders,
   ) {}
 
@@ -57,14 +61,23 @@ export class OldSite {
    */
   static async open(volume: StandbyVolume, store?: string): Promise<OldSite> {
     const { disk, logger, dataFolder } = volume;
+    const stores = new StoreWork(volume, volume.access, {});
     const state = await backupStateFile(disk, dataFolder).readOrThrow();
     const url = state && (store === undefined ? state.url : repositoryIn(store, state.name));
-    const promotions = url ? await new StoreWork(volume, volume.access).promotions(url) : [];
-    const promotion = promotions.find(({ timeline }) => timeline > state!.timeline);
-    if (promotion === undefined) {
+    if (!url || !isSuperseded(state, await stores.history(url))) {
       throw new CommandFailure(`${dataFolder} holds a cluster from which no other site has taken over`);
     }
-    return new OldSite(volume, url!, promotion, await DataFolders.known(disk, dataFolder, logger));
+    const found = await stores.assess(url, { readBytes: SAMPLE_BYTES, readsIncrements: true }, new SharedProgress());
+    const kept = await findKept(volume, stores, state, found);
+    return new OldSite(volume, url, kept, await DataFolders.known(disk, dataFolder, logger));
+  }
+
+  /** Returns the paths of the cluster's further data folders that are mounted. */
+  async otherFolders(): Promise<string[]> {
+    const { folders } = this;
+    const paths = folders.paths.slice(1);
+    const areUsable = await Array.fromAsync(paths, (path) => folders.isUsable(path));
+    return paths.filter((_, at) => areUsable[at]);
   }
 
   async #partitions(): Promise<OldPartition[]> {
@@ -85,11 +98,10 @@ export class OldSite {
   /** Recovers each log, as a broker would, and compares the log with what the new site has kept. */
   async diverged(visit?: DivergedVisitor): Promise<Divergence[]> {
     const { disk, dataFolder } = this.volume;
-    if (await this.#hasHandedOver()) return [];
     const { committing } = await readCoordinators(disk, dataFolder);
     const machine = { ...this.volume, resources: new FolderResources({}) };
     const found = await mapLimited(await this.#partitions(), REQUESTS_AT_ONCE, async (partition) => {
-      const kept = this.promotion.logs[logKey(partition.topicId, partition.index)] ?? { endOffset: 0, aborted: [] };
+      const kept = this.kept.logOf(logKey(partition.topicId, partition.index));
       const divergence = {
         topic: partition.topic,
         partition: partition.index,
@@ -113,15 +125,55 @@ export class OldSite {
   /** Records that only this site has may be unreadable without these. */
   async divergedSchemas(): Promise<DivergedSchemas> {
     const { disk, dataFolder } = this.volume;
-    if (await this.#hasHandedOver()) return { lacking: [], referenced: [] };
-    return await readDivergedSchemas(disk, dataFolder, this.promotion);
+    const { schemaIds } = this.kept;
+    return schemaIds === "all" ? { lacking: [], referenced: [] } : await readDivergedSchemas(disk, dataFolder, schemaIds);
   }
+}
 
-  /** Whatever else the folder has then was never acknowledged. */
-  async #hasHandedOver(): Promise<boolean> {
-    const { disk, dataFolder } = this.volume;
-    return this.promotion.isLossless && await exists(disk, demotionMark(dataFolder));
-  }
+interface Kept {
+  /** When the sites parted, in wall-clock ms. */
+  readonly takenMs: number;
+  readonly schemaIds: Promotion["schemaIds"] | "all";
+  logOf(key: string): LogEnd;
+}
+
+/** What the store cannot give back counts as this site's alone, though the new site may have it on its volume. */
+async function findKept(
+  { disk, dataFolder }: StandbyVolume,
+  stores: Stores,
+  state: BackupState,
+  { url, owner, best }: Assessment,
+): Promise<Kept> {
+  const nothing = { endOffset: 0, aborted: [] };
+  const own = (await promotionFile(disk, dataFolder).read()).value;
+  const isAncestor = state.timeline === 0 ||
+    (state.replacedTimeline === undefined && owner.lineage.some(({ timeline }) => timeline === state.timeline));
+  const later = owner.lineage.filter(({ timeline }) => timeline > (state.replacedTimeline ?? state.timeline));
+  const decisions = await Array.fromAsync(later, ({ timeline }) => stores.switchObject(url, timeline, "done"));
+  // A later restore may have gone back further, even to before this site's own promotion.
+  const promotions = [...decisions, ...isAncestor ? [] : [own]].map((one) => one?.id === undefined ? undefined : one);
+  const first = promotions.reduce((a, b) => a && b && (b.increment < a.increment || b.takenMs < a.takenMs ? b : a));
+  const isReached = first && typeof best !== "string" && (best.increment >= first.increment);
+  if (!isReached) return { takenMs: first?.takenMs ?? 0, schemaIds: {}, logOf: () => nothing };
+
+  const topicIds = new Map(best.topics.map(({ name, topicId }) => [name, topicId]));
+  const gaps = Map.groupBy(best.lacks.gaps, ({ topic, partition }) => logKey(topicIds.get(topic)!, partition));
+  // Whatever else the folder has then was never acknowledged.
+  const hasHandedOver = first.isLossless && await exists(disk, demotionMark(dataFolder, first.timeline));
+  const hasSchemas = !best.lacks.lostJournals.some((path) => path.includes("schemas"));
+  return {
+    takenMs: first.takenMs,
+    schemaIds: !hasSchemas ? {} : hasHandedOver ? "all" : first.schemaIds,
+    logOf(key) {
+      const end = first.logs[key] ?? nothing;
+      const lacking = (gaps.get(key) ?? []).filter(({ cause }) => cause !== "damaged").map((gap) => ({
+        firstOffset: gap.firstOffset,
+        endOffset: Math.min(gap.endOffset ?? Infinity, end.endOffset),
+      }));
+      const lost = [...first.logs[key]?.lost ?? [], ...lacking];
+      return hasHandedOver ? { endOffset: Infinity, aborted: [], lost } : { ...end, lost };
+    },
+  };
 }
 
 /** Returns the URL of a repository, given that URL or the URL above. */
@@ -140,6 +192,7 @@ async function forEachDiverged(
   const lost = intersection(kept.lost ?? [], { firstOffset: log.localStartOffset, endOffset: Infinity });
   const firstOffsets = [...kept.aborted, ...lost].map(({ firstOffset }) => firstOffset);
   const startOffset = Math.max(log.logStartOffset, Math.min(kept.endOffset, ...firstOffsets));
+  if (startOffset >= log.highWatermark) return;
   /** Whether each marker commits, by producer and in order. */
   const results = new Map<number, boolean[]>();
   await forEachBatch(log, startOffset, log.highWatermark, (batch) => {

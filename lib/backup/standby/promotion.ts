@@ -1,82 +1,143 @@
 /**
- * Makes a standby's data folder the cluster. That is a restore which reads the mirror, and takes the repository over. Each
- * step is durable before the next, and after a crash the promotion can be run again:
+ * Makes a standby's data folder the cluster, which takes the repository over. A restore is the same, for a standby that has
+ * copied nothing yet. Each step is durable before the next:
  *
- * 1. Stop the standby.
- * 2. Tell the old site to stop. If the switch is planned, wait for that site's last increment.
- * 3. Restore the last point.
- * 4. Record the promotion in the store, unless another site was first; see `../repository/promotions.ts`.
- * 5. Remove the standby's state. Only now can a broker start.
+ * 1. Stop the standby, and ask the old site for a sign of life; see `../repository/promotions.ts`.
+ * 2. Assess the repository. An old site that has answered uploads whatever the store lacks.
+ * 3. Tell that site to stop, and wait for its last increment.
+ * 4. Write the data folder.
+ * 5. Write the decision to the store.
+ * 6. Remove the standby's state. Only now can a broker start.
+ *
+ * A failure before step 5 cancels the attempt, so the old site and the standby go on. After a crash, the next command does
+ * that first, or else finishes step 6.
  */
 
-import { Buffer } from "node:buffer";
 import { basename } from "node:path";
+import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import { until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { STANDBY_FOLDER, UNFINISHED_RESTORE } from "../../cluster/controller/startup_checks.ts";
-import { ignoreLost } from "../../storage/remote/object_store.ts";
+import { brokersFolder } from "../../cluster/membership/membership.ts";
+import { ignoreLost, StoreError } from "../../storage/remote/object_store.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { compactJson } from "../../volume/disk/json_file.ts";
+import { unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { type BackupState, foundBackup } from "../backup_state.ts";
+import type { Fence } from "../../volume/fence.ts";
+import type { Assessment, AssessmentQuery, PointChoice, RecoveryPoint } from "../assessment.ts";
+import { type BackupState, foundBackup, isRepositoryName, promotionFile } from "../backup_state.ts";
+import { findBackups } from "../catalog.ts";
 import { firstClaimOf } from "../ownership.ts";
-import { backupFolder } from "../paths.ts";
+import type { History } from "../repository/history.ts";
 import { Mirror } from "../repository/mirror.ts";
-import { type Promotion, promotionKey, timelineOf } from "../repository/promotions.ts";
+import { isInLineage, type Promotion, timelineBegunBy, timelineOf } from "../repository/promotions.ts";
 import { backupKey, REQUESTS_AT_ONCE } from "../repository/repository.ts";
-import { openSource, restoreCluster, type RestoreOptions, type RestoreReport } from "../restore.ts";
-import { omissionLines, RestoreSource } from "../restore_source.ts";
+import { requireEmpty, restoreCluster, type RestoreOptions, type RestoreReport } from "../restore.ts";
+import type { RestoreSource } from "../restore_source.ts";
 import { parseGiven } from "../restored_settings.ts";
 import { type Stores, StoreWork } from "../store_work.ts";
-import {
-  fenceStandby,
-  mirrorFolder,
-  type StandbyState,
-  standbyStateFile,
-  type StandbyVolume,
-} from "./standby_state.ts";
+import { isComplete, requirePoint, SAMPLE_BYTES } from "../verdict.ts";
+import { fenceStandby, mirrorFolder, type StandbyState, standbyStateFile, type StandbyVolume } from "./standby_state.ts";
 import { readSchemaIds } from "./stored_schemas.ts";
+import { calledOff, SwitchAttempt } from "./switch_attempt.ts";
 
-const POLL_MS = 100;
+/** An old site that has answered gets at least this long for each further step. */
+const STEP_MS = 120_000;
 
 export interface PromotionOptions
-  extends StandbyVolume, Pick<RestoreOptions, "configs" | "allowsIncomplete" | "progress"> {
-  /** For a planned switch: how long to wait for the old site. */
-  readonly waitMs?: number | undefined;
-  /** Whether a person vouches that no other site is being promoted. */
-  readonly isForced?: boolean | undefined;
+  extends StandbyVolume, Omit<PointChoice, "topic">, Pick<RestoreOptions, "configs" | "progress"> {
+  readonly acceptsLosses?: boolean | undefined;
+  /** How long to wait for a sign of life from the old site. */
+  readonly waitMs: number;
+  /** The questions that a person has answered in advance. */
+  readonly confirmed?: "all" | "all but stopping a site" | undefined;
+  /** Asks a person, and returns the answer. */
+  confirm(question: string): boolean;
 }
 
-export interface PromotionReport extends RestoreReport, Pick<Promotion, "isLossless"> {}
-
-/** Restores the last point into another folder, and leaves both sites as they are. @throws see {@link restoreCluster} */
-export async function drill(options: PromotionOptions, dataFolder: string): Promise<RestoreReport> {
-  const { url, lost: suspects } = await readState(options);
-  const stores = new StoreWork(options, options.access, new Mirror(options, mirrorFolder(options)));
-  return await restoreCluster({ ...options, stores, url, suspects, dataFolder });
+export interface PromotionReport extends RestoreReport {
+  /** What became of the old site. Absent if the folder is a separate cluster. */
+  readonly oldSite?: "stopped" | "silent" | "unasked";
+  /** Whether this folder has all that the old site has acknowledged. */
+  readonly isLossless?: boolean;
 }
 
-/** @throws see {@link restoreCluster} */
-export async function promote(options: PromotionOptions): Promise<PromotionReport> {
-  const { disk, random } = options;
+/**
+ * Restores the repository at or below `store` into an empty folder, and takes that repository over.
+ * @throws the errors of {@link promote}
+ */
+export async function restore(options: PromotionOptions, store: string): Promise<PromotionReport> {
+  const { disk, dataFolder } = options;
   const file = standbyStateFile(options);
-  await readState(options);
-  const fence = await fenceStandby(options);
-  const before = await readState(options);
-  const state = { ...before, promotionId: before.promotionId ?? random.uuid() };
-  await file.write(fence, { ...state, isPromoting: true });
-  const report = await new Promoter(options, state).run().catch(async (error) => {
-    await file.write(fence, { ...state, isPromoting: false }).catch(ignoreDiskError);
-    throw error;
-  });
-  await fence.remove([file.path]);
-  await fence.sync();
-  await disk.remove(fence.folder, { recursive: true }).catch(ignoreDiskError);
-  return report;
+  const finished = (await file.read()).value?.isRestore && await cancelPromotion(options);
+  if (finished) return finished;
+  if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} is a standby's; use kaas promote`);
+  await requireEmpty(options);
+  const url = await findBackups(new StoreWork(options, options.access), store, options.id);
+  // No cluster could go on in a repository that was renamed.
+  if (!isRepositoryName(basename(url))) return await restoreApart(options, { url }, { dataFolder, isDrill: false });
+  return await promote(options, { url, isRestore: true });
+}
+
+/**
+ * Restores a separate cluster into `dataFolder`, and leaves both sites as they are.
+ * @param store where the repository is. Default: the folder of `options` is a standby's, whose copies are used
+ * @throws the errors of {@link promote}
+ */
+export async function drill(options: PromotionOptions, dataFolder: string, store?: string): Promise<PromotionReport> {
+  await requireEmpty({ ...options, dataFolder });
+  const stores = new StoreWork(options, options.access);
+  const state = store === undefined ? await readState(options) : { url: await findBackups(stores, store, options.id) };
+  const mirror = store === undefined ? new Mirror(options, mirrorFolder(options)) : undefined;
+  return await restoreApart(options, state, { dataFolder, isDrill: true, mirror });
+}
+
+async function restoreApart(
+  options: PromotionOptions,
+  state: StandbyState,
+  { dataFolder, isDrill, mirror }: { dataFolder: string; isDrill: boolean; mirror?: Mirror | undefined },
+): Promise<PromotionReport> {
+  const sources = await Sources.open(options, state, mirror);
+  const point = requirePoint(await sources.assess(), options.acceptsLosses);
+  return await restoreCluster({ ...options, dataFolder, stores: sources.stores, point, isDrill });
+}
+
+/**
+ * @param first the state for a folder that is not a standby's yet
+ * @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError}
+ */
+export async function promote(options: PromotionOptions, first?: StandbyState): Promise<PromotionReport> {
+  parseGiven(options.configs);
+  const folder = await PromotedFolder.open(options, first);
+  const finished = await folder.settle({ isForced: options.acceptsLosses });
+  if (finished) return finished;
+  try {
+    return await new Promoter(options, folder).run();
+  } catch (error) {
+    // The decision may have reached the store, and only its answer been lost.
+    const finished = await folder.settle({ isLast: true }).catch((cause) => {
+      throw folder.state.attempt?.report ? cause : error;
+    });
+    if (finished) return finished;
+    if (error instanceof LateAnswer) return await promote({ ...options, waitMs: STEP_MS }, first);
+    if (!(error instanceof Question)) throw error;
+    // A person may think for longer than an attempt lasts.
+    if (!options.confirm(`${error.message} Go on?`)) {
+      throw new CommandFailure(`${error.message} Nothing was changed: confirm at the prompt or use --yes`);
+    }
+    return await promote({ ...options, confirmed: error.stopsSite ? "all" : "all but stopping a site" }, first);
+  }
+}
+
+/**
+ * Calls an unfinished promotion off at both sites. If it has been decided already, finishes it, and resolves to its report.
+ * @throws {CommandFailure} @throws {DiskError}
+ */
+export async function cancelPromotion(volume: StandbyVolume): Promise<PromotionReport | undefined> {
+  return await (await PromotedFolder.open(volume)).settle({ isLast: true, mustReachStore: true });
 }
 
 async function readState(volume: StandbyVolume): Promise<StandbyState> {
@@ -85,130 +146,277 @@ async function readState(volume: StandbyVolume): Promise<StandbyState> {
   throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby; see kaas standby --help`);
 }
 
-class Promoter {
-  readonly #stores: Stores;
+/** A person has to agree before the promotion goes on. */
+class Question extends Error {
+  constructor(message: string, readonly stopsSite = false) {
+    super(message);
+  }
+}
 
-  constructor(
+/** An old site that was taken for lost has answered. */
+class LateAnswer extends Error {}
+
+/** The repository, and a standby's copies of it. */
+class Sources {
+  private constructor(
     private readonly options: PromotionOptions,
-    private readonly state: StandbyState & { promotionId: string },
-  ) {
-    this.#stores = new StoreWork(options, options.access, new Mirror(options, mirrorFolder(options), true));
+    private readonly state: StandbyState,
+    readonly stores: Stores,
+    readonly history: History,
+    /** Set if the store cannot be read. The mirror stands in for the store then. */
+    readonly outage: StoreError | undefined,
+  ) {}
+
+  static async open(options: PromotionOptions, state: StandbyState, mirror: Mirror | undefined): Promise<Sources> {
+    const open = async (outage?: StoreError) => {
+      const stores = new StoreWork(options, options.access, { mirror, outage });
+      return new Sources(options, state, stores, await stores.history(state.url), outage);
+    };
+    return await open().catch((error) => error instanceof StoreError ? open(error) : Promise.reject(error));
+  }
+
+  async assess(given: Partial<AssessmentQuery> = {}): Promise<Assessment> {
+    const { options: { id, timeMs, acceptsLosses, progress }, state: { url, lost }, outage } = this;
+    // Consumers pass only the holes that are known, and a standby has read all but the tiered records.
+    const readBytes = acceptsLosses && lost === undefined ? Infinity : SAMPLE_BYTES;
+    const query = { id, timeMs, readBytes, readsIncrements: true, suspects: lost, trustsMirror: outage !== undefined };
+    const found = await this.stores.assess(url, { ...query, ...given }, progress);
+    if (outage === undefined) return found;
+    if (typeof found.best === "string") throw outage;
+    const { lacks } = found.best;
+    const gaps = lacks.gaps.map((gap) => gap.cause === "lost" ? { ...gap, cause: "remote" as const } : gap);
+    const lostChanges = `the store may have more than this standby, and the old site cannot be stopped: ${outage.message}`;
+    return { ...found, losses: [], best: { ...found.best, lacks: { ...lacks, gaps, lostChanges } } };
+  }
+}
+
+/** A standby's folder, of which a promotion has taken the fence. */
+class PromotedFolder {
+  private constructor(
+    private readonly volume: StandbyVolume,
+    private readonly fence: Fence,
+    public state: StandbyState,
+  ) {}
+
+  static async open(volume: StandbyVolume, first?: StandbyState): Promise<PromotedFolder> {
+    if (first === undefined) await readState(volume);
+    else for (const path of [volume.dataFolder, mirrorFolder(volume)]) await makeDurableFolder(volume.disk, path);
+    const fence = await fenceStandby(volume);
+    return new PromotedFolder(volume, fence, first ?? await readState(volume));
+  }
+
+  async save(attempt: StandbyState["attempt"]): Promise<void> {
+    const state = { ...this.state, attempt };
+    await standbyStateFile(this.volume).write(this.fence, state);
+    this.state = state;
+  }
+
+  /**
+   * Ends the folder's last attempt: cancels it, or else finishes it and resolves to its report.
+   * @param isLast whether no new attempt follows @param isForced whether to finish although the store cannot be asked
+   */
+  async settle({ isLast = false, isForced = false, mustReachStore = false }): Promise<PromotionReport | undefined> {
+    const { volume, state: { url, attempt, isRestore } } = this;
+    const report = attempt?.report as PromotionReport | undefined;
+    if (report?.oldSite === "unasked" && !isLast) return await this.finish(report);
+    if (attempt?.number !== undefined && report?.oldSite !== "unasked") {
+      const cancellation = { timeline: attempt.number, isCancelled: true } as const;
+      const decision = await new StoreWork(volume, volume.access).decide(url, cancellation).catch((error) => {
+        if (!(error instanceof StoreError)) throw error;
+        return error;
+      });
+      if (!(decision instanceof StoreError)) {
+        if (decision?.id === attempt.id) return await this.finish(report!);
+      } else if (report && isForced) {
+        return await this.finish({ ...report, oldSite: "unasked", isLossless: false });
+      } else if (report || mustReachStore) {
+        throw new CommandFailure(
+          `the switch is neither finished nor cancelled, since ${decision.message}. When the store is back, run the ` +
+            `command again, or "kaas promote --cancel --data ${volume.dataFolder}". To serve from this folder without the ` +
+            `store, run the command again with ${ACCEPT_DATA_LOSS}`,
+        );
+      }
+    }
+    if (attempt) await this.#removeRestored();
+    if (isRestore && isLast) await this.#removeStandby();
+    else if (attempt) await this.save(undefined);
+  }
+
+  /** Performs step 6. */
+  async finish(report: PromotionReport): Promise<PromotionReport> {
+    await this.#removeStandby();
+    return report;
+  }
+
+  async #removeStandby(): Promise<void> {
+    const { fence, volume } = this;
+    await fence.remove([standbyStateFile(volume).path]);
+    await fence.sync();
+    await volume.disk.remove(fence.folder, { recursive: true }).catch(ignoreDiskError);
+  }
+
+  /** The links would keep the space of every segment that the standby drops later. */
+  async #removeRestored(): Promise<void> {
+    const { disk, dataFolder } = this.volume;
+    // A report must never outlive the files that it describes.
+    await this.save({ id: this.state.attempt!.id });
+    // A broker may have started just before the folder became a standby's.
+    if (await exists(disk, brokersFolder(dataFolder))) return;
+    for (const { name } of await listIfExists(disk, dataFolder)) {
+      const stays = name === STANDBY_FOLDER || (name === UNFINISHED_RESTORE && this.state.isRestore);
+      if (!stays) await disk.remove(`${dataFolder}/${name}`, { recursive: true });
+    }
+    await disk.syncFolder(dataFolder);
+  }
+}
+
+/** Steps 1 to 6 of one attempt. */
+class Promoter {
+  readonly #id: string;
+  #sources!: Sources;
+  #number = 0;
+
+  constructor(private readonly options: PromotionOptions, private readonly folder: PromotedFolder) {
+    this.#id = options.random.uuid();
   }
 
   async run(): Promise<PromotionReport> {
-    const { disk, dataFolder, waitMs, configs } = this.options;
-    const { url, lost: suspects } = this.state;
-    const stores = this.#stores;
-    const timeline = await this.#nextTimeline();
-    let drained = Infinity;
-    let isLossless = false;
-    const takeOver = (source: RestoreSource, clusterId: string) => {
-      isLossless = source.point.number >= drained && omissionLines(source.lacks).length === 0;
-      return this.#takeOver(source, { timeline, clusterId, isLossless });
+    const { options, folder, options: { clock }, folder: { state: { url } } } = this;
+    const id = this.#id;
+    await folder.save({ id });
+    const mirror = new Mirror(options, mirrorFolder(options), true);
+    const { stores, history, outage } = this.#sources = await Sources.open(options, folder.state, mirror);
+    const number = this.#number = history.next;
+    let attempt: SwitchAttempt;
+    try {
+      if (outage) throw outage;
+      if (history.open !== undefined) await this.#cancelOther(history.open);
+      await folder.save({ id, number });
+      attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return await this.#withoutStore(error);
+    }
+    return await this.#switch(attempt).finally(() => attempt.close());
+  }
+
+  async #cancelOther(timeline: number): Promise<void> {
+    const decision = await this.#sources.stores.decide(this.folder.state.url, { timeline, isCancelled: true });
+    if (decision?.id !== undefined) throw new CommandFailure("another standby has just been promoted");
+  }
+
+  async #switch(attempt: SwitchAttempt): Promise<PromotionReport> {
+    const { acceptsLosses, waitMs, id, timeMs } = this.options;
+    const sources = this.#sources;
+    const ask = async (step: "prepare" | "stop", lost: readonly string[] = []) => {
+      const answer = await attempt.ask(step, lost, Math.max(waitMs, STEP_MS));
+      if (answer.problem === undefined || acceptsLosses) return answer;
+      throw new CommandFailure(
+        `the old site cannot hand everything over, and goes on serving: ${answer.problem}\n` +
+          `Mend that there, or add ${ACCEPT_DATA_LOSS} to go on without what it lacks`,
+      );
     };
-    const order = { ...this.options, stores, url, suspects, takeOver };
-    // A crash between steps 4 and 5 has left a whole restore, which no broker has used.
-    if (await exists(disk, backupFolder(dataFolder))) {
-      await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
+    let [found, isAlive] = await settleAll([sources.assess(), attempt.isAnswered(waitMs)]);
+    if (isAlive) {
+      await ask("prepare", found.losses.map(({ key }) => key));
+      if (found.losses.length > 0 || !isComplete(found.best)) found = await sources.assess();
     }
-
-    // What is bound to fail must not stop the old site.
-    parseGiven(configs);
-    const [{ point, backup }] = await settleAll([openSource(order), this.#requireConditionalWrites()]);
-    if (waitMs !== undefined && (backup.chain === undefined || Object.keys(point.gaps).length > 0)) {
-      throw new CommandFailure("the old site cannot hand all its partitions over; see kaas backup status there");
+    let point = requirePoint(found, acceptsLosses);
+    const isLatest = id === undefined && timeMs === undefined;
+    if (isAlive) {
+      const later = isLatest ? "" : ` That gives up its changes after ${new Date(point.takenMs).toISOString()}.`;
+      this.#require(new Question(`The old site is running, and will be stopped for good.${later}`, true));
+    } else if (isUnstarted(found, point)) {
+      this.#require(new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."));
     }
-    await stores.touch(url, promotionKey(timeline, "begun"));
-    drained = await this.#awaitDrain(timeline);
-    return { ...await restoreCluster(order), isLossless };
+    if (!attempt.isConditional) {
+      this.#require(new Question("The store has no conditional writes, so nobody else must promote or cancel now."));
+    }
+    let isLossless = false;
+    if (isAlive) {
+      const { increment = 0, problem } = await ask("stop");
+      const expected = { backupId: "", increment, currentMs: 0 };
+      // The replay reads the increments anyway, and clients are waiting.
+      if (isLatest) found = await sources.assess({ expected, verified: point.verified, readsIncrements: false });
+      point = requirePoint(found, acceptsLosses);
+      isLossless = isLatest && problem === undefined && isComplete(point) && point.increment >= increment;
+    }
+    const { report, promotion } = await this.#writeFolder(found, point, isAlive ? "stopped" : "silent", isLossless);
+    if (!isAlive && await attempt.isAnswered(0)) throw new LateAnswer();
+    const decision = await sources.stores.decide(found.url, promotion);
+    if (decision?.id !== this.#id) throw calledOff();
+    return await this.folder.finish(report);
   }
 
-  async #nextTimeline(): Promise<number> {
-    const { url, promotionId } = this.state;
-    const last = (await this.#stores.promotions(url)).at(-1);
-    if (last === undefined) return 1;
-    const hasRun = await this.#stores.lastIncrement(url, last.timeline, last.increment) !== undefined ||
-      timelineOf((await this.#stores.ids(url)).at(-1) ?? "") === last.timeline;
-    if (!hasRun && last.id === promotionId) return last.timeline;
-    if (hasRun || this.options.isForced) return last.timeline + 1;
-    throw new CommandFailure(
-      "another standby has been promoted, and has uploaded nothing yet; if that site is lost too, add --force",
-    );
+  /** The brokers record the promotion when the store lets them; see `ownership.ts`. */
+  async #withoutStore(error: StoreError): Promise<PromotionReport> {
+    const found = await this.#sources.assess();
+    const point = requirePoint(found, this.options.acceptsLosses);
+    const question = `The old site cannot be asked, and may be running, since ${error.message}. ` +
+      "It is stopped, without its later records, as soon as this site can write to the store.";
+    if (this.#sources.outage === undefined) this.#require(new Question(question, true));
+    return await this.folder.finish((await this.#writeFolder(found, point, "unasked", false)).report);
   }
 
-  async #requireConditionalWrites(): Promise<void> {
-    const { url } = this.state;
-    const create = () => this.#stores.create(url, "promotions/probe", Buffer.from("probe"));
-    if (this.options.isForced || !await create() || !await create()) return;
-    throw new CommandFailure(
-      `${url} has no conditional writes (If-None-Match, or hard links in a folder), so two promotions at once could both win; ` +
-        "make sure that there is no other, and add --force",
-    );
-  }
-
-  /** Resolves to the number of the old site's last increment, or to Infinity if that site has not answered. */
-  async #awaitDrain(timeline: number): Promise<number> {
-    const { clock, waitMs } = this.options;
-    const read = () => this.#stores.text(this.state.url, promotionKey(timeline, "drained"));
-    if (await until(clock, async () => Boolean(await read()), { intervalMs: POLL_MS, timeoutMs: waitMs ?? 0 })) {
-      return Number(await read());
-    }
-    if (waitMs === undefined) return Infinity;
-    throw new CommandFailure(
-      `the old site has been told to stop, but has not uploaded its last records within ${waitMs / 1000} s; ` +
-        "start its brokers if they are down, and run this command again, or give those records up by leaving out --planned",
-    );
+  #require(question: Question): void {
+    const { confirmed } = this.options;
+    if (confirmed === undefined || (question.stopsSite && confirmed !== "all")) throw question;
   }
 
   /** Performs step 4. */
-  async #takeOver(
-    { backup, point, ends, lostKeys }: RestoreSource,
-    { timeline, clusterId, isLossless }: Pick<Promotion, "timeline" | "clusterId" | "isLossless">,
-  ): Promise<Partial<BackupState>> {
-    const { url, promotionId: id } = this.state;
-    const stores = this.#stores;
-    const promotion: Promotion = {
-      timeline,
-      id,
-      clusterId,
-      isLossless,
-      backupId: backup.id,
-      increment: point.number,
-      takenMs: point.takenMs,
-      logs: ends,
-      schemaIds: await readSchemaIds(this.options.disk, this.options.dataFolder),
+  async #writeFolder(found: Assessment, point: RecoveryPoint, oldSite: PromotionReport["oldSite"], isLossless: boolean) {
+    const { options, folder, options: { disk, clock, dataFolder } } = this;
+    const { stores } = this.#sources;
+    let promotion!: Promotion;
+    const takeOver = async ({ ends }: RestoreSource) => {
+      promotion = {
+        timeline: this.#number,
+        id: this.#id,
+        backupId: point.backup.id,
+        increment: point.increment,
+        ancestors: [...point.lineage],
+        beganMs: clock.wallMs(),
+        takenMs: point.takenMs,
+        isLossless,
+        logs: ends,
+        schemaIds: await readSchemaIds(disk, dataFolder),
+      };
+      await promotionFile(disk, dataFolder).write(unfenced(disk), promotion);
+      return await this.#ownerState(found, point, promotion);
     };
-    await stores.create(url, promotionKey(timeline, "done"), compactJson(promotion));
-    const winner = (await stores.promotions(url)).at(-1);
-    if (winner?.id !== id) {
-      await this.#removeRestored();
-      throw new CommandFailure("another standby has been promoted first; this folder stays a standby's");
-    }
-    const found = await mapLimited(
-      await stores.ids(url),
-      REQUESTS_AT_ONCE,
-      (id) => stores.backup(url, backupKey(id)).catch(ignoreLost),
-    );
+    const report = { ...await restoreCluster({ ...options, stores, point, takeOver }), oldSite, isLossless };
+    await folder.save({ id: this.#id, number: this.#number, report });
+    return { report, promotion };
+  }
+
+  async #ownerState(
+    { url, owner, losses }: Assessment,
+    { backup }: RecoveryPoint,
+    promotion: Promotion,
+  ): Promise<Partial<BackupState>> {
+    const { stores } = this.#sources;
+    const takeover = timelineBegunBy(promotion);
+    const ids = (await stores.ids(url)).filter((id) => isInLineage(id, takeover.lineage));
+    const found = await mapLimited(ids, REQUESTS_AT_ONCE, (id) => stores.backup(url, backupKey(id)).catch(ignoreLost));
     return {
       name: basename(url),
       url,
-      timeline,
-      claim: firstClaimOf(timeline),
+      timeline: takeover.number,
+      takeover,
+      replacedTimeline: owner.number,
+      claim: firstClaimOf(takeover.number),
       backups: found.flatMap((one) => one ? foundBackup(one, 0) : []),
       currentMs: backup.takenMs,
-      lost: [...lostKeys],
+      lost: losses.map(({ key }) => key),
       ancestors: backup.ancestors ?? [],
       origin: undefined,
-      pins: [],
     };
   }
+}
 
-  /** Its links would keep the space of every segment that the standby drops later. The marker stays for a next attempt. */
-  async #removeRestored(): Promise<void> {
-    const { disk, dataFolder } = this.options;
-    for (const { name } of await listIfExists(disk, dataFolder)) {
-      if (name === STANDBY_FOLDER || name === UNFINISHED_RESTORE) continue;
-      await disk.remove(`${dataFolder}/${name}`, { recursive: true }).catch(ignoreDiskError);
-    }
-  }
+/** Returns whether the repository's owner was promoted, and has written nothing since. */
+function isUnstarted({ owner }: Assessment, { backup, increment }: RecoveryPoint): boolean {
+  const branch = owner.lineage.at(-1);
+  return branch !== undefined && owner.heartbeat === undefined && timelineOf(backup.id) < owner.number &&
+    increment <= branch.increment;
 }

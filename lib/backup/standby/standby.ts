@@ -1,31 +1,41 @@
 /**
- * A *standby* keeps a `Mirror` of a repository's latest backup and increments. It only reads the store, and pins nothing: after
- * any absence, it goes on with the backup that is the latest then.
+ * A *standby* keeps a `Mirror` of what a restore would read. It only reads the store, and pins nothing: after any absence,
+ * it goes on with the backup that is the best then.
+ *
+ * Most rounds only ask for the next increment, the heartbeat and the next decision, since a listing costs twelve times as
+ * much. Anything unexpected in those leads to a whole assessment.
  */
 
-import { basename } from "node:path";
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { errorText } from "../../base/observability/logger.ts";
-import { isLost, StoreError } from "../../storage/remote/object_store.ts";
-import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { Fence, FencedError } from "../../volume/fence.ts";
-import { isRepositoryName } from "../backup_state.ts";
+import { ignoreLost, isLost } from "../../storage/remote/object_store.ts";
+import { compactJson } from "../../volume/disk/json_file.ts";
+import { type Fence, FencedError } from "../../volume/fence.ts";
+import type { Assessment, RecoveryPoint } from "../assessment.ts";
 import { Chain } from "../increments/chain.ts";
 import { type Increment, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
 import { Mirror } from "../repository/mirror.ts";
 import { SharedProgress } from "../repository/progress.ts";
+import { type Heartbeat, ownerState, promotionKey, PROMOTIONS } from "../repository/promotions.ts";
 import { backupKey, Repository, REQUESTS_AT_ONCE } from "../repository/repository.ts";
-import { withTrimmedPacks } from "../repository/trimmed_packs.ts";
-import { connectStore, limitStoreGarbage, StoreWork } from "../store_work.ts";
+import { limitStoreGarbage, StoreWork } from "../store_work.ts";
+import { isComplete, verdictLines } from "../verdict.ts";
 import { type KnownBlocks, MirrorUpdate } from "./mirror_update.ts";
-import {
-  fenceStandby,
-  mirrorFolder,
-  type StandbyState,
-  standbyStateFile,
-  type StandbyVolume,
-} from "./standby_state.ts";
+import { cancelPromotion } from "./promotion.ts";
+import { fenceStandby, mirrorFolder, type StandbyState, standbyStateFile, type StandbyVolume } from "./standby_state.ts";
+
+/** Without news, assessments are this far apart, and take at most this part of the time. Both bound their cost. */
+const MIN_ASSESSMENT_MS = 120_000;
+const ASSESSED_FRACTION = 1 / 200;
+
+/** Where the mirror ends. */
+interface Position {
+  readonly chain: Chain;
+  readonly timeline: number;
+  /** The number of the attempt whose decision would be news. */
+  attempt: number;
+  last?: Increment;
+}
 
 /** Methods run one at a time. */
 export class Standby {
@@ -38,26 +48,32 @@ export class Standby {
   /** Of the segments. */
   readonly progress = new SharedProgress();
   readonly #known: KnownBlocks = new Map();
-  readonly #stores: StoreWork;
+  #heartbeat: Heartbeat | undefined;
   #fence: Fence | null = null;
   /** The backup that is completely mirrored. */
   #mirroredId = "";
-  #followed: { readonly backupId: string; readonly timeline: number; last?: Increment } | null = null;
+  #position: Position | null = null;
+  #nextAssessmentMs = -Infinity;
 
   private constructor(
     private readonly volume: StandbyVolume,
+    private readonly stores: StoreWork,
     private readonly repository: Repository,
     private readonly mirror: Mirror,
   ) {
     this.currentMs = volume.clock.monotonicMs();
-    this.#stores = new StoreWork(volume, volume.access);
   }
 
   /** @param url the repository in the standby's state */
   static async open(volume: StandbyVolume, url: string): Promise<Standby> {
     const mirror = new Mirror(volume, mirrorFolder(volume));
-    const store = withTrimmedPacks(await connectStore(url, volume, volume.access));
-    return new Standby(volume, new Repository(store, mirror, volume.access.sizes.objectsAtOnce), mirror);
+    const stores = new StoreWork(volume, volume.access, { mirror });
+    return new Standby(volume, stores, await stores.repository(url), mirror);
+  }
+
+  /** What the store says of the cluster. */
+  get owner(): ReturnType<typeof ownerState> {
+    return ownerState(this.#heartbeat, this.volume.clock.wallMs());
   }
 
   /** Runs one round. Resolves to false once the folder has been promoted. Never rejects. */
@@ -69,81 +85,135 @@ export class Standby {
     try {
       const state = await file.readOrThrow();
       if (state === null) return false;
-      if (state.isPromoting) throw new Error("a promotion has begun; if it has failed, run it again");
-      this.#fence ??= await fenceStandby(this.volume, async () => !(await file.read()).value?.isPromoting);
+      if (state.attempt) await this.#resume(state.attempt);
+      this.#fence ??= await fenceStandby(this.volume, async () => (await file.read()).value?.attempt === undefined);
       await this.#fence.check();
-      await this.#refuseIfLeft(state.url, await this.#catchUp(this.#fence, state));
+      const isRoutine = this.problem === null && startMs < this.#nextAssessmentMs && await this.#followIncrements();
+      if (!isRoutine) await this.#catchUp(this.#fence, { ...state, attempt: undefined });
       if (this.problem !== null) logger.info("following again");
       this.problem = null;
       this.currentMs = startMs;
     } catch (error) {
       if (error instanceof FencedError) this.#fence = null;
-      const point = isLost(error) && this.pointMs
-        ? `; the last consistent point is ${new Date(this.pointMs).toISOString()}`
-        : "";
-      const problem = errorText(error, { forPeople: true }) + point;
+      const problem = errorText(error, { forPeople: true });
       if (problem !== this.problem) logger.warn("not following", { problem });
       this.problem = problem;
     }
     return true;
   }
 
-  async #catchUp(fence: Fence, state: StandbyState): Promise<Chain> {
-    const { repository, mirror, progress } = this;
-    const id = (await repository.ids()).at(-1);
-    if (id === undefined) throw new Error(`${repository.store.url} has no backup`);
-    const chain = await Chain.open(repository, await repository.backup(backupKey(id)));
-    let losses: StoreError[] = [];
-    if (id !== this.#mirroredId) {
-      losses = await new MirrorUpdate({ fence, repository, mirror, progress, known: this.#known }).run(chain.backup);
-      await standbyStateFile(this.volume).write(fence, {
-        ...state,
-        lost: losses.map((loss) => repository.keyOf(loss)),
-      });
-      const replaced = (await mirror.objects.list(INCREMENTS)).filter((name) => numberOfIncrement(name) <= chain.after);
-      await mapLimited(replaced, REQUESTS_AT_ONCE, (name) => mirror.objects.delete(INCREMENTS + name));
-      if (losses.length === 0) this.#mirroredId = id;
+  /** Goes on after a promotion that was interrupted, once somebody has cancelled that. */
+  async #resume({ id, number }: NonNullable<StandbyState["attempt"]>): Promise<void> {
+    const decision = number === undefined ? undefined : await this.repository.switchObject(number, "done");
+    if (decision === undefined || decision.id === id) {
+      throw new Error(`a promotion has begun; if it was interrupted, run "kaas promote" again, or add --cancel`);
     }
-    await this.#copyIncrements(chain).finally(() => {
-      if (losses.length === 0) this.pointMs = (this.#followed?.last ?? chain.backup).takenMs;
-    });
-    if (losses.length > 0) throw losses[0];
-    return chain;
+    await cancelPromotion(this.volume);
+    this.#fence = null;
   }
 
-  /** A cluster whose folder was moved or rolled back begins a new repository, and would seem idle in the former. */
-  async #refuseIfLeft(url: string, { promotions }: Chain): Promise<void> {
-    const store = folderOf(url);
-    // A promoted cluster has a new ID, which only its next repository is named after.
-    const clusterId = promotions.at(-1)?.clusterId ?? basename(url).split(".")[0];
-    // Credentials may reach no further than the repository.
-    for (const name of await this.#stores.names(store).catch(ignoreDiskError) ?? []) {
-      const other = `${store}/${name}`;
-      if (other === url || !name.startsWith(`${clusterId}.`) || !isRepositoryName(name)) continue;
-      const latest = await this.#stores.ids(other)
-        .then((ids) => ids.length > 0 ? this.#stores.backup(other, backupKey(ids.at(-1)!)) : undefined)
-        .catch(ignoreDiskError);
-      if (latest?.ancestors?.some((one) => basename(one) === basename(url)) && latest.takenMs > this.pointMs!) {
-        throw new Error(
-          `the cluster, or a copy of its folder, has gone on in ${other}; to follow that, empty this folder`,
-        );
+  /** Resolves to false if there is other news than increments. */
+  async #followIncrements(): Promise<boolean> {
+    const { repository } = this;
+    const position = this.#position!;
+    const { chain, timeline, attempt } = position;
+    const heartbeat = await repository.switchObject(timeline, "heartbeat");
+    if (heartbeat?.movedTo || (heartbeat?.backupId ?? "") > chain.backup.id) return false;
+    if (await repository.switchObject(attempt, "done")) return false;
+    const lastNumber = () => position.last?.number ?? chain.after;
+    try {
+      for (;;) {
+        await this.#copyIncrements(position, lastNumber() + 1);
+        const { takenMs, gaps, latestBackupId = "" } = position.last!;
+        if (Object.keys(gaps).length > 0 || latestBackupId > chain.backup.id) return false;
+        this.pointMs = takenMs;
       }
+    } catch (error) {
+      if (!isLost(error)) throw error;
+      const isEnd = error.problem === "missing" && repository.keyOf(error) === chain.keyOf(lastNumber() + 1);
+      if (!isEnd || (heartbeat?.increment ?? 0) > lastNumber()) return false;
+    }
+    this.pointMs = Math.max(this.pointMs!, heartbeat?.currentMs ?? 0);
+    await this.#keepHeartbeat(heartbeat);
+    return true;
+  }
+
+  /** Assesses the repository, and mirrors the best point. An object that a download finds damaged leads to another try. */
+  async #catchUp(fence: Fence, state: StandbyState): Promise<void> {
+    const { volume, volume: { clock }, stores, repository } = this;
+    const suspects = new Set(state.lost);
+    const startMs = clock.monotonicMs();
+    const { open, next } = await stores.history(state.url);
+    const found = await stores.assess(state.url, { readBytes: 0, suspects: [...suspects] }, new SharedProgress());
+    const tookMs = clock.monotonicMs() - startMs;
+    this.#heartbeat = found.owner.heartbeat;
+    if (typeof found.best === "string") throw new Error(found.best);
+    const failed = await this.#mirror(fence, found, found.best, open ?? next);
+    const lost = [...new Set([...found.losses.map(({ key }) => key), ...failed.map((one) => repository.keyOf(one))])];
+    if (lost.join() !== state.lost?.join()) {
+      if (lost.length > 0) volume.logger.warn("the store has lost objects", { objects: lost.length, first: lost[0] });
+      await standbyStateFile(volume).write(fence, { ...state, lost });
+    }
+    const isNews = failed.some((one) => !suspects.has(repository.keyOf(one)));
+    if (isNews) return await this.#catchUp(fence, { ...state, lost: [...new Set([...suspects, ...lost])] });
+    if (this.#mirroredId === found.best.backup.id || isComplete(found.best)) this.pointMs = found.best.takenMs;
+    if (!isComplete(found.best)) throw new Error(verdictLines(found).join("\n"));
+    this.#nextAssessmentMs = clock.monotonicMs() + Math.max(MIN_ASSESSMENT_MS, tookMs / ASSESSED_FRACTION);
+  }
+
+  /** Resolves to the objects that could not be read. What is replaced goes only when the new point is complete. */
+  async #mirror(fence: Fence, { owner }: Assessment, point: RecoveryPoint, attempt: number) {
+    const { repository, mirror, mirror: { objects }, progress } = this;
+    const { url: _, ...backup } = point.backup;
+    const chain = new Chain(repository, backup, point.lineage);
+    const before = this.#position;
+    const isSame = before?.chain.backup.id === backup.id && before.timeline === owner.number;
+    const position = this.#position = isSame ? { ...before, attempt } : { chain, timeline: owner.number, attempt };
+    const update = backup.id === this.#mirroredId
+      ? undefined
+      : new MirrorUpdate({ fence, repository, mirror, progress, known: this.#known });
+    const failed = await update?.run(backup) ?? [];
+    await this.#copyIncrements(position, point.increment).catch((error) => {
+      if (!isLost(error)) throw error;
+      failed.push(error);
+    });
+    const decisionKey = promotionKey(owner.number, "done");
+    const decision = owner.heartbeat ? undefined : await repository.json(decisionKey).catch(ignoreLost);
+    if (decision) await objects.put(decisionKey, compactJson(decision));
+    await this.#keepHeartbeat(owner.heartbeat);
+    if (update === undefined || failed.length > 0) return failed;
+
+    await objects.put(backupKey(backup.id), compactJson(backup));
+    const keysIn = async (folder: string) => (await objects.list(folder)).map((name) => folder + name);
+    const isFollowed = (key: string) => {
+      const number = numberOfIncrement(key.slice(INCREMENTS.length));
+      return number > chain.after && key.startsWith(chain.keyOf(number));
+    };
+    const replaced = [
+      ...(await keysIn("backups/")).filter((key) => key !== backupKey(backup.id)),
+      ...(await keysIn(INCREMENTS)).filter((key) => !isFollowed(key)),
+      ...(await keysIn(PROMOTIONS)).filter((key) => parseInt(key.slice(PROMOTIONS.length)) !== owner.number),
+    ];
+    await mapLimited(replaced, REQUESTS_AT_ONCE, (key) => objects.delete(key));
+    await update.removeUnused();
+    this.#mirroredId = backup.id;
+    return failed;
+  }
+
+  async #copyIncrements(position: Position, last: number): Promise<void> {
+    for await (const increment of position.chain.increments({ previous: position.last, last, readsAll: true })) {
+      for await (const { key, object } of increment.readParts()) await this.mirror.objects.put(key, object);
+      position.last = increment;
     }
   }
 
-  async #copyIncrements(chain: Chain): Promise<void> {
-    const { backup: { id: backupId }, promotions } = chain;
-    const timeline = promotions.at(-1)?.timeline ?? 0;
-    // A promotion elsewhere may have given up the last increments.
-    if (this.#followed?.backupId !== backupId || this.#followed.timeline !== timeline) {
-      this.#followed = { backupId, timeline };
-    }
-    const previous = this.#followed.last;
-    for await (
-      const increment of chain.increments({ previous, last: await chain.last(previous?.number), readsAll: true })
-    ) {
-      for await (const { key, object } of increment.readParts()) await this.mirror.objects.put(key, object);
-      this.#followed.last = increment;
-    }
+  /** The copy tells a promotion without the store which timeline the mirror has, and up to when. */
+  async #keepHeartbeat(heartbeat: Heartbeat | undefined): Promise<void> {
+    if (heartbeat === undefined) return;
+    this.#heartbeat = heartbeat;
+    const key = promotionKey(heartbeat.timeline.number, "heartbeat");
+    const bytes = compactJson(heartbeat);
+    const kept = await this.mirror.objects.get(key).catch(ignoreLost);
+    if (kept?.join() !== bytes.join()) await this.mirror.objects.put(key, bytes);
   }
 }

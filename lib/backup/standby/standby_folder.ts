@@ -1,12 +1,13 @@
 /** Makes a data folder a standby's: an empty folder, or that of the old site after a promotion. */
 
 import { basename } from "node:path";
+import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
 import { STANDBY_FOLDER } from "../../cluster/controller/startup_checks.ts";
 import { idFile } from "../../cluster/topics/topic_store.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
+import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
@@ -27,8 +28,8 @@ import {
 export interface StandbyFolderOptions extends StandbyVolume {
   /** The repository, or the URL above. */
   readonly url: string;
-  /** Whether a person has decided to give up what only an old site has. */
-  readonly discards: boolean;
+  /** Whether a person has decided to give up what only this folder has. */
+  readonly acceptsLosses: boolean;
   /** @throws {CommandFailure} if a broker or controller is running on the folder */
   requireStopped(): Promise<unknown>;
 }
@@ -41,23 +42,40 @@ export async function prepareStandby(options: StandbyFolderOptions): Promise<str
   const { disk, dataFolder } = options;
   const file = standbyStateFile(options);
   const { value: stored } = await file.read();
-  const state = stored ? { ...stored, url: await movedUrl(options, stored) } : await firstState(options);
+  const state = stored ? await laterState(options, stored) : await firstState(options);
   if (state.url === stored?.url && !state.isRewinding) return state.url;
   for (const folder of [dataFolder, mirrorFolder(options)]) await makeDurableFolder(disk, folder);
   await using fence = await fenceStandby(options);
+  if (stored && basename(state.url) !== basename(stored.url)) await forgetRepository(options);
   await file.write(fence, state);
   if (state.isRewinding) {
-    await rewind(options);
+    await rewind(options, state.otherFolders ?? []);
     await file.write(fence, { url: state.url });
   }
   return state.url;
 }
 
 /** A standby stays with its repository, also if others appear beside that repository, or it is copied to another store. */
-async function movedUrl(options: StandbyFolderOptions, { url: before }: StandbyState): Promise<string> {
-  const url = repositoryIn(options.url, basename(before));
-  if (url === before || (await new StoreWork(options, options.access).ids(url)).length > 0) return url;
-  throw new CommandFailure(`${options.dataFolder} follows ${before}; empty the folder to follow another cluster`);
+async function laterState(options: StandbyFolderOptions, stored: StandbyState): Promise<StandbyState> {
+  const { dataFolder, acceptsLosses } = options;
+  const stores = new StoreWork(options, options.access);
+  const same = repositoryIn(options.url, basename(stored.url));
+  if (same === stored.url || (await stores.ids(same)).length > 0) return { ...stored, url: same, isRestore: undefined };
+  const url = await findBackups(stores, options.url);
+  const { timelines } = await stores.history(stored.url).catch(ignoreDiskError) ?? {};
+  const hasMoved = timelines?.at(-1)!.heartbeat?.movedTo === url;
+  if (stored.attempt === undefined && (hasMoved || acceptsLosses)) return { ...stored, url, lost: undefined };
+  throw new CommandFailure(
+    `${dataFolder} has a copy of ${stored.url}; add ${ACCEPT_DATA_LOSS} to give that copy up, and follow ${url}`,
+  );
+}
+
+/** Segments and files are named after their content, and may serve another repository too. */
+async function forgetRepository(volume: StandbyVolume): Promise<void> {
+  for (const folder of ["backups", "increments", "promotions"]) {
+    await volume.disk.remove(`${mirrorFolder(volume)}/${folder}`, { recursive: true }).catch(ignoreGone);
+  }
+  await volume.disk.syncFolder(mirrorFolder(volume));
 }
 
 async function firstState(options: StandbyFolderOptions): Promise<StandbyState> {
@@ -68,38 +86,48 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
   if (names.includes("__cluster")) {
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
-    if (!options.discards) await refuseLosses(options, site);
-    return { url: site.url, isRewinding: true };
+    if (!options.acceptsLosses) await refuseLosses(options, site);
+    await reportRemovals(options);
+    return { url: site.url, isRewinding: true, otherFolders: await site.otherFolders() };
   }
   if (names.length > 0) throw new CommandFailure(`${dataFolder} is not empty`);
-  const { url } = await findBackups(new StoreWork(options, options.access), options.url);
+  const url = await findBackups(new StoreWork(options, options.access), options.url);
   if (isRepositoryName(basename(url))) return { url };
   throw new CommandFailure(
     `${url} has been renamed, so no cluster could take it over; give that folder its former name`,
   );
 }
 
-async function refuseLosses(options: StandbyFolderOptions, site: OldSite): Promise<void> {
-  const { disk, dataFolder } = options;
-  const counts = {
-    record: (await site.diverged()).reduce((sum, { records }) => sum + records, 0),
-    schema: (await site.divergedSchemas()).lacking.length,
-    snapshot: (await new SnapshotStore(options).list()).filter(isListed).length,
-    "deleted topic": (await listIfExists(disk, `${dataFolder}/${DELETED_FOLDER}`)).length,
-  };
-  const losses = Object.entries(counts).filter(([, count]) => count > 0).map(([noun, count]) => counted(count, noun));
+async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite): Promise<void> {
+  const records = (await site.diverged()).reduce((sum, { records }) => sum + records, 0);
+  const schemas = (await site.divergedSchemas()).lacking.length;
+  const losses = [records > 0 && counted(records, "record"), schemas > 0 && counted(schemas, "schema")].filter(Boolean);
   if (losses.length === 0) return;
-  const flags = `${counts.record > 0 ? " --export FILE" : ""}${counts.schema > 0 ? " --export-schemas FILE" : ""}`;
-  const advice = flags && `save what you need with "kaas diverged --data ${dataFolder}${flags}", and `;
-  throw new DivergedError(`only ${dataFolder} has ${losses.join(", ")}; ${advice}add --discard to give that up`);
+  throw new DivergedError(
+    `only ${dataFolder} has ${losses.join(", ")}; save what you need with ` +
+      `"kaas diverged --data ${dataFolder} --export FILE", and add ${ACCEPT_DATA_LOSS} to give that up`,
+  );
+}
+
+/** Snapshots and deleted topics belong to one site, and are in no backup. */
+async function reportRemovals(volume: StandbyVolume): Promise<void> {
+  const snapshots = (await new SnapshotStore(volume).list()).filter(isListed).length;
+  const deletedTopics = (await listIfExists(volume.disk, `${volume.dataFolder}/${DELETED_FOLDER}`)).length;
+  if (snapshots + deletedTopics === 0) return;
+  volume.logger.warn("removing the snapshots and deleted topics of the old site", { snapshots, deletedTopics });
 }
 
 /**
  * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does. Removes
  * the rest of the cluster. After a crash, it goes on with what is left.
  */
-async function rewind(volume: StandbyVolume): Promise<void> {
+async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): Promise<void> {
   const { disk, dataFolder } = volume;
+  for (const folder of otherFolders) {
+    const own = (await listIfExists(disk, folder)).filter(({ name, isFolder }) => isFolder || name.startsWith("."));
+    for (const { name } of own) await disk.remove(`${folder}/${name}`, { recursive: true });
+    if (own.length > 0) await disk.syncFolder(folder);
+  }
   /** A clone shares files with its source, and the mirror writes into its files. */
   const inMirror = (await disk.list(mirrorFolder(volume))).filter(({ isFile }) => isFile);
   const adopted = new Set(

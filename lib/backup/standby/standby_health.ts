@@ -10,7 +10,7 @@ import { Standby } from "./standby.ts";
 /** As in the alert `KaasStandbyBehind`. */
 const BEHIND_MS = 5 * 60_000;
 
-export type StandbyStatus = Pick<Standby, "pointMs" | "currentMs" | "problem"> & Partial<Pick<Standby, "progress">>;
+export type StandbyStatus = Pick<Standby, "pointMs" | "currentMs" | "problem"> & Partial<Pick<Standby, "progress" | "owner">>;
 
 /** @throws {Error} if the address cannot be listened on */
 export function serveStandbyHealth({ clock, logger }: Platform, status: () => StandbyStatus, address: HealthAddress) {
@@ -20,6 +20,9 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
     return { ok: reasons.length === 0, reasons };
   };
   const unready = () => status().pointMs === null && "the first copy is not complete";
+  const silent = () => status().owner?.state === "silent" && status().owner!.text;
+  // The lines after the first name topics.
+  const problem = () => status().problem?.split("\n")[0] ?? null;
   const exported = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
   exported.add(() => limitHits.metrics());
@@ -41,7 +44,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
     livez: () => verdict(),
     readyz: () => verdict(unready()),
     healthz: () =>
-      verdict(unready(), status().problem, lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
-    details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()) }),
+      verdict(unready(), problem(), silent(), lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
+    details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()), cluster: status().owner?.state }),
   }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics(), reportLimit: limitHits.report });
 }

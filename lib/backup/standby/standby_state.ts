@@ -14,10 +14,12 @@ const stateSchema = z.object({
   lost: z.array(z.string()).optional(),
   /** Whether the data folder still has files of the cluster that it once held. */
   isRewinding: z.boolean().optional(),
-  /** Whether a promotion is running, or was killed. */
-  isPromoting: z.boolean().optional(),
-  /** See `Promotion`. Set from the first attempt on. */
-  promotionId: z.string().optional(),
+  /** The further data folders of that cluster. */
+  otherFolders: z.array(z.string()).optional(),
+  /** Whether the folder is a standby's only while a restore runs. */
+  isRestore: z.boolean().optional(),
+  /** Set while a promotion runs, or has been interrupted. The report is there once the data folder is complete. */
+  attempt: z.object({ id: z.string(), number: z.int().optional(), report: z.unknown().optional() }).optional(),
 });
 export type StandbyState = z.infer<typeof stateSchema>;
 
@@ -27,7 +29,7 @@ export interface StandbyVolume extends Platform {
   readonly access: StoreAccess;
 }
 
-export function standbyStateFile({ disk, dataFolder }: StandbyVolume): JsonFile<StandbyState> {
+export function standbyStateFile({ disk, dataFolder }: Pick<StandbyVolume, "disk" | "dataFolder">): JsonFile<StandbyState> {
   return new JsonFile(disk, `${dataFolder}/${STANDBY_STATE}`, stateSchema.parse);
 }
 

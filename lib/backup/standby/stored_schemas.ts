@@ -30,7 +30,7 @@ export interface DivergedSchemas {
 export async function readDivergedSchemas(
   disk: Disk,
   dataFolder: string,
-  { schemaIds }: Promotion,
+  schemaIds: Promotion["schemaIds"],
 ): Promise<DivergedSchemas> {
   const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
   const store = new SchemaStore(journal, new MemoryPool(Infinity));

@@ -1,10 +1,13 @@
 /** Says in words what is wrong with a cluster's backups. */
 
 import type { BackupState } from "../../backup/backup_state.ts";
-import { gapText } from "../../backup/repository/layout.ts";
+import { type Gap, gapText } from "../../backup/repository/layout.ts";
 import { SNAPSHOTS_FOLDER } from "../../backup/snapshots/snapshot_store.ts";
+import { omissionLines, unreadLines } from "../../backup/verdict.ts";
+import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { counted } from "../../base/counted.ts";
 import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import type { Outcome } from "./store_check.ts";
 
 /** As in the alert `KaasBackupOld`. */
 const OVERDUE_MS = 15 * 60_000;
@@ -15,18 +18,39 @@ export type TopicVisibility = (topic: string) => boolean;
 
 /** Lists the records that cannot be read back. */
 export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisibility): string[] {
-  const problems = gaps.filter(({ topic }) => sees(topic)).slice(0, NAMED_GAPS).map(gapText);
-  if (gaps.length > problems.length) {
-    problems.push(`${counted(gaps.length - problems.length, "further gap")} in the latest backup`);
-  }
+  const problems = gapLines(gaps, sees);
   if (gaps.some(({ cause }) => cause === "vanished")) {
-    problems.push("bring a vanished topic back with restore --topic, or give it up with backup run --accept-losses");
+    problems.push("bring a vanished topic back with topics restore --from backup, or give it up with backup run " + ACCEPT_DATA_LOSS);
   }
   if (lost.length > 0) problems.push(`${counted(lost.length, "object")} missing or damaged`);
   for (const [holder, paths] of Map.groupBy(stubs.unreadable, holderOf)) {
     problems.push(`${counted(paths.length, "remote segment")} of ${holder} cannot be read`);
   }
   return problems;
+}
+
+/** Puts the outcome of a `StoreCheck` into words. @param nowMs monotonic */
+export function checkedLines(outcome: Outcome | undefined, nowMs: number, sees: TopicVisibility) {
+  if (outcome === undefined) return { problems: ["the store is still being checked; ask again in a moment"], notes: [] };
+  const { found, startMs } = outcome;
+  if (typeof found === "string") return { problems: [`the store cannot be checked: ${found}`], notes: [] };
+  const { best, losses } = found;
+  if (typeof best === "string") return { problems: [`nothing can be restored: ${best}`], notes: [] };
+  const seconds = Math.round((nowMs - startMs) / 1000);
+  return {
+    problems: [
+      ...omissionLines({ ...best.lacks, gaps: [] }),
+      ...gapLines(best.lacks.gaps, sees),
+      ...losses.length > 0 ? [`${counted(losses.length, "object")} missing or damaged`] : [],
+    ],
+    notes: [...seconds > 5 ? [`The store was checked ${seconds} s ago.`] : [], ...unreadLines(best.unreadBytes)],
+  };
+}
+
+function gapLines(gaps: readonly Gap[], sees: TopicVisibility): string[] {
+  const lines = gaps.filter(({ topic }) => sees(topic)).slice(0, NAMED_GAPS).map(gapText);
+  const further = gaps.length - lines.length;
+  return further > 0 ? [...lines, `${counted(further, "further gap")} in the latest backup`] : lines;
 }
 
 /** @param ageMs of the latest backup; without one, the time since backups were turned on */

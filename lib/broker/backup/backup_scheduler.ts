@@ -7,7 +7,6 @@ import { counter, gauge } from "../../base/observability/metric.ts";
 import type { MetricExport } from "../../base/observability/metric_export.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
-import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Partitions } from "../partitions/partitions.ts";
@@ -36,7 +35,7 @@ export interface BackupSchedulerOptions extends Platform {
 }
 
 export interface BackupScheduler extends Component {
-  /** Returns null without `backup.url`. */
+  /** Returns null in a cluster that has never had a `backup.url`, and was not restored. */
   backups(): Backups | null;
 }
 
@@ -51,9 +50,10 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
   async function load(): Promise<void> {
     const created = await create();
     if (isStopped) return;
-    const { backups } = loaded = created;
+    const { backups, mover } = loaded = created;
     backups.start();
     timers.push(onTicks(clock, TICK_MS, () => backups.tick()), onTicks(clock, TICK_MS, () => healer.run()));
+    timers.push(repeat(clock, config.get("remote.log.manager.task.interval.ms"), () => mover.run()));
   }
 
   exported.add(function* () {
@@ -66,17 +66,11 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
     yield* loaded.backups.metrics();
   });
   return {
-    backups: () => hasUrl ? loaded!.backups : null,
+    backups: () => loaded?.backups ?? null,
     async start() {
-      if (hasUrl) await load();
-      const moves = repeat(clock, config.get("remote.log.manager.task.interval.ms"), async () => {
-        // Only a cluster that was restored, or has had backups, can have remote segments.
-        const isUsed = loaded !== null || await exists(disk, backupFolder(dataFolder)).catch(ignoreDiskError);
-        if (isUsed === false) moves.cancel();
-        if (isUsed && loaded === null) await load();
-        await loaded?.mover.run();
-      });
-      timers.push(moves);
+      // Only a cluster that was restored, or has had backups, can have remote segments.
+      const isUsed = hasUrl || await exists(disk, backupFolder(dataFolder));
+      if (isUsed) await load();
     },
     async stop() {
       isStopped = true;

@@ -17,6 +17,7 @@ import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import { type BackupScheduler, backupScheduler } from "./backup_scheduler.ts";
+import type { Backups } from "./backups.ts";
 import { Demotion } from "./demotion.ts";
 import { Healer } from "./healer.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
@@ -137,6 +138,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     snapshots,
     history,
     coordinatorCalls,
+    backups: () => scheduler.backups(),
   });
 
   // Backups, tiering, and the demotion of this site.
@@ -164,9 +166,9 @@ export function createBackupServices(platform: Platform, options: BackupServices
     const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
     return { backups, mover };
   }
-  const scheduler = backupScheduler({ ...platform, config, dataFolder, partitions, remote, healer, exported, create });
-  const drain = async () => await scheduler.backups()?.drain();
-  const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, drain });
+  const scheduler: BackupScheduler = backupScheduler({ ...platform, config, dataFolder, partitions, remote, healer, exported, create });
+  const handOver: Backups["handOver"] = async (...args) => await scheduler.backups()?.handOver(...args);
+  const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, handOver });
 
   exported.add(() => maintenance.metrics());
   const closeLinks = () => [links.snapshots, links.increments].forEach((one) => one.close());

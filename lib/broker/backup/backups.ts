@@ -1,21 +1,25 @@
 /** The backups of a running cluster: their schedule, and the work that people ask for. The controller does both. */
 
+import type { Assessment, AssessmentQuery } from "../../backup/assessment.ts";
 import { BackupKeeper, type BackupParams } from "../../backup/backup_keeper.ts";
 import { neededRepositories, repositoryUrl } from "../../backup/backup_state.ts";
-import { findBackups, type FoundRepository, withBackups } from "../../backup/catalog.ts";
+import { findBackups } from "../../backup/catalog.ts";
+import { PIN_RENEWAL_MS, renewPins } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
-import { backupKey, type BackupSummary } from "../../backup/repository/repository.ts";
-import type { Verification } from "../../backup/repository/verification.ts";
+import { FIRST_TIMELINE, type Heartbeat, HEARTBEAT_MS, promotionKey, type SwitchAnswer, type SwitchRequest } from "../../backup/repository/promotions.ts";
+import type { BackupSummary } from "../../backup/repository/repository.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
-import { findTopicPoint } from "../../backup/restore_point.ts";
 import { RestoreSource } from "../../backup/restore_source.ts";
+import type { RetentionReport } from "../../backup/restored_settings.ts";
 import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts";
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
 import type { Stores } from "../../backup/store_work.ts";
+import { requirePoint, SAMPLE_BYTES, type VerifiedStore, verifiedStore } from "../../backup/verdict.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin, repeat } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
+import { counted } from "../../base/counted.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { counter, gauge, type Metric } from "../../base/observability/metric.ts";
@@ -35,15 +39,18 @@ import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { PartitionChanges } from "../partitions/partition_changes.ts";
 import type { Partition } from "../partitions/partitions.ts";
-import { lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
+import { checkedLines, lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import { Archiver } from "./increments/archiver.ts";
 import { IncrementMember } from "./increments/increment_member.ts";
+import { awaitsBackup } from "./increments/increment_plan.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import { MetadataChanges } from "./increments/metadata_changes.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
+import { isSettling, retryDuringFailover } from "./snapshots/failures.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
+import { StoreCheck } from "./store_check.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
@@ -56,7 +63,8 @@ const MAX_ERASURE_MS = 3.2e13;
 const PROGRESS_MS = 250;
 /** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
 const MAX_TICK_MS = 5000;
-const OWNERSHIP_CHECK_MS = 10 * 60_000;
+/** How long a command waits until the store has the topic that it has brought back. */
+const CATCH_UP_MS = 20_000;
 
 export interface BackupsOptions extends Platform {
   readonly config: BrokerConfig;
@@ -87,7 +95,7 @@ export interface BackupReport extends BackupSummary {
   readonly problems: readonly string[];
 }
 
-export interface ClusterVerification extends Verification {
+export interface ClusterVerification extends VerifiedStore {
   /** The paths of the stubs on the volume whose records cannot be read. */
   readonly unreadableStubs: readonly string[];
 }
@@ -106,7 +114,10 @@ export class Backups {
   readonly #problems = new Map<string, string>();
   readonly #counts = { failures: 0, uploadedBytes: 0, deletedObjects: 0 };
   readonly #scheduled = new Mutex();
-  /** These three are monotonic. */
+  readonly #heartbeats = new Mutex();
+  readonly #check: StoreCheck;
+  /** These four are monotonic. */
+  #nextHeartbeatMs = -Infinity;
   #retryAtMs = -Infinity;
   #tickedMs = Infinity;
   #ownershipCheckMs = -Infinity;
@@ -118,6 +129,7 @@ export class Backups {
     const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
     const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, links } = options;
     const isKeeper = () => this.#isKeeper;
+    this.#check = new StoreCheck(clock, () => this.#assess({ readBytes: SAMPLE_BYTES }, new SharedProgress()));
     this.member = new IncrementMember({ random, config, session, coordinators, changes, stores });
     const archiver = this.#archiver = new Archiver({
       disk,
@@ -163,20 +175,55 @@ export class Backups {
   }
 
   get #mayArchive(): boolean {
-    return this.#isKeeper && this.#isLoaded && this.#keeper.state!.url === this.#url;
+    if (!this.#isKeeper || !this.#isLoaded) return false;
+    const { url, timeline, takeover, replacedTimeline } = this.#keeper.state!;
+    return url === this.#url && replacedTimeline === undefined && (timeline === 0 || takeover !== undefined);
   }
 
   start(): void {
     this.#increments.start();
   }
 
-  /** See `Demotion`. */
-  async drain(): Promise<number | undefined> {
-    if (!this.#mayArchive) return undefined;
-    // Another broker may have answered a change that has not arrived here yet.
-    await this.options.topics.reloadAll();
-    const { number, isFinal } = await this.#reporting("backup", this.#archiver.archive());
-    return isFinal ? number : undefined;
+  /** See `Demotion`. Never rejects. */
+  async handOver({ step, lost }: SwitchRequest, attempt: number): Promise<Omit<SwitchAnswer, "id" | "step"> | undefined> {
+    if (!this.#isKeeper) return undefined;
+    try {
+      await this.#load();
+      if (step === "prepare") await this.#backUpIfNeeded(lost);
+      // Another broker may have answered a change that has not arrived here yet.
+      await this.options.topics.reloadAll();
+      const { number: increment, gaps, frozenFor } = await this.#archiver.archive();
+      if (step === "stop" && frozenFor !== attempt) return undefined;
+      await this.#writeHeartbeat();
+      const count = Object.keys(gaps).length;
+      return count === 0 ? { increment } : { increment, problem: `${counted(count, "partition")} offline or damaged` };
+    } catch (error) {
+      return isSettling(error) || !this.#isKeeper ? undefined : { problem: errorText(error, { forPeople: true }) };
+    }
+  }
+
+  /** Makes a backup if the store has lost objects, or if increments alone cannot bring the store up to date. */
+  async #backUpIfNeeded(lost: readonly string[]): Promise<void> {
+    if (lost.length > 0) await this.#keeper.noteLost(lost);
+    const archived = this.#mayArchive && await this.#archiver.archive().catch((error) => {
+      if (!this.#archiver.isBackupUrgent) throw error;
+    });
+    const isNeeded = !archived || Object.values(archived.gaps).some(awaitsBackup) || this.#keeper.state!.lost.length > 0;
+    if (isNeeded) await this.#backUp({ checksObjects: true });
+  }
+
+  /** Notes that a topic is about to appear with the segments of another, so that a backup can refer to those. */
+  noteCopy(topicId: string, sourceId: string): void {
+    const { copies } = this.#keeper;
+    if (this.#isLoaded && this.#url !== null) copies.set(topicId, copies.get(sourceId) ?? sourceId);
+  }
+
+  /** Resolves when the store has a topic that has just come back, or when that takes too long. Never rejects. */
+  async catchUp(): Promise<void> {
+    const { clock, config, session } = this.options;
+    if (!this.#mayArchive || !isContinuous(config)) return;
+    const catchingUp = retryDuringFailover({ clock, config, session }, () => this.#backUpIfNeeded([]));
+    await finishesWithin(clock, CATCH_UP_MS, catchingUp.catch(() => {}));
   }
 
   /** Starts the work that is due. */
@@ -184,13 +231,15 @@ export class Backups {
     const nowMs = this.options.clock.monotonicMs();
     if (this.#isKeeper) this.#keeper.unsavedUptimeMs += Math.min(Math.max(nowMs - this.#tickedMs, 0), MAX_TICK_MS);
     this.#tickedMs = nowMs;
-    if (this.options.cluster.controllerId !== this.options.nodeId) this.#isLoaded = false;
+    if (this.options.cluster.controllerId !== this.options.nodeId) this.#unload();
     else if (this.#isKeeper && this.#scheduled.isIdle) void this.#scheduled.run(() => this.#runDue());
+    if (nowMs >= this.#nextHeartbeatMs && this.#heartbeats.isIdle) this.#writeHeartbeat().catch(() => {});
   }
 
   /** Cancels all work. Resolves when the volume is left alone. */
   async stop(): Promise<void> {
-    await finishesWithin(this.options.clock, LAST_INCREMENT_MS, this.#increments.stop());
+    const last = this.#increments.stop().then(() => this.#writeHeartbeat({ isStopped: true })).catch(() => {});
+    await finishesWithin(this.options.clock, LAST_INCREMENT_MS, last);
     this.#isStopped = true;
     for (const progress of this.#running.keys()) progress.cancel();
     await Promise.all([this.#keeper.settled, this.#archiver.close()]);
@@ -205,27 +254,75 @@ export class Backups {
     // Increments wait for the state, so no failure postpones the next try.
     await this.#load().catch(() => {});
     if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.barrier.isFrozen) return;
-    if (clock.monotonicMs() >= this.#ownershipCheckMs) {
-      this.#ownershipCheckMs = clock.monotonicMs() + OWNERSHIP_CHECK_MS;
-      // The next backup or sweep reports a failure.
-      await this.#keeper.checkOwnership().catch(() => {});
-    }
+    if (clock.monotonicMs() >= this.#ownershipCheckMs) await this.#checkOwnership();
     const { url, pins, lost, gaps, currentMs, sweptMs } = this.#keeper.state!;
-    // A restored cluster has its pinned backup, and serves its first clients first.
-    const isRestored = url === undefined && pins.length > 0;
-    const isUrgent = isContinuous(config) &&
-      (isRestored || this.#archiver.isBackupUrgent || lost.length > 0 && gaps.length === 0);
+    const isUrgent = isContinuous(config) && (this.#archiver.isBackupUrgent || lost.length > 0 && gaps.length === 0);
     const waitMs = isUrgent ? Math.min(intervalMs, URGENT_MS) : intervalMs;
-    if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || (url !== this.#url && !isRestored))) {
+    if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || url !== this.#url)) {
       await this.#backUp({}).catch(postpone);
     }
-    if (!hasPassed(config.get("backup.sweep.interval.ms"), sweptMs) || !this.#reading.isIdle) return;
+    if (!hasPassed(sweepIntervalMs(config), sweptMs) || !this.#reading.isIdle) return;
     if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#sweep()).catch(postpone);
+  }
+
+  /** The next backup or sweep reports a failure. */
+  async #checkOwnership(): Promise<void> {
+    const hasSucceeded = await this.#keeper.checkOwnership().then(() => true, () => false);
+    const retryMs = this.#keeper.state!.replacedTimeline === undefined ? RETRY_MS : URGENT_MS;
+    const waitMs = hasSucceeded && this.#keeper.pinProblems.length === 0 ? PIN_RENEWAL_MS : retryMs;
+    this.#ownershipCheckMs = this.options.clock.monotonicMs() + waitMs;
+    if (hasSucceeded) await this.#writeHeartbeat().catch(() => {});
+  }
+
+  /** Tells the store that the cluster is alive, and what it has uploaded. No backup, however long, holds that up. */
+  #writeHeartbeat({ isStopped = false } = {}): Promise<void> {
+    const { clock, stores } = this.options;
+    return this.#heartbeats.run(async () => {
+      if (!this.#mayArchive || this.#ownershipCheckMs === -Infinity) return;
+      this.#nextHeartbeatMs = clock.monotonicMs() + (isStopped ? Infinity : HEARTBEAT_MS);
+      const { url, takeover: timeline = FIRST_TIMELINE } = this.#keeper.state!;
+      const heartbeat: Heartbeat = { timeline, writtenMs: clock.wallMs(), isStopped, ...this.#uploaded };
+      await stores.putJson(url!, promotionKey(timeline.number, "heartbeat"), heartbeat);
+    });
+  }
+
+  /** What the store must have. */
+  get #uploaded(): Pick<Heartbeat, "backupId" | "increment" | "currentMs"> {
+    const { backups, currentMs } = this.#keeper.state!;
+    return {
+      backupId: backups.at(-1)?.id ?? "",
+      increment: this.#archiver.lastNumber,
+      currentMs: Math.min(Math.max(currentMs, this.#archiver.currentMs), this.options.clock.wallMs()),
+    };
+  }
+
+  /** Assesses the cluster's own repository. The next backup replaces what is lost, as far as the volume has that. */
+  async #assess(query: Pick<AssessmentQuery, "id" | "readBytes">, progress: SharedProgress): Promise<Assessment> {
+    const { stores, logger } = this.options;
+    const { url, lost } = this.#keeper.state!;
+    const found = await stores.assess(url!, { ...query, suspects: lost, expected: this.#uploaded }, progress);
+    const keys = found.losses.map(({ key }) => key).filter((key) => !lost.includes(key));
+    if (keys.length > 0) {
+      logger.error("objects of a backup are missing or damaged", { url, objects: keys.length });
+      // A backup may be running.
+      this.#keeper.noteLost(keys).catch(() => {});
+    }
+    return found;
   }
 
   /** The cluster's repository, once the state is loaded. */
   get #url(): string | null {
     return repositoryUrl(this.options.config, this.#keeper.state!);
+  }
+
+  /** Another broker is the controller, and may change the state and the store. */
+  #unload(): void {
+    this.#isLoaded = false;
+    this.#ownershipCheckMs = -Infinity;
+  }
+
+  #requireUrl(): void {
+    if (this.#url === null) throw new KafkaError(ErrorCode.INVALID_CONFIG, "the brokers have no backup.url");
   }
 
   async #load(): Promise<void> {
@@ -245,6 +342,7 @@ export class Backups {
   /** Makes a backup of all that has been acknowledged. */
   async run(acceptsLosses: boolean, sees: TopicVisibility, progress?: Progress): Promise<BackupReport> {
     await this.#load();
+    this.#requireUrl();
     const report = await this.#backUp({ checksObjects: true, acceptsLosses }, progress);
     return { ...report, problems: lossProblems(this.#keeper.state!, sees) };
   }
@@ -254,122 +352,105 @@ export class Backups {
       const backup = await this.#keeper.backUp(shared, params).finally(() =>
         this.#counts.uploadedBytes += shared.uploadedBytes
       );
+      this.#check.forgetProblems();
+      await this.#writeHeartbeat().catch(() => {});
       return { ...backup, uploadedBytes: shared.uploadedBytes };
     };
     return await this.#reporting("backup", this.#tracked("backing up", backUp, progress));
   }
 
-  /** Verifies a backup, by default the latest. The next backup replaces what is lost, as far as the volume has that. */
+  /** Reads all of a backup, by default the latest with its increments. */
   verify(id: string | null, progress?: Progress): Promise<ClusterVerification> {
-    const { stores, logger } = this.options;
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
-      const wanted = backups.findLast((one) => one.id === (id ?? one.id));
-      if (wanted === undefined) throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
-      const found = await this.#tracked(
-        "verifying",
-        (shared) => stores.verify(url, wanted.id, { readsAll: true, readsIncrements: id === null }, shared),
-        progress,
-      );
-      const keys = found.losses.map(({ key }) => key);
-      if (keys.length > 0) {
-        logger.error("objects of a backup are missing or damaged", { url, id: wanted.id, objects: keys.length });
-        await this.#keeper.update(({ lost }) => ({ lost: [...new Set([...lost, ...keys])] }));
-      }
+      this.#requireUrl();
+      if (!backups.some((one) => one.id === (id ?? one.id))) throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
+      const query = { id: id ?? undefined, readBytes: Infinity };
+      const found = await this.#tracked("verifying", (shared) => this.#assess(query, shared), progress);
       progress?.("verifying the remote segments that the backup does not have");
-      const backup = await stores.backup(url, backupKey(wanted.id)).catch(ignoreLost);
-      const coverage = backup && await stores.coverage(backup).catch(ignoreLost);
+      const backup = typeof found.best === "string" ? undefined : found.best.backup;
+      const coverage = backup && await this.options.stores.coverage(backup).catch(ignoreLost);
       const newTopics = [...this.options.topics.all()].filter(({ topicId }) => !coverage?.offsets[topicId]);
-      return { ...found, unreadableStubs: await this.#keeper.verifyStubs(newTopics) };
+      return { ...verifiedStore(found), unreadableStubs: await this.#keeper.verifyStubs(newTopics) };
     });
   }
 
   /** Makes a topic from a backup. Under its own name, the topic gets its groups' offsets too. Open transactions abort. */
   restoreTopic(params: RestoreOrder, progress?: Progress): Promise<RestoreReport> {
-    const { disk, clock, random, clusterId, folders, topicStore, stores, recovery } = this.options;
-    const snapshotStore = this.options.snapshots.store;
+    const { disk, clock, random, clusterId, folders, topics, topicStore, stores, recovery, snapshots } = this.options;
     return this.#reading.run(async () => {
       const { url: own } = await this.status();
-      const { url, id, point, topic } = await this.#findTopic(own, params);
-      const { allowsIncomplete } = params;
-      const source = await RestoreSource.open({
-        disk,
-        stores,
-        url,
-        id,
-        point,
-        topicId: topic.topicId,
-        allowsIncomplete,
-      });
-      const pin = { url, key: `pins/${random.uuid()}.json` };
-      const pinProblem = url === own ? null : await source.pin(pin.key);
+      const found = await this.#assessTopic(own, params);
+      const point = requirePoint(found, params.acceptsLosses || params.validateOnly);
+      const { backup: { url, ...backup }, topics: [topic], takenMs, lacks, unreadBytes } = point;
+      const { newName: name, configs } = params;
+      const replaces = params.replaces ? topics.get(name) : undefined;
+      const report = (retention: RetentionReport, pinProblem: string | null = null) => {
+        const restored = [{ topic: name, partitions: topic.partitionCount, retention }];
+        return { url, id: backup.id, takenMs, lacks, unreadBytes, clusterId, topics: restored, pinProblem };
+      };
+      const planned = await recovery.validate({ name, topic, configs, replaces });
+      if (params.validateOnly) return report(planned);
+
+      const pins = url === own ? [] : [{ url, key: `pins/${random.uuid()}.json`, backup }];
+      const [pinProblem] = await renewPins({ stores, clock }, pins);
       if (url !== own) {
-        await this.#keeper.update(({ pins, stubs }) => ({
-          pins: pinProblem === null ? [...pins, pin] : pins,
-          stubs: { ...stubs, urls: [...stubs.urls, url] },
+        await this.#keeper.update((state) => ({
+          pins: [...state.pins, ...pins],
+          stubs: { ...state.stubs, urls: [...state.stubs.urls, url] },
         }));
       }
       // After a crash, this folder is swept like an unfinished snapshot.
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
-      await using _ = { [Symbol.asyncDispose]: () => snapshotStore.remove(scratch).catch(ignoreDiskError) };
-      await source.writeClusterFiles(snapshotStore.folderOf(scratch));
-      const { committing, offsets: stored } = await readCoordinators(disk, snapshotStore.folderOf(scratch), topic);
+      await using _ = { [Symbol.asyncDispose]: () => snapshots.store.remove(scratch).catch(ignoreDiskError) };
+      const source = await RestoreSource.open({ disk, stores }, point);
+      await source.writeClusterFiles(snapshots.store.folderOf(scratch));
+      const { committing, offsets: stored } = await readCoordinators(disk, snapshots.store.folderOf(scratch), topic);
       const offsets = stored.map((one) => {
         const endOffset = source.endOfOlder(topic.name, one.partition);
         return one.offset > endOffset ? { ...one, offset: endOffset } : one;
       });
-      const groups = params.newName === topic.name ? undefined : [];
+      const groups = name === topic.name ? undefined : [];
+      if (replaces) await snapshots.take({ kind: "restore", topics: [name], progress });
       const { retention } = await recovery.install({
-        name: params.newName,
+        name,
         topic,
-        configs: params.configs,
+        sourceId: topic.topicId,
+        configs,
+        replaces,
         progress,
-        offsets: params.newName === topic.name ? offsets : [],
+        offsets: name === topic.name ? offsets : [],
         folders: await folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),
       });
       // The backups have kept a vanished topic only for this.
-      if (source.lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
-      return {
-        url,
-        id,
-        takenMs: source.point.takenMs,
-        lacks: source.lacks,
-        clusterId,
-        topics: [{ topic: params.newName, partitions: topic.partitionCount, retention }],
-        pinProblem,
-      };
+      if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
+      return report(retention, pinProblem);
     });
   }
 
   /** Finds the last point that has the topic, or the point of the wanted time. */
-  async #findTopic(own: string, params: RestoreOrder) {
-    const { stores } = this.options;
-    const given = params.url?.replace(/\/$/, "") ?? own;
-    for (const { url, ids } of await this.#findRepositories(own, given, params.backup ?? undefined)) {
-      const found = await findTopicPoint(stores, { url, ids }, params.topic, {
-        id: params.backup ?? undefined,
-        timeMs: params.timeMs < 0 ? undefined : params.timeMs,
-        allowsIncomplete: params.allowsIncomplete,
-      });
-      if (found) return found;
+  async #assessTopic(own: string | null, { url: given, backup, topic, timeMs, acceptsLosses }: RestoreOrder) {
+    const choice = { topic, id: backup ?? undefined, timeMs: timeMs < 0 ? undefined : timeMs };
+    const query = { ...choice, readBytes: acceptsLosses ? Infinity : SAMPLE_BYTES, readsIncrements: true };
+    let first: string | undefined;
+    for (const url of await this.#findRepositories(own, given, choice.id)) {
+      const found = await this.options.stores.assess(url, query, new SharedProgress());
+      if (typeof found.best !== "string") return found;
+      first ??= found.best;
     }
-    const backups = params.backup === null ? "no readable backup" : `no readable backup ${params.backup}`;
-    throw new KafkaError(
-      ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
-      `${backups} in ${given} has a topic ${params.topic}${params.timeMs < 0 ? "" : " at that time"}`,
-    );
+    throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, first);
   }
 
   /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
-  async #findRepositories(own: string, given: string, id: string | undefined): Promise<FoundRepository[]> {
+  async #findRepositories(own: string | null, url: string | null, id: string | undefined): Promise<string[]> {
     const { stores, config } = this.options;
-    const isAllowed = (url: string) => [given, folderOf(given)].includes(url.replace(/\/$/, ""));
-    const family = [own, ...this.#keeper.state!.ancestors.toReversed()].filter((url) =>
-      [url, folderOf(url)].includes(given)
-    );
-    if (family.length > 0) return await withBackups(stores, family, id);
+    const family = [...own === null ? [] : [own], ...this.#keeper.state!.ancestors.toReversed()];
+    const given = url?.replace(/\/$/, "") ?? family.at(0) ?? "";
+    const meant = family.filter((one) => [one, folderOf(one)].includes(given));
+    if (meant.length > 0) return meant;
+    const isAllowed = (allowed: string) => [given, folderOf(given)].includes(allowed.replace(/\/$/, ""));
     if (storeUrl.accepts(given) && config.get("backup.restore.urls").some(isAllowed)) {
       return [await findBackups(stores, given, id)];
     }
@@ -378,34 +459,38 @@ export class Backups {
     );
   }
 
-  async status(sees: TopicVisibility = () => false): Promise<Status & { url: string; backups: BackupSummary[] }> {
+  /** @param assesses whether to find out what the store can give back at this moment */
+  async status(sees: TopicVisibility = () => false, assesses = false): Promise<Status & { backups: BackupSummary[] }> {
     if (!this.#isKeeper) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
     await this.#load();
-    const { config } = this.options;
+    const { clock, config } = this.options;
+    const url = this.#url;
+    const checks = assesses && url === this.#keeper.state!.url && this.#keeper.state!.backups.length > 0;
+    const checked = checks ? checkedLines(await this.#check.outcome(), clock.monotonicMs(), sees) : undefined;
     const state = this.#keeper.state!;
-    const url = this.#url!;
     const backups = url === state.url ? state.backups : [];
-    const intervalMs = config.get("backup.interval.ms");
-    const ageMs = this.#ageMs;
+    const overdue = { ageMs: this.#ageMs, intervalMs: url === null ? 0 : baseIntervalMs(config) };
+    const problems = [
+      ...checked?.problems ?? [],
+      ...this.#problems.values(),
+      ...state.replacedTimeline === undefined ? [] : ["the store does not know of this site's promotion yet"],
+      ...this.#keeper.pinProblems,
+      ...lossProblems(state, sees),
+      ...overdueProblems(backups.length > 0, overdue),
+      ...backups.length > 0 ? this.#increments.problems(this.#lagMs) : [],
+    ];
     return {
       url,
-      intervalMs,
+      intervalMs: config.get("backup.interval.ms"),
       backups,
       ageMs: backups.length > 0 ? this.#lagMs : -1,
       running: Array.from(this.#running, ([progress, what]) => progressText(what, progress)),
-      problems: [
-        ...this.#problems.values(),
-        ...lossProblems(state, sees),
-        ...overdueProblems(backups.length > 0, { ageMs, intervalMs: baseIntervalMs(config) }),
-        ...backups.length > 0 ? this.#increments.problems(this.#lagMs) : [],
-      ],
+      problems: [...new Set(problems)],
+      notes: checked?.notes ?? [],
       neededUrls: neededRepositories(state, url),
       formerUrls: state.ancestors,
-      pins: state.foreignPins.map((key) => `${url}/${key}`),
-      erasureMs: Math.min(
-        config.get("backup.retention.ms") + 2 * config.get("backup.sweep.interval.ms"),
-        MAX_ERASURE_MS,
-      ),
+      pins: Object.keys(state.seenPins).map((key) => `${url}/${key}`),
+      erasureMs: Math.min(config.get("backup.retention.ms") + 2 * sweepIntervalMs(config), MAX_ERASURE_MS),
     };
   }
 
@@ -484,6 +569,12 @@ export class Backups {
       throw error;
     }
   }
+}
+
+/** Returns a quarter of the retention, between a minute and six hours. */
+function sweepIntervalMs(config: BrokerConfig): number {
+  const derivedMs = Math.min(Math.max(config.get("backup.retention.ms") / 4, 60_000), 6 * 3_600_000);
+  return config.get("backup.sweep.interval.ms") ?? Math.round(derivedMs);
 }
 
 function progressText(what: string, { done, total }: SharedProgress): string {

@@ -28,11 +28,11 @@ import {
 } from "./backup/snapshots.ts";
 import {
   abortTransactionsHandler,
-  checkCopy,
   cloneTopicHandler,
   listDeletedTopicsHandler,
   mayClone,
   mayPurge,
+  mayRestore,
   mayUndelete,
   purgeTopicHandler,
   restoreOffsetsHandler,
@@ -211,7 +211,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(describeBackupHandler(broker), onCluster("Describe")),
     guard(runBackupHandler(broker), onCluster("Alter")),
     guard(verifyBackupHandler(broker), onCluster("Alter")),
-    guard(restoreTopicHandler(broker), onCluster("Alter"), checkCopy),
+    guard(restoreTopicHandler(broker), onCluster("Alter"), mayRestore),
     guard(callRegistryHandler(broker), anyone),
     guard(forwardRegistryCallHandler(broker), brokersOnly),
     guard(shareStateHandler(broker), brokersOnly),

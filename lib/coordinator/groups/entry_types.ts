@@ -23,7 +23,9 @@ import {
   topologyDescriptionStruct,
   topologyStruct,
 } from "../../protocol/streams_structs.ts";
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { entryType } from "../../storage/journal/entry_type.ts";
+import type { JournalEntry } from "../../storage/journal/journal.ts";
 
 const groupKey = { groupId: string() };
 const memberKey = { ...groupKey, memberId: string() };
@@ -47,6 +49,18 @@ const client = {
 const classic = { sessionTimeoutMs: int32(), protocols: array(struct({ name: string(), metadata: bytes() })) };
 
 export const offsetType = entryType(RecordType.OFFSET_COMMIT, "Offset", offsetKey, offset);
+
+/** Returns whether an entry commits an offset again, as idle Java consumers do every five seconds. */
+export function repeatsOffset(entry: JournalEntry, live: JournalEntry): boolean {
+  const fields = ["offset", "leaderEpoch", "metadata", "expiresAtMs", "topicId"] as const;
+  try {
+    const [now, before] = [entry, live].map((one) => offsetType.decode(one)?.value);
+    return now !== undefined && before !== undefined && fields.every((field) => now[field] === before[field]);
+  } catch (error) {
+    if (error instanceof MalformedFrame) return false;
+    throw error;
+  }
+}
 
 /** An offset of an open transaction. */
 export const pendingOffsetType = entryType(1000, "PendingOffset", { ...offsetKey, producerId: int64() }, offset);

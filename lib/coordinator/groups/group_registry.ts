@@ -41,6 +41,7 @@ import { changeEntries, membershipRemovals, StoredMembership } from "./membershi
 import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import { type PartitionOffset, partitionOffsetOf } from "./offsets.ts";
+import { repeatsOffset } from "./entry_types.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
 
@@ -215,7 +216,7 @@ export class GroupRegistry {
     try {
       await ready;
       const wallMs = () => this.#options.clock.wallMs();
-      const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, wallMs });
+      const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, isRenewal: repeatsOffset, wallMs });
       this.#journal = journal;
       const groups = await this.#scan(journal);
       let count = 0;

@@ -166,7 +166,8 @@ export const incrementStepRequest = request(928, "IncrementStep", {
 export const incrementStepResponse = response(928, "IncrementStep", {
   // cut
   checksum: int64(),
-  isFrozen: bool(),
+  /** See `CommitBarrier`. */
+  frozenFor: int32(),
   logs: array(struct(logPosition)),
   journals: array(struct({ path: string(), version: string(), isWhole: bool() })),
   // cut and save
@@ -181,7 +182,7 @@ export const EMPTY_INCREMENT_REPLY: ValueOf<typeof incrementStepResponse> = {
   errorCode: 0,
   errorMessage: null,
   checksum: 0,
-  isFrozen: false,
+  frozenFor: 0,
   logs: [],
   journals: [],
   gaps: [],
@@ -213,7 +214,10 @@ export const abortTransactionsRequest = request(929, "AbortTransactions", {
 });
 export const abortTransactionsResponse = response(929, "AbortTransactions", {});
 
-export const describeBackupRequest = request(920, "DescribeBackup", {});
+export const describeBackupRequest = request(920, "DescribeBackup", {
+  /** Whether to assess the repository now. Otherwise the reply has only what the cluster knows already. */
+  assesses: bool().default(false),
+});
 export const describeBackupResponse = response(920, "DescribeBackup", {
   /** The cluster's repository; null without `backup.url`. */
   url: string().nullable(),
@@ -233,6 +237,8 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   erasureMs: int64().default(-1),
   /** The repositories that the cluster has come from. It deletes nothing there. */
   formerUrls: array(string()).default([]),
+  /** How far the assessment has gone, for people. */
+  notes: array(string()).default([]),
 });
 
 export const runBackupRequest = request(921, "RunBackup", { ...job, acceptsLosses: bool() });
@@ -251,7 +257,10 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   topic: string(),
   newName: string(),
   configs,
-  allowsIncomplete: bool().default(false),
+  acceptsLosses: bool().default(false),
+  /** Whether to replace the topic that has the new name. */
+  replaces: bool().default(false),
+  validateOnly: bool().default(false),
   /** -1 for the last moment at which the topic existed. */
   timeMs: int64().default(-1),
 });

@@ -68,6 +68,8 @@ interface OwnerOptions extends JournalLocation, ReadOptions {
   onRepaired?(path: string): void;
   /** Returns an entry that becomes durable together with a state that has lost entries. */
   entryAfterLoss?(salvaged: Pick<Journal, "get">): JournalEntry;
+  /** Returns whether an entry only renews the live entry of its key, so that a backup can do without it for a while. */
+  isRenewal?(entry: JournalEntry, live: JournalEntry): boolean;
   /** Called when a takeover finds that entries are lost. */
   onLost?(): unknown;
   /** Called when nothing more can be read or written under this epoch. */
@@ -86,6 +88,9 @@ const RECORD_SYNCED_MS = 1000;
 /** After more changes than this, {@link Journal.changesSince} gives all entries instead. */
 const MAX_RECENT_BYTES = 2 * 1024 * 1024;
 
+/** A renewal after this time without a change counts as a change. */
+const MAX_UNCOUNTED_MS = 3_600_000;
+
 interface Queued {
   readonly entries: Iterator<JournalEntry>;
   resolve(): void;
@@ -94,7 +99,7 @@ interface Queued {
 
 /** The entries of a journal at one moment. */
 export interface JournalCut {
-  /** Equal for two cuts of a journal only if their entries are. */
+  /** Equal for two cuts of a journal only if their entries are, apart from recent renewals. */
   readonly version: string;
   /**
    * Writes the entries, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError}
@@ -115,6 +120,8 @@ export class Journal {
   readonly #live: JournalState;
   readonly #mark: number;
   #appliedCount = 0;
+  /** The entries up to the last change, the timestamp of that, and whether somebody has seen the resulting version. */
+  readonly #changed = { count: 0, timestamp: 0, isSeen: false };
   /** The last applied entries, while somebody calls {@link changesSince}. */
   #recent: { records: JournalRecord[]; bytes: number } | null = null;
   #logBytes = HEADER_BYTES;
@@ -236,7 +243,7 @@ export class Journal {
     const records = this.#live.snapshot();
     const isEmpty = this.#live.size === 0 && this.feed.endOffset === 0;
     return {
-      version: this.#version,
+      version: this.#version(),
       async save(disk, folder) {
         if (isEmpty) return;
         await disk.makeFolder(folder, { parents: false });
@@ -247,17 +254,21 @@ export class Journal {
 
   /** Captures the durable changes since a version, or else all entries. Forgets the changes before that version. */
   changesSince(known: string): JournalChanges {
+    if (known === this.#version() && this.#recent !== null) return { version: known, isWhole: false, records: [] };
     const [epoch, count] = known.split(" ").map(Number);
     const recent = this.#recent?.records ?? [];
     const first = recent.length - (this.#appliedCount - count);
     const isWhole = !(epoch === this.epoch && first >= 0);
     const records = isWhole ? [] : recent.slice(first);
     this.#recent = { records, bytes: records.reduce((sum, record) => sum + bytesOf(record), 0) };
-    return { version: this.#version, isWhole, records: isWhole ? this.#live.snapshot() : [...records] };
+    // The renewals at the end come with the next change.
+    const changes = records.slice(0, this.#changed.count - count);
+    return { version: this.#version(), isWhole, records: isWhole ? this.#live.snapshot() : changes };
   }
 
-  get #version(): string {
-    return `${this.epoch} ${this.#appliedCount}`;
+  #version(): string {
+    this.#changed.isSeen = true;
+    return `${this.epoch} ${this.#changed.count}`;
   }
 
   /** Flushes pending appends and closes the log. Later appends are rejected. */
@@ -304,8 +315,17 @@ export class Journal {
   }
 
   #apply(record: JournalRecord): void {
+    const changed = this.#changed;
+    // Once the version has changed, comparing would only cost time.
+    const live = changed.isSeen && record.timestamp - changed.timestamp < MAX_UNCOUNTED_MS && this.#live.get(record.key);
+    const isRenewal = live && this.#options.isRenewal?.(record, live);
     this.#live.apply(record);
     this.#appliedCount++;
+    if (!isRenewal) {
+      changed.count = this.#appliedCount;
+      changed.timestamp = record.timestamp;
+      changed.isSeen = false;
+    }
     if (this.#recent === null) return;
     this.#recent.records.push(record);
     this.#recent.bytes += bytesOf(record);

@@ -1,4 +1,4 @@
-/** What backup and tiering need of an object store. Objects are written once, under keys that are never used again. */
+/** What backup and tiering need of an object store. Apart from a few small ones, objects are written once, under keys that are never used again. */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -49,6 +49,28 @@ export function isLost(error: unknown): error is StoreError {
 /** A `catch` handler that rethrows unless {@link isLost}. */
 export function ignoreLost(error: unknown): undefined {
   if (!isLost(error)) throw error;
+}
+
+/** Returns a view of `store` in which an object is damaged if its reads keep failing while the store answers otherwise. */
+export function withUnreadableAsDamaged(store: ObjectStore): ObjectStore {
+  return {
+    ...store,
+    get: (key, range) =>
+      store.get(key, range).catch(async (error) => {
+        if (isLost(error)) throw error;
+        await store.list("backups/");
+        return await store.get(key, range).catch((again) => {
+          throw isLost(again) ? again : new StoreError("damaged", `${store.url}/${key}`, again.detail);
+        });
+      }),
+  };
+}
+
+/** Stands in for a store that is away: it has no objects, and each change fails with `outage`. */
+export function emptyStore(url: string, outage: StoreError): ObjectStore {
+  const refuse = () => Promise.reject(outage);
+  const get = (key: string) => Promise.reject(new StoreError("missing", `${url}/${key}`));
+  return { url, get, list: () => Promise.resolve([]), put: refuse, create: refuse, delete: refuse };
 }
 
 /** The time that one request may take. */

@@ -14,6 +14,9 @@ type Environment = Readonly<Record<string, string>>;
 type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
 
 const ATTEMPTS = 4;
+/** The first attempt at a write may take this long, plus the part of the whole deadline that its size is of a large write. */
+const MIN_WRITE_MS = 3000;
+const LARGE_WRITE_BYTES = 1 << 20;
 const PRECONDITION_FAILED = 412;
 const NOT_IMPLEMENTED = 501;
 const TRANSIENT_CODES = ["RequestTimeout", "BadDigest", "ConditionalRequestConflict"];
@@ -52,7 +55,14 @@ export async function s3Store(url: string, environment: Environment, deadline: D
       const { status } = response;
       throw Object.assign(errorOf(name, status, decoder.decode(bytes)), { status });
     };
-    return retry(deadline.clock, () => withDeadline(deadline, name, attempt), {
+    // A small write that has got no answer should not hold up all increments for as long as a large one may take.
+    let timeoutMs = body ? MIN_WRITE_MS + deadline.timeoutMs * body.length / LARGE_WRITE_BYTES : Infinity;
+    const timed = () => {
+      const own = { clock: deadline.clock, timeoutMs: Math.ceil(Math.min(timeoutMs, deadline.timeoutMs)) };
+      timeoutMs *= 2;
+      return withDeadline(own, name, attempt);
+    };
+    return retry(deadline.clock, timed, {
       backoff: { minMs: 200, maxMs: 2000 },
       timeoutMs: deadline.timeoutMs,
       isRetriable: (error, attempts) => attempts < ATTEMPTS && !(error instanceof RefusedError),

@@ -25,7 +25,13 @@ export class FileWatch {
   readonly #listings: CoalescedTask<readonly Entry[]>;
   #seen = { attributes: "", trustedUntilMs: -Infinity };
 
-  constructor(private readonly disk: Disk, private readonly clock: Clock, private readonly paths: readonly string[]) {
+  /** @param isMark selects further files of the folder, of which only the names matter */
+  constructor(
+    private readonly disk: Disk,
+    private readonly clock: Clock,
+    private readonly paths: readonly string[],
+    private readonly isMark: (name: string) => boolean = () => false,
+  ) {
     this.#listings = listings.get(disk) ?? new CoalescedTask((folder) => listIfExists(disk, folder));
     listings.set(disk, this.#listings);
   }
@@ -33,7 +39,7 @@ export class FileWatch {
   /** Calls `read` if a file may have changed since its last successful call. @throws {DiskError} */
   async ifChanged(read: () => Promise<unknown>): Promise<void> {
     const entries = await this.#listings.run(folderOf(this.paths[0]));
-    let attributes = "";
+    let attributes = entries.map(({ name }) => name).filter(this.isMark).join();
     for (const path of this.paths) {
       const isListed = entries.some(({ name }) => path.endsWith(`/${name}`));
       const stat = isListed ? await this.disk.stat(path).catch(ignoreNotFound) : undefined;

@@ -138,7 +138,7 @@ function withoutEffectTable(): string {
 }
 
 function applied(table: Readonly<Record<string, Setting>>): Setting[] {
-  return sorted(table).filter(({ effect }) => effect === "applied");
+  return sorted(table).filter(({ effect, isInternal }) => effect === "applied" && !isInternal);
 }
 
 function sorted(table: Readonly<Record<string, Setting>>): Setting[] {

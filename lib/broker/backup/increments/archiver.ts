@@ -71,6 +71,8 @@ interface OpenChain {
 export class Archiver implements BackupChain, IncrementOrder {
   /** When the store last equalled the cluster, in wall-clock ms. */
   currentMs = -Infinity;
+  /** The number of the last increment that is known to have reached the store. */
+  lastNumber = 0;
   readonly counts = { increments: 0, uploadedBytes: 0 };
   readonly #running = new Mutex();
   readonly #cut: ClusterCut;
@@ -108,14 +110,15 @@ export class Archiver implements BackupChain, IncrementOrder {
 
   /**
    * Resolves when the store has all that was acknowledged before the call, except for the {@link gaps}.
-   * @returns the last increment, and whether the cluster will acknowledge nothing more
+   * @param isForced whether to write an increment even if nothing has changed
+   * @returns the last increment, its gaps, and the attempt for which all brokers were frozen at the cut, or 0
    */
-  archive(): Promise<{ number: number; isFinal: boolean }> {
+  archive({ isForced = false } = {}): Promise<Pick<Increment, "number" | "gaps"> & { frozenFor: number }> {
     return this.#running.run(async () => {
       const chain = await this.#open();
       try {
-        const isFrozen = await this.#extend(chain);
-        return { number: chain.end.number, isFinal: isFrozen && Object.keys(chain.end.gaps).length === 0 };
+        const frozenFor = await this.#extend(chain, isForced);
+        return { number: chain.end.number, gaps: chain.end.gaps, frozenFor };
       } catch (error) {
         if (error instanceof FencedError) await this.#close();
         throw error;
@@ -130,7 +133,8 @@ export class Archiver implements BackupChain, IncrementOrder {
 
   async backedUp({ keepsOlder }: { readonly keepsOlder: boolean }): Promise<void> {
     if (this.#chain === null) return;
-    const hasCaughtUp = await this.archive().then(() => Object.keys(this.gaps).length === 0, () => false);
+    // This increment proves that the former backup and the chain have all that the new backup has.
+    const hasCaughtUp = await this.archive({ isForced: true }).then(({ gaps }) => Object.keys(gaps).length === 0, () => false);
     if (keepsOlder || !hasCaughtUp) await this.close();
   }
 
@@ -151,9 +155,11 @@ export class Archiver implements BackupChain, IncrementOrder {
     const state = this.options.state();
     const url = repositoryUrl(config, state)!;
     if (this.#chain?.url !== url) await this.#close();
+    if (state.url !== url) this.lastNumber = 0;
     const origin = state.name;
     if (this.#chain !== null) return { origin, after: this.#chain.end.number, earlierIds: this.#chain.nextIds };
-    const known = Math.max(state.backups.at(-1)?.after ?? 0, (await stores.promotions(url)).at(-1)?.increment ?? 0);
+    const branch = state.takeover?.lineage.at(-1);
+    const known = Math.max(state.backups.at(-1)?.after ?? 0, branch?.increment ?? 0, this.lastNumber);
     const after = (await stores.lastIncrement(url, state.timeline, known))?.number ?? known;
     return { origin, after, earlierIds: await this.#attemptsAfter(after) };
   }
@@ -183,6 +189,7 @@ export class Archiver implements BackupChain, IncrementOrder {
         throw unavailable("a backup has to come first");
       }
       this.currentMs = Math.max(this.currentMs, end.takenMs);
+      this.lastNumber = end.number;
       return this.#chain = { url, end, fence, nextIds: await this.#attemptsAfter(end.number), hasSeenAll: false };
     });
   }
@@ -192,9 +199,12 @@ export class Archiver implements BackupChain, IncrementOrder {
     const { disk, dataFolder, stores, logger } = this.options;
     try {
       const backup = await stores.backup(url, backupKey(id));
-      if (backup.chain === undefined) return undefined;
-      const end = await stores.chainEnd(backup);
-      const isInherited = end.id === null || end.timeline < this.options.state().timeline;
+      const { name, timeline, takeover } = this.options.state();
+      if (backup.chain?.origin !== name) return undefined;
+      const end = await stores.chainEnd(backup, takeover?.lineage ?? []);
+      // The store has lost the last increments, of which a standby may have copies.
+      if (end.number < this.lastNumber) return undefined;
+      const isInherited = end.id === null || end.timeline < timeline;
       return isInherited || await isOwnIncrement({ disk, dataFolder }, end) ? end : undefined;
     } catch (error) {
       if (!isLost(error)) throw error;
@@ -208,9 +218,10 @@ export class Archiver implements BackupChain, IncrementOrder {
     await fence?.release();
   }
 
-  /** Resolves to whether all brokers were frozen at the cut. */
-  async #extend(chain: OpenChain): Promise<boolean> {
+  /** Resolves to the attempt for which all brokers were frozen at the cut, or to 0. */
+  async #extend(chain: OpenChain, isForced: boolean): Promise<number> {
     const { end } = chain;
+    const latestBackupId = this.options.state().backups.at(-1)?.id;
     const id = `${this.#writerId}.${++this.#attemptCount}`;
     const nodeIds = this.#cut.memberIds();
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
@@ -224,20 +235,18 @@ export class Archiver implements BackupChain, IncrementOrder {
     const { takenMs, replies: cuts } = await this.#cut.take(nodeIds, capture);
     const metadata = await comparing;
     const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
-    if (!plan.isEmpty) await this.#write(chain, { id, takenMs, nodeIds, plan, metadata });
+    if (!plan.isEmpty || isForced) await this.#write(chain, { id, takenMs, latestBackupId, nodeIds, plan, metadata });
     const leftOut = Object.keys(end.gaps);
     chain.hasSeenAll = true;
     if (leftOut.length === 0) this.currentMs = takenMs;
     // A broker that misses this step only reports the same partitions again.
     await Promise.allSettled(nodeIds.map((nodeId) => this.#ask(nodeId, { step: "confirm", id, leftOut })));
-    return cuts.every(({ isFrozen }) => isFrozen);
+    return cuts.every(({ frozenFor }) => frozenFor === cuts[0].frozenFor) ? cuts[0].frozenFor : 0;
   }
 
   async #write(
     chain: OpenChain,
-    { id, takenMs, nodeIds, plan, metadata }: {
-      id: string;
-      takenMs: number;
+    { id, takenMs, latestBackupId, nodeIds, plan, metadata }: Pick<Increment, "id" | "takenMs" | "latestBackupId"> & {
       nodeIds: readonly number[];
       plan: IncrementPlan;
       metadata: MetadataChange;
@@ -271,6 +280,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       id,
       previousId: end.id,
       backupId,
+      latestBackupId,
       takenMs,
       topics,
       deletedIds,
@@ -283,6 +293,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       throw unavailable(`${url}/${key} has been written already`);
     }
     advance(end, increment, changes);
+    this.lastNumber = number;
     end.bytes += bytes;
     chain.nextIds = [];
     if (deletedIds.length > 0) this.#lastDeletion = number;

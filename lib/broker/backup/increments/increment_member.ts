@@ -47,7 +47,7 @@ const READ_BYTES = 1 << 20;
 const AT_ONCE = 8;
 /** Clients get a turn after so many partitions, and after each read of a long log. */
 const LOGS_PER_TURN = 64;
-/** More records of a topic that was cloned or restored are left to a backup, since they would hold up all other topics. */
+/** More records of a topic that was cloned or restored are left to a backup, which refers to their source. */
 const MAX_INHERITED_BYTES = 16 << 20;
 
 export interface IncrementMemberOptions {
@@ -70,7 +70,7 @@ interface VisibleLog extends LogPosition {
 interface Cut {
   readonly id: string | undefined;
   readonly checksum: number;
-  readonly isFrozen: boolean;
+  readonly frozenFor: number;
   /** By `logKey`. */
   readonly logs: Map<string, VisibleLog>;
   /** Also those that were hung. */
@@ -135,11 +135,11 @@ export class IncrementMember {
     for (const [path, journal] of ownedJournals(coordinators)) {
       journals.set(path, journal.changesSince(knownJournals.find((one) => one.path === path)?.version ?? ""));
     }
-    return this.#cut = { id, checksum: changes.checksum, isFrozen: changes.barrier.isFrozen, logs, unopened, journals };
+    return this.#cut = { id, checksum: changes.checksum, frozenFor: changes.barrier.frozenFor, logs, unopened, journals };
   }
 
   /** A log that was not open at the cut ends where its takeover finds the end. */
-  async #report({ checksum, isFrozen, logs, unopened, journals }: Cut): Promise<Partial<IncrementReply>> {
+  async #report({ checksum, frozenFor, logs, unopened, journals }: Cut): Promise<Partial<IncrementReply>> {
     const { session, coordinators } = this.options;
     // Without a session, a successor may have acknowledged what the cut lacks.
     if (!await session.confirm()) throw unavailable("its session has ended");
@@ -159,7 +159,7 @@ export class IncrementMember {
     });
     return {
       checksum,
-      isFrozen,
+      frozenFor,
       gaps,
       logs: Array.from(
         logs,

@@ -3,10 +3,10 @@
 import { Backoff } from "../../../base/async/retry.ts";
 import { type Clock, repeat, type Timer } from "../../../base/clock.ts";
 import { counted } from "../../../base/counted.ts";
-import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import type { Component } from "../../../base/lifecycle.ts";
 import { errorText, type Logger } from "../../../base/observability/logger.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
+import { isSettling } from "../snapshots/failures.ts";
 import { Archiver } from "./archiver.ts";
 
 const IDLE_MS = 250;
@@ -97,11 +97,11 @@ export class IncrementSchedule implements Component {
       this.#succeededMs = startMs;
       this.#backoff = new Backoff(BACKOFF);
     } catch (error) {
-      const isSettling = !mayRun() || (error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE);
-      this.#failure = { text: errorText(error, { forPeople: true }), isSettling };
+      const settles = !mayRun() || isSettling(error);
+      this.#failure = { text: errorText(error, { forPeople: true }), isSettling: settles };
       this.#retryAtMs = clock.monotonicMs() +
-        Math.min(this.#backoff.nextMs(), isSettling ? MAX_MOVE_RETRY_MS : Infinity);
-      if (isSettling) return;
+        Math.min(this.#backoff.nextMs(), settles ? MAX_MOVE_RETRY_MS : Infinity);
+      if (settles) return;
       this.failures++;
       if (!wasFailing) logger.error("increment failed", { problem: this.#failure.text });
     }

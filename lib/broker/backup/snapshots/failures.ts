@@ -21,6 +21,11 @@ export function unavailable(why: string): KafkaError {
   return new KafkaError(ErrorCode.LEADER_NOT_AVAILABLE, why);
 }
 
+/** Returns whether an error is one of {@link unavailable}. */
+export function isSettling(error: unknown): boolean {
+  return error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE;
+}
+
 /** Retries `run` while something is {@link unavailable}, for long enough that a dead broker is replaced. */
 export function retryDuringFailover<T>(
   { clock, config, session }: { readonly clock: Clock; readonly config: BrokerConfig; readonly session: Session },
@@ -29,7 +34,6 @@ export function retryDuringFailover<T>(
   return retry(clock, run, {
     backoff: { minMs: 50, maxMs: 2000 },
     timeoutMs: 3 * config.get("broker.session.timeout.ms"),
-    isRetriable: (error) =>
-      error instanceof KafkaError && error.code === ErrorCode.LEADER_NOT_AVAILABLE && session.confirm(),
+    isRetriable: (error) => isSettling(error) && session.confirm(),
   });
 }

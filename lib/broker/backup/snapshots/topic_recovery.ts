@@ -47,6 +47,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   ): Promise<readonly string[]>;
   readonly name: string;
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
+  /** The ID of the topic whose segments these are. */
+  readonly sourceId: string;
   readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
@@ -117,6 +119,8 @@ export interface TopicRecoveryOptions extends Platform {
   readonly snapshots: Snapshots;
   readonly history: TopicHistory;
   readonly coordinatorCalls: CoordinatorCalls;
+  /** See `Backups`. */
+  backups?(): { noteCopy(topicId: string, sourceId: string): void; catchUp(): Promise<void> } | null;
 }
 
 /** Every method resolves when its change is durable, and throws `KafkaError`, `DiskError` or `DamagedFileError`. */
@@ -167,6 +171,7 @@ export class TopicRecovery {
     const undeleted = await this.install({
       name,
       topic,
+      sourceId: topic.topicId,
       configs,
       replaces,
       progress,
@@ -245,6 +250,7 @@ export class TopicRecovery {
     const installation: Installation = {
       name: params.newName,
       topic: { ...definition, partitionCount: partitions.length },
+      sourceId: past.definition.topicId,
       configs: params.configs,
       offsets,
       replaces: replaced?.topic,
@@ -282,7 +288,8 @@ export class TopicRecovery {
   /** Makes a topic appear. Its offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
   async install(installation: Installation): Promise<InstalledTopic> {
     const { disk, clock, dataFolder, cluster, topics, coordinatorCalls } = this.options;
-    const { name, offsets, replaces, progress, folders, write, isIntact } = installation;
+    const { name, sourceId, offsets, replaces, progress, folders, write, isIntact } = installation;
+    const backups = this.options.backups?.();
     const { partitionCount, replicationFactor } = installation.topic;
     const settings = this.#settingsOf(installation);
     const epochAbove = await topicEpochs({ disk, clock, dataFolder });
@@ -304,6 +311,7 @@ export class TopicRecovery {
         if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
         else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
         await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
+        backups?.noteCopy(topicId, sourceId);
       },
     };
     const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, content });
@@ -315,7 +323,17 @@ export class TopicRecovery {
       // This ends the pause, which a coordinator that has moved meanwhile has not kept.
       await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
     }
+    if (backups) progress?.("adding the topic to the backup");
+    await backups?.catchUp();
     return { ...created, retention: settings.retention };
+  }
+
+  /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */
+  async validate(installation: Pick<Installation, "name" | "topic" | "configs" | "replaces">): Promise<RetentionReport> {
+    const { name, replaces } = installation;
+    this.#plan(name, replaces);
+    if (replaces) refuseIfActive(await this.options.coordinatorCalls.activeGroupsOf(replaces));
+    return this.#settingsOf(installation).retention;
   }
 
   /** Checks the settings of a topic that is to come back. */

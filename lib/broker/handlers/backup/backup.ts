@@ -44,10 +44,10 @@ export function describeBackupHandler(
     response: describeBackupResponse,
     largeReplies: true,
     isListedFor: isKaasTool,
-    handle: (_request, _context, access) =>
+    handle: ({ assesses }, _context, access) =>
       broker.backups() === null
         ? none
-        : withBackups(broker, (backups) => backups.status((topic) => access.sees("topic", topic)))
+        : withBackups(broker, (backups) => backups.status((topic) => access.sees("topic", topic), assesses))
           .catch(({ code, message }: KafkaError) => ({ ...none, errorCode: code, errorMessage: message })),
   };
 }
@@ -72,7 +72,8 @@ export function verifyBackupHandler(broker: Broker) {
 export function restoreTopicHandler(broker: Broker) {
   return jobHandler(broker, restoreTopicRequest, restoreTopicResponse, async (params, access, progress) => {
     const report = await withBackups(broker, (backups) => backups.restoreTopic(params, progress));
-    access.changed("topic restored", { topic: params.newName, from: params.topic, url: report.url, backup: report.id });
+    const { newName: topic, topic: from, validateOnly } = params;
+    if (!validateOnly) access.changed("topic restored", { topic, from, url: report.url, backup: report.id });
     return report;
   });
 }

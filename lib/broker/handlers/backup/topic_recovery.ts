@@ -15,6 +15,7 @@ import {
   purgeTopicResponse,
   restoreOffsetsRequest,
   restoreOffsetsResponse,
+  restoreTopicRequest,
   undeleteTopicRequest,
   undeleteTopicResponse,
 } from "../../../protocol/messages/snapshots.ts";
@@ -34,7 +35,7 @@ function checkDeletion(access: Access, topic: string): ErrorCode {
 }
 
 /** Records that get another name come under other ACLs, so the caller must be allowed to read them. */
-export function checkCopy(
+function checkCopy(
   access: Access,
   { topic, newName, configs }: { readonly topic: string; readonly newName: string; readonly configs: GivenSettings },
 ): ErrorCode {
@@ -50,6 +51,9 @@ export const mayPurge: AccessRule<{ readonly topic: string }> = (access, { topic
 export const mayUndelete: AccessRule<ValueOf<typeof undeleteTopicRequest>> = (access, params) =>
   checkDeletion(access, params.topic) || checkCopy(access, params) ||
   (params.replaces ? checkDeletion(access, params.newName) : ErrorCode.NONE);
+
+export const mayRestore: AccessRule<ValueOf<typeof restoreTopicRequest>> = (access, params) =>
+  checkCopy(access, params) || (params.replaces ? checkDeletion(access, params.newName) : ErrorCode.NONE);
 
 /** A clone takes a snapshot, which briefly holds all coordinators, or reads records that may have been deleted since. */
 export const mayClone: AccessRule<ValueOf<typeof cloneTopicRequest>> = (access, params) => {

@@ -12,7 +12,8 @@ export const backup = {
   verifyBackup: change({ backup: text }, async ({ backup }, client) => {
     const found = await verifyServedBackup(client, backup);
     const lines = [...unreadableRecords(found), ...found.losses.map(({ key, problem }) => `${key} is ${problem}`)];
-    if (lines.length > 0) throw new CommandFailure(`${lines.join(". ")}.`);
+    if (found.isComplete && lines.length === 0) return;
+    throw new CommandFailure([...found.verdict, ...lines.map((line) => `${line}.`)].join(" "));
   }),
   restoreBackedUpTopic: change(
     { backup: text, topic: text, newName: text, settings: textsByName.optional() },

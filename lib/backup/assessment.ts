@@ -1,0 +1,268 @@
+/**
+ * **What can a repository give back?** {@link assess} is the one answer. A restore, a promotion and a drill act on that
+ * answer. `verify`, `status`, `health`, `diverged` and the standby report it; `verdict.ts` has the words.
+ *
+ * It tries the newest backup with its increments. Each record is uploaded twice, so if that backup has lost something, an
+ * earlier backup with more increments may still have everything. A standby's mirror counts as a copy of the store.
+ */
+
+import { ignoreLost } from "../storage/remote/object_store.ts";
+import { Chain } from "./increments/chain.ts";
+import { findPoint, type Point, type PointQuery } from "./increments/point.ts";
+import { type FoundTimeline, readHistory } from "./repository/history.ts";
+import { type Gap, readTopics } from "./repository/layout.ts";
+import type { SharedProgress } from "./repository/progress.ts";
+import { type Heartbeat, isInLineage, type Lineage, timelineOf } from "./repository/promotions.ts";
+import { type Backup, backupKey, type FoundBackup, type Repository, timeOfBackup } from "./repository/repository.ts";
+import { type Loss, type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
+
+/** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
+const JOURNAL = /^__cluster\/(groups|transactions|schemas)(\/\d+)?/;
+
+export interface PointChoice {
+  /** The ID of a backup. Without a time, no increment is added to that backup. */
+  readonly id?: string | undefined;
+  /** Wall-clock ms. Default: the last point. */
+  readonly timeMs?: number | undefined;
+  /** The name of the only topic that is wanted. Without a time, selects the last point that has the topic. */
+  readonly topic?: string | undefined;
+}
+
+export interface AssessmentQuery extends PointChoice, Omit<VerificationScope, "topicId"> {
+  /** Whether to read all increments, however small `readBytes` is. */
+  readonly readsIncrements?: boolean | undefined;
+  /** What the repository's owner knows to have uploaded. Default: what its heartbeat says. */
+  readonly expected?: Pick<Heartbeat, "backupId" | "increment" | "currentMs"> | undefined;
+  /** A verification of a moment ago, which need not be repeated. */
+  readonly verified?: Verification | undefined;
+}
+
+/** What a restore has to do without. */
+export interface Omissions {
+  readonly gaps: readonly Gap[];
+  /** Such as `__cluster/groups/3`. */
+  readonly lostJournals: readonly string[];
+  /** What keeps a restore from a later point that is known to exist. */
+  readonly lostChanges?: string | undefined;
+}
+
+/** A backup and its increments up to one point. */
+export interface RecoveryPoint extends Pick<Point, "topics" | "unreadBytes"> {
+  readonly backup: FoundBackup;
+  readonly lineage: Lineage;
+  /** The number of the last increment. */
+  readonly increment: number;
+  /** All that was acknowledged before this wall-clock time comes back, except for `lacks`. */
+  readonly takenMs: number;
+  readonly lacks: Omissions;
+  /** Of the backup. */
+  readonly verified: Verification;
+}
+
+/** Plain data, which the store's thread can send. */
+export interface Assessment {
+  readonly url: string;
+  /** The timeline of the repository's present owner. */
+  readonly owner: FoundTimeline;
+  /** The objects that were found missing or damaged, also those for which there is another copy. */
+  readonly losses: readonly Loss[];
+  /** The most that can be restored, or else why nothing can. */
+  readonly best: RecoveryPoint | string;
+}
+
+/**
+ * @param repository a new one: its cache would hide losses
+ * @throws {StoreError} if the store is unavailable
+ */
+export async function assess(
+  repository: Repository,
+  query: AssessmentQuery,
+  progress: SharedProgress,
+): Promise<Assessment> {
+  for (;;) {
+    // The heartbeats come first, so that the listings have all that those name.
+    const { timelines } = await readHistory(repository);
+    const ids = await repository.ids();
+    const found = await new Search(repository, query, timelines, progress).run(ids);
+    // A running cluster may just have made a backup, and let the former expire.
+    if (found.losses.length === 0 || (await repository.ids()).at(-1) === ids.at(-1)) return found;
+  }
+}
+
+/** Where a search begins. */
+interface Start {
+  /** The backup from which the wanted point is nearest, and then the earlier backups. */
+  readonly ids: readonly string[];
+  /** The backup after the wanted point, whose increments need not be read. */
+  readonly later: Backup | undefined;
+  readonly topicId?: string | undefined;
+}
+
+class Search {
+  readonly #timeline: FoundTimeline;
+  readonly #expected: AssessmentQuery["expected"];
+  readonly #losses = new Map<string, Loss>();
+  #listed: Promise<Set<string>> | undefined;
+
+  constructor(
+    private readonly repository: Repository,
+    private readonly query: AssessmentQuery,
+    private readonly timelines: readonly FoundTimeline[],
+    private readonly progress: SharedProgress,
+  ) {
+    const { id, timeMs = Infinity } = query;
+    // A restore to an earlier time leaves the later part of a timeline behind, which can still be restored.
+    const then = timelines.findLast(({ beganMs }) => beganMs <= timeMs) ?? timelines[0];
+    const isThen = id === undefined || isInLineage(id, then.lineage);
+    this.#timeline = isThen ? then : timelines.find(({ number }) => number === timelineOf(id)) ?? then;
+    this.#expected = id === undefined ? query.expected ?? this.#timeline.heartbeat : undefined;
+  }
+
+  async run(listedIds: readonly string[]): Promise<Assessment> {
+    const start = await this.#start(this.#candidates(listedIds));
+    const best = typeof start === "string" ? start : await this.#best(start);
+    return { url: this.#url, owner: this.timelines.at(-1)!, losses: [...this.#losses.values()], best };
+  }
+
+  get #url(): string {
+    return this.repository.store.url;
+  }
+
+  /** Returns the backups to consider, newest first. The newest may be known only from a heartbeat or a promotion. */
+  #candidates(listedIds: readonly string[]): string[] {
+    const { lineage } = this.#timeline;
+    if (this.query.id !== undefined) return listedIds.filter((id) => id === this.query.id);
+    const ids = listedIds.filter((id) => isInLineage(id, lineage));
+    for (const named of [lineage.at(-1)?.backupId, this.#expected?.backupId]) {
+      if (named && named > (ids.at(-1) ?? "")) ids.push(named);
+    }
+    return ids.reverse();
+  }
+
+  /** Resolves to a text if no backup matches. */
+  async #start(ids: readonly string[]): Promise<Start | string> {
+    const { repository, query: { id: named, timeMs, topic } } = this;
+    let start: Start = { ids, later: undefined };
+    for (const [at, id] of ids.entries()) {
+      if (timeMs === undefined && topic === undefined) return start;
+      const backup = await repository.backup(backupKey(id)).catch(ignoreLost);
+      const isTooLate = (backup?.takenMs ?? timeOfBackup(id)) > (timeMs ?? Infinity);
+      if (!isTooLate) {
+        if (topic === undefined) return start;
+        const topics = backup && await readTopics(repository, backup).catch(ignoreLost);
+        if (!topics) continue;
+        const mayHaveTopic = !start.later || timeMs !== undefined || topics.some(({ name }) => name === topic);
+        const point = mayHaveTopic ? await this.#point(backup, start, { readBytes: 0 }).catch(ignoreLost) : undefined;
+        const topicId = point?.topics.find(({ name }) => name === topic)?.topicId;
+        if (topicId !== undefined) return { ...start, topicId };
+        if (timeMs !== undefined) break;
+      }
+      start = { ids: ids.slice(at + 1), later: backup ?? start.later };
+    }
+    const backup = named === undefined ? "backup" : `backup ${named}`;
+    if (ids.length === 0) return `${this.#url} has no ${backup}`;
+    if (topic === undefined || (timeMs !== undefined && start.ids.length === 0)) {
+      const oldest = start.later ? `; the oldest is of ${new Date(start.later.takenMs).toISOString()}` : "";
+      return `${this.#url} has no backup from before that time${oldest}`;
+    }
+    return `no readable ${backup} in ${this.#url} has a topic ${topic}${timeMs === undefined ? "" : " at that time"}`;
+  }
+
+  async #best(start: Start): Promise<RecoveryPoint | string> {
+    let best: RecoveryPoint | undefined;
+    let vital: Loss | undefined;
+    for (const id of start.ids) {
+      if (best && (lostAmount(best.lacks) === 0 || !await this.#hasIncrements(id))) break;
+      const verified = await this.#verify(id, start.topicId);
+      const lostVital = verified.losses.find(({ paths }) => paths.some(isVital));
+      vital ??= lostVital;
+      if (lostVital || (best && lostAmount(omissionsOf(verified)) >= lostAmount(best.lacks))) continue;
+      const found = await this.#recoveryPoint(verified, start);
+      const reachesAsFar = best && found.increment >= best.increment && found.lacks.lostChanges === best.lacks.lostChanges;
+      if (best && !reachesAsFar) break;
+      best = found;
+    }
+    return best ?? `${this.#url}/${vital!.key} is ${vital!.problem}, and no other backup has the topics, settings and users`;
+  }
+
+  async #verify(id: string, topicId: string | undefined): Promise<Verification> {
+    const { repository, query, progress } = this;
+    const verified = query.verified?.id === id
+      ? query.verified
+      : await new Verifier(repository, { ...query, topicId }, progress).run(id, await (this.#listed ??= repository.objects()));
+    for (const loss of verified.losses) if (!this.#losses.has(loss.key)) this.#losses.set(loss.key, loss);
+    return verified;
+  }
+
+  /** Returns whether the first increment after a backup has not expired. */
+  async #hasIncrements(id: string): Promise<boolean> {
+    const backup = await this.repository.backup(backupKey(id)).catch(ignoreLost);
+    // An earlier backup may still lead past a lost one.
+    if (backup === undefined) return true;
+    const chain = new Chain(this.repository, backup, this.#timeline.lineage);
+    return await chain.read(chain.after + 1).then(() => true, ignoreLost) ?? false;
+  }
+
+  async #recoveryPoint(verified: Verification, start: Start): Promise<RecoveryPoint> {
+    const { repository, query } = this;
+    const backup = await repository.backup(backupKey(verified.id));
+    const readBytes = query.readsIncrements ? Infinity : query.readBytes;
+    const point = await this.#point(backup, start, { readBytes, verified });
+    const { takenMs, loss } = point;
+    // The last point of a deleted topic may be older than the increments.
+    const hasExpired = query.timeMs === undefined && start.later && point.number === backup.chain?.after &&
+      loss?.problem === "missing";
+    if (loss && !hasExpired) {
+      const key = repository.keyOf(loss);
+      this.#losses.set(key, { key, problem: loss.problem, paths: [`the changes after ${new Date(takenMs).toISOString()}`] });
+    }
+    const [newestId] = start.ids;
+    const lacksNewest = (point.latestBackupId ?? backup.id) < newestId &&
+      `backup ${newestId} cannot be read, and no increment leads up to that backup`;
+    const isLatest = query.id === undefined && query.timeMs === undefined && query.topic === undefined;
+    const movedTo = isLatest && !query.expected && this.#timeline.heartbeat?.movedTo;
+    const hasMoved = movedTo && `the cluster, or a copy of its folder, has gone on in ${movedTo}`;
+    const lostChanges = (!hasExpired && loss?.message) || lacksNewest || hasMoved || undefined;
+    const topics = point.topics.filter(({ topicId }) => topicId === (start.topicId ?? topicId));
+    const names = new Set(topics.map(({ name }) => name));
+    return {
+      backup: { ...backup, url: this.#url },
+      lineage: this.#timeline.lineage,
+      increment: point.number,
+      // An idle cluster makes no increments.
+      takenMs: isLatest && !lostChanges ? Math.max(takenMs, this.#expected?.currentMs ?? 0) : takenMs,
+      topics,
+      lacks: { ...omissionsOf(verified), gaps: point.gaps.filter(({ topic }) => names.has(topic)), lostChanges },
+      unreadBytes: verified.unreadBytes + point.unreadBytes,
+      verified,
+    };
+  }
+
+  #point(backup: Backup, { later }: Start, scope: Pick<PointQuery, "readBytes" | "verified">): Promise<Point> {
+    const { id, timeMs, topic, suspects } = this.query;
+    return findPoint(new Chain(this.repository, backup, this.#timeline.lineage), {
+      ...scope,
+      suspects,
+      untilMs: timeMs,
+      topic: timeMs === undefined ? topic : undefined,
+      last: id !== undefined && timeMs === undefined ? 0 : later?.chain?.after,
+      expected: this.#expected?.increment,
+    });
+  }
+}
+
+function isVital(path: string): boolean {
+  return path === "/" || (/^__cluster(\/|$)/.test(path) && !JOURNAL.test(path));
+}
+
+function omissionsOf({ gaps, losses }: Verification): Omissions {
+  const journals = losses.flatMap(({ paths }) => paths).flatMap((path) => JOURNAL.exec(path)?.[0] ?? []);
+  return { gaps, lostJournals: [...new Set(journals)] };
+}
+
+/** Measures what the store has lost, and another backup may have. A journal outweighs any number of records. */
+function lostAmount({ gaps, lostJournals }: Omissions): number {
+  const lost = gaps.filter(({ cause }) => cause === "lost" || cause === "unreadable");
+  const records = lost.reduce((sum, { firstOffset, endOffset }) => sum + (endOffset ?? firstOffset + 1) - firstOffset, 0);
+  return records + lostJournals.length * 2 ** 44;
+}

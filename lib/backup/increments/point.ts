@@ -1,0 +1,142 @@
+/** Follows the increments after a backup to a *point*: the cluster as it was at one cut. */
+
+import { intersection } from "../../base/offset_range.ts";
+import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { isLost, StoreError } from "../../storage/remote/object_store.ts";
+import { type Coverage, type Gap, isHole, partitionsOf, readCoverage, readTopics, renamedAsLost } from "../repository/layout.ts";
+import type { Verification } from "../repository/verification.ts";
+import { isAmongAttempts } from "./attempts.ts";
+import type { Chain } from "./chain.ts";
+import { continues, EMPTY_LOG } from "./chain_end.ts";
+import { type Increment, type LogChange, logKey } from "./increment.ts";
+
+export interface Point extends Pick<Increment, "number" | "takenMs" | "latestBackupId"> {
+  readonly topics: readonly TopicDefinition[];
+  /** The records that the point lacks. */
+  readonly gaps: readonly Gap[];
+  /** The object that keeps a later point from being reached. */
+  readonly loss: StoreError | undefined;
+  /** Of the records that were taken for intact because the store lists their objects. */
+  readonly unreadBytes: number;
+}
+
+export interface PointQuery {
+  /** In wall-clock ms. Default: the last point. */
+  readonly untilMs?: number | undefined;
+  /** The number of the last increment to consider. Default: the last that the store lists. */
+  readonly last?: number | undefined;
+  /** The number of an increment that is known to have been written. */
+  readonly expected?: number | undefined;
+  /** Selects the last point that has a topic of this name, if there is such a point. */
+  readonly topic?: string | undefined;
+  /** See `VerificationScope`. */
+  readonly readBytes: number;
+  readonly suspects?: readonly string[] | undefined;
+  /** What is wrong with the backup itself. */
+  readonly verified?: Verification | undefined;
+}
+
+/** Returns the last point that matches. A lost increment is no error, and ends the search. @throws {StoreError} */
+export async function findPoint(chain: Chain, query: PointQuery): Promise<Point> {
+  const { repository, backup } = chain;
+  const { untilMs = Infinity, topic, suspects = [] } = query;
+  let topics = await readTopics(repository, backup);
+  const logs = new LogEnds(topics, await readCoverage(repository, backup), query.verified);
+  let found = { number: chain.after, takenMs: backup.takenMs, latestBackupId: backup.id as string | undefined, topics };
+  let leftOut: Increment["gaps"] = {};
+  let leftBytes = query.readBytes;
+  let unreadBytes = 0;
+  let loss: StoreError | undefined;
+  try {
+    const listed = await chain.list();
+    const last = backup.chain === undefined ? 0 : query.last ?? Math.max(listed.last, query.expected ?? 0);
+    for await (const increment of chain.increments({ last, readsAll: leftBytes === Infinity })) {
+      const { number, takenMs, latestBackupId, parts } = increment;
+      if (takenMs > untilMs) break;
+      const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+      const isDoubted = parts.some(({ key }) => !listed.keys.has(key) || suspects.includes(key));
+      if (leftBytes > 0 || isDoubted) await Array.fromAsync(increment.readParts(), () => {});
+      else unreadBytes += bytes;
+      leftBytes -= bytes;
+      topics = topicsAfter(topics, increment);
+      const isWanted = topic === undefined || topics.some(({ name }) => name === topic);
+      if (!isWanted || isAmongAttempts(increment.id, backup.chain!.earlierIds)) continue;
+      for (const change of increment.changes().logs) if (!increment.gaps[change.key]) logs.apply(change);
+      found = { number, takenMs, latestBackupId, topics };
+      leftOut = increment.gaps;
+    }
+  } catch (error) {
+    if (!isLost(error)) throw error;
+    loss = error;
+  }
+  return { ...found, gaps: logs.gaps(found.topics, leftOut), loss, unreadBytes };
+}
+
+interface LogEnd {
+  startOffset: number;
+  endOffset: number;
+  /** Set while the log is older than the point. */
+  cause?: Gap["cause"] | undefined;
+  readonly holes: Gap[];
+  /** Whether the backup's description of the log is lost, so that no increment can continue the log. */
+  readonly isUnreadable: boolean;
+}
+
+/** How far a replay would bring each log. */
+class LogEnds {
+  readonly #logs = new Map<string, LogEnd>();
+
+  constructor(
+    topics: readonly TopicDefinition[],
+    coverage: Coverage,
+    verified: Verification | undefined,
+  ) {
+    const known = [...coverage.gaps.filter((gap) => !isHole(gap)), ...verified?.gaps ?? []];
+    const gaps = Map.groupBy(known, ({ topic, partition }) => `${topic}/${partition}`);
+    const lostPaths = new Set(verified?.losses.flatMap(({ paths }) => paths));
+    for (const { topic: { name, topicId }, index } of partitionsOf(topics)) {
+      const [startOffset, endOffset] = coverage.offsets[topicId]?.[index] ?? [0, 0];
+      const own = gaps.get(`${name}/${index}`) ?? [];
+      const cause = own.find((gap) => !isHole(gap))?.cause;
+      const isUnreadable = lostPaths.has(`${name}/${index}`);
+      this.#logs.set(logKey(topicId, index), { startOffset, endOffset, cause, holes: own.filter(isHole), isUnreadable });
+    }
+  }
+
+  apply(change: LogChange): void {
+    const log = this.#logs.get(change.key) ?? { ...EMPTY_LOG, holes: [], isUnreadable: false } as LogEnd;
+    this.#logs.set(change.key, log);
+    if (log.isUnreadable || !continues(change, log.endOffset)) {
+      log.cause ??= "unreadable";
+      return;
+    }
+    log.cause = undefined;
+    log.startOffset = Math.max(log.startOffset, change.startOffset);
+    log.endOffset = Math.max(log.endOffset, change.endOffset);
+  }
+
+  /** @param leftOut the gaps of the last increment */
+  gaps(topics: readonly TopicDefinition[], leftOut: Increment["gaps"]): Gap[] {
+    return partitionsOf(topics).flatMap(({ topic: { name, topicId }, index }) => {
+      const named = { topic: name, partition: index };
+      const log = this.#logs.get(logKey(topicId, index));
+      const kept = { firstOffset: log?.startOffset ?? 0, endOffset: Infinity };
+      const holes = (log?.holes ?? []).flatMap(({ firstOffset, endOffset, cause }): Gap[] =>
+        endOffset === null
+          ? [{ ...named, firstOffset, endOffset, cause }]
+          : intersection([{ firstOffset, endOffset }], kept).map((range) => ({ ...named, ...range, cause }))
+      );
+      const cause = leftOut[logKey(topicId, index)] ?? log?.cause;
+      return cause ? [...holes, { ...named, firstOffset: log?.endOffset ?? 0, endOffset: null, cause }] : holes;
+    });
+  }
+}
+
+/** A topic that was recreated without a deletion has vanished from the volume. */
+function topicsAfter(before: TopicDefinition[], { topics, deletedIds }: Increment): TopicDefinition[] {
+  if (topics.length + deletedIds.length === 0) return before;
+  const replaced = new Set([...deletedIds, ...topics.map(({ topicId }) => topicId)]);
+  const names = new Set(topics.map(({ name }) => name));
+  const others = before.filter(({ topicId }) => !replaced.has(topicId));
+  return [...others.map((topic) => names.has(topic.name) ? renamedAsLost(topic) : topic), ...topics];
+}

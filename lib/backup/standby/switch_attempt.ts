@@ -1,0 +1,100 @@
+/** The new site's part in an attempt at a switch; see `../repository/promotions.ts`. Everything throws `StoreError`. */
+
+import { Mutex } from "../../base/async/mutex.ts";
+import { type Clock, repeat, type Timer, until } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { promotionKey, type SwitchAnswer, type SwitchRequest } from "../repository/promotions.ts";
+import type { Stores } from "../store_work.ts";
+
+const POLL_MS = 100;
+/** Several times within the time after which the old site cancels. */
+const RENEWAL_MS = 5000;
+
+interface AttemptOptions {
+  readonly clock: Clock;
+  readonly stores: Stores;
+  readonly url: string;
+  readonly number: number;
+  /** Of the promotion. */
+  readonly id: string;
+}
+
+export class SwitchAttempt {
+  readonly #writing = new Mutex();
+  readonly #renewals: Timer;
+
+  private constructor(private readonly options: AttemptOptions, private request: SwitchRequest) {
+    this.#renewals = repeat(options.clock, RENEWAL_MS, () => this.#write({}).catch(ignoreDiskError));
+  }
+
+  /** Asks the old site for a sign of life. @throws {CommandFailure} if another site has just taken the number */
+  static async begin(options: AttemptOptions): Promise<SwitchAttempt> {
+    const { stores, url, number, id } = options;
+    const request: SwitchRequest = { id, step: "answer", lost: [], renewals: 0 };
+    const create = () => stores.createJson(url, promotionKey(number, "request"), request);
+    if (!await create() && (await stores.switchObject(url, number, "request"))?.id !== id) {
+      throw new CommandFailure("another standby is being promoted at this moment");
+    }
+    const attempt = new SwitchAttempt(options, request);
+    try {
+      if (await create()) await attempt.#write({ renewals: null });
+      return attempt;
+    } catch (error) {
+      await attempt.close();
+      throw error;
+    }
+  }
+
+  /** Whether the store has conditional writes, without which two decisions could both seem to stand. */
+  get isConditional(): boolean {
+    return this.request.renewals !== null;
+  }
+
+  /** Resolves to whether a broker of the old site has answered within this time. */
+  isAnswered(timeoutMs: number): Promise<boolean> {
+    return until(this.options.clock, async () => await this.#answer() !== undefined, { intervalMs: POLL_MS, timeoutMs });
+  }
+
+  /** Has the old site take a step. An answer that does not come in time is a problem too. */
+  async ask(step: "prepare" | "stop", lost: readonly string[], timeoutMs: number): Promise<SwitchAnswer> {
+    const { clock, stores, url, number, id } = this.options;
+    await this.#write({ step, lost: [...lost] });
+    let answer: SwitchAnswer | undefined;
+    const isDone = async () => {
+      if (await stores.switchObject(url, number, "done")) throw calledOff();
+      answer = await this.#answer();
+      return answer?.step === step;
+    };
+    if (await until(clock, isDone, { intervalMs: POLL_MS, timeoutMs })) return answer!;
+    return { id, step, problem: `it has not finished within ${timeoutMs / 1000} s; a longer --wait gives it more time` };
+  }
+
+  /** Ends the renewals. */
+  async close(): Promise<void> {
+    this.#renewals.cancel();
+    await this.#writing.settled;
+  }
+
+  async #answer(): Promise<SwitchAnswer | undefined> {
+    const { stores, url, number, id } = this.options;
+    const answer = await stores.switchObject(url, number, "answer");
+    return answer?.id === id ? answer : undefined;
+  }
+
+  #write(changes: Partial<SwitchRequest>): Promise<void> {
+    const { stores, url, number } = this.options;
+    return this.#writing.run(() => {
+      const { renewals } = this.request;
+      this.request = { ...this.request, renewals: renewals === null ? null : renewals + 1, ...changes };
+      return stores.putJson(url, promotionKey(number, "request"), this.request);
+    });
+  }
+}
+
+export function calledOff(): CommandFailure {
+  return new CommandFailure(
+    "the switch was cancelled meanwhile: by a person, by another promotion, or by an old site that had not heard from this " +
+      "command; run the command again if this folder should still take over",
+  );
+}
