@@ -118,6 +118,9 @@ spec:
                       description: >-
                         Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a
                         repository. A volume that a broker has used is left alone.
+                    drill:
+                      type: boolean
+                      description: With restore, makes a separate cluster, which leaves the original and its backups alone.
                 storage:
                   type: object
                   description: >-

@@ -178,18 +178,23 @@ class Search {
       vital ??= lostVital;
       if (lostVital || (best && lostAmount(omissionsOf(verified)) >= lostAmount(best.lacks))) continue;
       const found = await this.#recoveryPoint(verified, start);
-      const reachesAsFar = best && found.increment >= best.increment && found.lacks.lostChanges === best.lacks.lostChanges;
+      const reachesAsFar = best && found.increment >= best.increment &&
+        found.lacks.lostChanges === best.lacks.lostChanges;
       if (best && !reachesAsFar) break;
       best = found;
     }
-    return best ?? `${this.#url}/${vital!.key} is ${vital!.problem}, and no other backup has the topics, settings and users`;
+    return best ??
+      `${this.#url}/${vital!.key} is ${vital!.problem}, and no other backup has the topics, settings and users`;
   }
 
   async #verify(id: string, topicId: string | undefined): Promise<Verification> {
     const { repository, query, progress } = this;
     const verified = query.verified?.id === id
       ? query.verified
-      : await new Verifier(repository, { ...query, topicId }, progress).run(id, await (this.#listed ??= repository.objects()));
+      : await new Verifier(repository, { ...query, topicId }, progress).run(
+        id,
+        await (this.#listed ??= repository.objects()),
+      );
     for (const loss of verified.losses) if (!this.#losses.has(loss.key)) this.#losses.set(loss.key, loss);
     return verified;
   }
@@ -214,15 +219,20 @@ class Search {
       loss?.problem === "missing";
     if (loss && !hasExpired) {
       const key = repository.keyOf(loss);
-      this.#losses.set(key, { key, problem: loss.problem, paths: [`the changes after ${new Date(takenMs).toISOString()}`] });
+      this.#losses.set(key, {
+        key,
+        problem: loss.problem,
+        paths: [`the changes after ${new Date(takenMs).toISOString()}`],
+      });
     }
     const [newestId] = start.ids;
-    const lacksNewest = (point.latestBackupId ?? backup.id) < newestId &&
+    const lacksNewest = backup.id < newestId && (point.latestBackupId ?? "") < newestId &&
       `backup ${newestId} cannot be read, and no increment leads up to that backup`;
     const isLatest = query.id === undefined && query.timeMs === undefined && query.topic === undefined;
     const movedTo = isLatest && !query.expected && this.#timeline.heartbeat?.movedTo;
     const hasMoved = movedTo && `the cluster, or a copy of its folder, has gone on in ${movedTo}`;
-    const lostChanges = (!hasExpired && loss?.message) || lacksNewest || hasMoved || undefined;
+    const expiry = start.later && loss?.problem === "missing" ? " (increments expire after a day)" : "";
+    const lostChanges = (!hasExpired && loss && loss.message + expiry) || lacksNewest || hasMoved || undefined;
     const topics = point.topics.filter(({ topicId }) => topicId === (start.topicId ?? topicId));
     const names = new Set(topics.map(({ name }) => name));
     return {
@@ -263,6 +273,9 @@ function omissionsOf({ gaps, losses }: Verification): Omissions {
 /** Measures what the store has lost, and another backup may have. A journal outweighs any number of records. */
 function lostAmount({ gaps, lostJournals }: Omissions): number {
   const lost = gaps.filter(({ cause }) => cause === "lost" || cause === "unreadable");
-  const records = lost.reduce((sum, { firstOffset, endOffset }) => sum + (endOffset ?? firstOffset + 1) - firstOffset, 0);
+  const records = lost.reduce(
+    (sum, { firstOffset, endOffset }) => sum + (endOffset ?? firstOffset + 1) - firstOffset,
+    0,
+  );
   return records + lostJournals.length * 2 ** 44;
 }

@@ -254,7 +254,8 @@ export class BackupKeeper {
     const dropsFormer = state.timeline > 0 && state.uptimeMs >= config.get("backup.retention.ms") &&
       timelineOf(state.backups.at(-1)?.id ?? "") === state.timeline;
     if (last === 0 && !dropsFormer) return;
-    const isExpired = (name: string) => numberOfIncrement(name) <= last || (dropsFormer && parseInt(name) < state.timeline);
+    const isExpired = (name: string) =>
+      numberOfIncrement(name) <= last || (dropsFormer && parseInt(name) < state.timeline);
     const expired = (await stores.names(url, INCREMENTS)).filter(isExpired).map((name) => INCREMENTS + name);
     const isAbandoned = (id: string) => timelineOf(id) < state.timeline && !state.backups.some((one) => one.id === id);
     const abandoned = dropsFormer ? (await stores.ids(url)).filter(isAbandoned).map(backupKey) : [];
@@ -281,9 +282,7 @@ export class BackupKeeper {
     const before = (await file.read()).value;
     if (url !== null) await held.save({ seenPins: await removeLapsedPins(stores, url, held.state) });
     const basis = { ids: held.state.backups.map(({ id }) => id), timeline: held.state.timeline, dataFolders, before };
-    const plan = url === null
-      ? emptyPlan()
-      : await this.#withAllFolders(() => stores.planSweep(url, basis, progress));
+    const plan = url === null ? emptyPlan() : await this.#withAllFolders(() => stores.planSweep(url, basis, progress));
     await noteLost(held, plan.lost);
     if (plan.unreadable) throw new StoreError("damaged", plan.unreadable, "nothing is deleted while it is in use");
     // The claim comes a sweep before the deletion, so a twin has time to pin what it needs.

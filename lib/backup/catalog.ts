@@ -20,7 +20,10 @@ const NAMED_TOPICS = 5;
 export async function findBackups(stores: Stores, url: string, id?: string): Promise<string> {
   const base = url.replace(/\/$/, "");
   const below = (await stores.names(base)).filter(isRepositoryName).map((name) => `${base}/${name}`);
-  const all = await Array.fromAsync(below.length > 0 ? below : [base], async (url) => ({ url, ids: await stores.ids(url) }));
+  const all = await Array.fromAsync(
+    below.length > 0 ? below : [base],
+    async (url) => ({ url, ids: await stores.ids(url) }),
+  );
   const found = all.filter(({ ids }) => id === undefined ? ids.length > 0 : ids.includes(id));
   if (found.length === 1) return found[0].url;
   if (found.length === 0) throw new CommandFailure(`${base} has no backup${id === undefined ? "" : ` ${id}`}`);
@@ -44,7 +47,9 @@ export async function needsOf(stores: Stores, url: string, nowMs: number): Promi
   if (state === "running") throw new CommandFailure(`${url} is in use: ${text}`);
   const pins = (await readPins(stores, url)).filter(([, renewedMs]) => nowMs - renewedMs < 3 * PIN_RENEWAL_MS);
   return [
-    ...state === "moved" || (await stores.ids(url)).length === 0 ? [] : [`it has the only backups of a cluster; ${text}`],
+    ...state === "moved" || (await stores.ids(url)).length === 0
+      ? []
+      : [`it has the only backups of a cluster; ${text}`],
     ...pins.map(([, renewedMs]) => `a running cluster still needed it at ${new Date(renewedMs).toISOString()}`),
   ];
 }

@@ -33,7 +33,14 @@ import { isOwnIncrement } from "./increments/attempts.ts";
 import { renewPins } from "./pins.ts";
 import type { History } from "./repository/history.ts";
 import { SharedProgress } from "./repository/progress.ts";
-import { type Heartbeat, promotionKey, type SwitchRequest, timelineBegunBy, timelineOf, timelineSchema } from "./repository/promotions.ts";
+import {
+  type Heartbeat,
+  promotionKey,
+  type SwitchRequest,
+  timelineBegunBy,
+  timelineOf,
+  timelineSchema,
+} from "./repository/promotions.ts";
 import { backupKey, PINS_ALL } from "./repository/repository.ts";
 import type { Stores } from "./store_work.ts";
 
@@ -136,7 +143,9 @@ export class RepositoryOwnership {
       promotion = { ...promotion, timeline: history.open ?? history.next, isLossless: false };
       await file.write(held.fence, promotion);
       const decision = await stores.decide(url, promotion);
-      if (decision?.id !== promotion.id) throw new StoreError("unavailable", url, "another switch has just been decided");
+      if (decision?.id !== promotion.id) {
+        throw new StoreError("unavailable", url, "another switch has just been decided");
+      }
     }
     // The old site polls only for the request.
     const request: SwitchRequest = { id: promotion.id, step: "stop", lost: [], renewals: null };

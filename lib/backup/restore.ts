@@ -114,7 +114,17 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   await disk.remove(`${marker}/${attempt}`);
   await disk.remove(marker);
   await disk.syncFolder(dataFolder);
-  return { url, id: backup.id, takenMs, clusterId, topics: restored, lacks, unreadBytes, pinProblem, generationProblem };
+  return {
+    url,
+    id: backup.id,
+    takenMs,
+    clusterId,
+    topics: restored,
+    lacks,
+    unreadBytes,
+    pinProblem,
+    generationProblem,
+  };
 }
 
 /** Durably records what the folder depends on. Until its own first backup, the cluster heals from `source`. */
@@ -172,7 +182,8 @@ export async function requireEmpty(
     isStandbys || name !== STANDBY_FOLDER
   );
   // A broker may have started just before the marker appeared.
-  const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys && !await exists(disk, brokersFolder(dataFolder));
+  const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys &&
+    !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);
   throw new CommandFailure(`${dataFolder} is not empty; a restore makes a new data folder`);
 }

@@ -37,7 +37,8 @@ export async function restoreAtStart(
 ): Promise<PromotionReport | null> {
   const { disk, clock, id, dataFolder } = options;
   // Nobody can be asked, and a second installation must never stop the first.
-  const run = () => isDrill ? drill(options, dataFolder, url) : restore({ confirmed: "all but stopping a site", ...options }, url);
+  const run = () =>
+    isDrill ? drill(options, dataFolder, url) : restore({ confirmed: "all but stopping a site", ...options }, url);
   if (nodeId !== 0) await until(clock, async () => await stateOf(options) === "used", POLL);
   if (await stateOf(options) === "used") return null;
   if (await isInterrupted(options)) return await run();

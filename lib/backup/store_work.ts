@@ -10,7 +10,13 @@ import { concatenate } from "../protocol/records/concatenate.ts";
 import type { LogImage } from "../storage/image/log_image.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
 import { fileStore } from "../storage/remote/file_store.ts";
-import { emptyStore, ignoreLost, type ObjectStore, StoreError, withUnreadableAsDamaged } from "../storage/remote/object_store.ts";
+import {
+  emptyStore,
+  ignoreLost,
+  type ObjectStore,
+  StoreError,
+  withUnreadableAsDamaged,
+} from "../storage/remote/object_store.ts";
 import type { Stub } from "../storage/remote/stub.ts";
 import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
@@ -379,7 +385,11 @@ export class StoreWork {
   /** Opens a repository that has cached nothing yet, for reading all trees of a backup. */
   async #openForWalk(url: string, recovery?: Recovery): Promise<Repository> {
     const { cacheBytes, objectsAtOnce } = this.access.sizes;
-    return new Repository(withObjectCache(await this.#view(url, recovery), cacheBytes), recovery?.mirror, objectsAtOnce);
+    return new Repository(
+      withObjectCache(await this.#view(url, recovery), cacheBytes),
+      recovery?.mirror,
+      objectsAtOnce,
+    );
   }
 
   async #view(url: string, recovery: Recovery | undefined): Promise<ObjectStore> {

@@ -35,7 +35,9 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
   if (typeof best === "string") return [`Nothing can be restored: ${best}.`];
   const time = new Date(best.takenMs).toISOString();
   const lines = omissionLines(best.lacks);
-  if (lines.length > 0) return [`Not everything can be restored. The last consistent point is ${time}:`, ...listOf(lines)];
+  if (lines.length > 0) {
+    return [`Not everything can be restored. The last consistent point is ${time}:`, ...listOf(lines)];
+  }
   const despite = losses.length > 0 ? `, though the store has lost ${counted(losses.length, "object")}` : "";
   return [`Everything up to ${time} can be restored${despite}.`, ...unreadLines(best.unreadBytes)];
 }
@@ -61,7 +63,9 @@ export function verifiedStore(found: Assessment): VerifiedStore {
 /** Says how much of a verdict rests on the store's listing. */
 export function unreadLines(unreadBytes: number): string[] {
   const size = `${Math.ceil(unreadBytes / 2 ** 20)} MiB`;
-  return unreadBytes > 0 ? [`The store lists ${size} of records that were not read; "kaas backup verify" reads them.`] : [];
+  return unreadBytes > 0
+    ? [`The store lists ${size} of records that were not read; "kaas backup verify" reads them.`]
+    : [];
 }
 
 /** Returns the point to restore. @throws {CommandFailure} that names what is lost, unless a person has accepted that */

@@ -1,6 +1,18 @@
 /** Broker settings for deleted topics, snapshots, backups and tiering. Credentials come from AWS's variables. */
 
-import { atLeast, between, boolean, int, list, long, matching, named, optionalLong, optionalString, orExactly } from "./setting.ts";
+import {
+  atLeast,
+  between,
+  boolean,
+  int,
+  list,
+  long,
+  matching,
+  named,
+  optionalLong,
+  optionalString,
+  orExactly,
+} from "./setting.ts";
 
 /** Accepts the URL of an object store. */
 export const storeUrl = matching(

@@ -76,40 +76,50 @@ Deno.test("Upgrades between a standby and a cluster keep the claim and the admin
   assert.equal(await kept(), before);
 });
 
-Deno.test("An old site's pod stays up for an export, and follows only with standby.discard", options, async () => {
-  using folder = scratchFolder();
-  const old = `${folder.path}/old`;
-  const second = `${folder.path}/second`;
-  const store = `file://${folder.path}`;
-  const kaas = async (...args: string[]) => assert.equal((await run(args)).code, 0, args.join(" "));
-  await using stack = new AsyncDisposableStack();
-  const startPod = async (discard: boolean) => {
-    const { container } = await render("standby", { backup: { claimName: "b" }, standby: { enabled: true, discard } });
-    return stack.use(await spawnStandby(store, ...container.args.slice(2), `--data=${old}`));
-  };
-  const broker = await startBroker({ dataFolder: old, settings: { "backup.url": store, "backup.interval.ms": "0" } });
-  stack.defer(() => broker.stop());
-  await kaas("admin", "topics", "create", "t", "-b", broker.bootstrap);
-  await kaas("admin", "backup", "run", "-b", broker.bootstrap);
-  await startCommand(broker.bootstrap, "produce t", ["late\n"]).output();
-  await broker.terminate();
-  await kaas("standby", store, "--once", "--data", second);
-  await kaas("promote", "--data", second);
+Deno.test(
+  "An old site's pod stays up for an export, and follows only with standby.acceptDataLoss",
+  options,
+  async () => {
+    using folder = scratchFolder();
+    const old = `${folder.path}/old`;
+    const second = `${folder.path}/second`;
+    const store = `file://${folder.path}`;
+    const kaas = async (...args: string[]) => assert.equal((await run(args)).code, 0, args.join(" "));
+    await using stack = new AsyncDisposableStack();
+    const startPod = async (acceptDataLoss: boolean) => {
+      const { container } = await render("standby", {
+        backup: { claimName: "b" },
+        standby: { enabled: true, acceptDataLoss },
+      });
+      return stack.use(await spawnStandby(store, ...container.args.slice(2), `--data=${old}`));
+    };
+    const broker = await startBroker({ dataFolder: old, settings: { "backup.url": store, "backup.interval.ms": "0" } });
+    stack.defer(() => broker.stop());
+    await kaas("admin", "topics", "create", "t", "-b", broker.bootstrap);
+    await kaas("admin", "backup", "run", "-b", broker.bootstrap);
+    await startCommand(broker.bootstrap, "produce t", ["late\n"]).output();
+    await broker.terminate();
+    await kaas("standby", store, "--once", "--data", second);
+    await kaas("promote", "--data", second, "--wait=1ms");
 
-  const controller = await startController(old, ["--set=broker.session.timeout.ms=8000"]);
-  stack.defer(async () => void await controller.end());
-  await until(controller.isActive, "the controller to take over");
-  assert.match((await run(["standby", store, "--once", "--discard", "--data", old])).err, /a controller is running/);
-  await controller.end();
+    const controller = await startController(old, ["--set=broker.session.timeout.ms=8000"]);
+    stack.defer(async () => void await controller.end());
+    await until(controller.isActive, "the controller to take over");
+    assert.match(
+      (await run(["standby", store, "--once", "--accept-data-loss", "--data", old])).err,
+      /a controller is running/,
+    );
+    await controller.end();
 
-  const held = await startPod(false);
-  await healthSays(held, "/healthz", /has 1 record/);
-  const probes = await Promise.all(["/livez", "/readyz"].map((path) => ask(healthPortOf(held), path)));
-  assert.deepEqual(probes.map((answer) => answer?.status), [200, 503]);
-  const args = denoArguments("diverged", "--data", old, "--export", "-");
-  const { stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
-  assert.equal(JSON.parse(new TextDecoder().decode(stdout)).value, "late");
+    const held = await startPod(false);
+    await healthSays(held, "/healthz", /has 1 record/);
+    const probes = await Promise.all(["/livez", "/readyz"].map((path) => ask(healthPortOf(held), path)));
+    assert.deepEqual(probes.map((answer) => answer?.status), [200, 503]);
+    const args = denoArguments("diverged", "--data", old, "--export", "-");
+    const { stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
+    assert.equal(JSON.parse(new TextDecoder().decode(stdout)).value, "late");
 
-  const following = await startPod(true);
-  await until(async () => (await ask(healthPortOf(following), "/readyz"))?.status === 200, "the first copy");
-});
+    const following = await startPod(true);
+    await until(async () => (await ask(healthPortOf(following), "/readyz"))?.status === 200, "the first copy");
+  },
+);

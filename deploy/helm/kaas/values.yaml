@@ -126,6 +126,8 @@ backup:
   serviceAccountName: ""
   # Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a repository. Never overwrites data.
   restore: ""
+  # With restore: a separate cluster, which leaves the original and its backups alone.
+  drill: false
 
 # Follows another site's backups onto the volume, instead of running brokers and controllers; see docs/standby.md.
 # The standby's pod takes its resources, placement and extras from broker, and its store and credentials from backup.
@@ -133,8 +135,8 @@ standby:
   enabled: false
   # The name of the repository to follow, if the store has several.
   repository: ""
-  # Gives up the records, snapshots and deleted topics that only this old site has.
-  discard: false
+  # Gives up the records and schemas that only this old site has.
+  acceptDataLoss: false
 
 networkPolicy:
   enabled: true

@@ -20,7 +20,10 @@ import { requireSuccess, runJob } from "./jobs.ts";
 /** @param assesses whether the controller should check the store now, which costs requests */
 export async function backupStatus(client: ClusterClient, { assesses = false } = {}) {
   await client.metadata([]);
-  const reply = requireSuccess("backup", await client.controller(describeBackupRequest, describeBackupResponse, { assesses }));
+  const reply = requireSuccess(
+    "backup",
+    await client.controller(describeBackupRequest, describeBackupResponse, { assesses }),
+  );
   const { errorCode: _code, errorMessage: _message, ...status } = reply;
   return { ...status, ageMs: status.ageMs < 0 ? null : status.ageMs };
 }

@@ -3,7 +3,15 @@
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { isLost, StoreError } from "../../storage/remote/object_store.ts";
-import { type Coverage, type Gap, isHole, partitionsOf, readCoverage, readTopics, renamedAsLost } from "../repository/layout.ts";
+import {
+  type Coverage,
+  type Gap,
+  isHole,
+  partitionsOf,
+  readCoverage,
+  readTopics,
+  renamedAsLost,
+} from "../repository/layout.ts";
 import type { Verification } from "../repository/verification.ts";
 import { isAmongAttempts } from "./attempts.ts";
 import type { Chain } from "./chain.ts";
@@ -99,7 +107,13 @@ class LogEnds {
       const own = gaps.get(`${name}/${index}`) ?? [];
       const cause = own.find((gap) => !isHole(gap))?.cause;
       const isUnreadable = lostPaths.has(`${name}/${index}`);
-      this.#logs.set(logKey(topicId, index), { startOffset, endOffset, cause, holes: own.filter(isHole), isUnreadable });
+      this.#logs.set(logKey(topicId, index), {
+        startOffset,
+        endOffset,
+        cause,
+        holes: own.filter(isHole),
+        isUnreadable,
+      });
     }
   }
 

@@ -1,5 +1,6 @@
 /** Finds the timelines of a repository, and the attempts at a switch; see `promotions.ts`. No single object decides. */
 
+import { mapLimited } from "../../base/async/map_limited.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { decodeIncrement, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
 import {
@@ -12,7 +13,7 @@ import {
   timelineOf,
   timelineText,
 } from "./promotions.ts";
-import type { Repository } from "./repository.ts";
+import { type Repository, REQUESTS_AT_ONCE } from "./repository.ts";
 
 export interface FoundTimeline extends Timeline {
   readonly heartbeat?: Heartbeat | undefined;
@@ -36,11 +37,13 @@ export async function readHistory(repository: Repository): Promise<History> {
   const numbers = [...new Set([0, ...attempts])];
   const read = <Kind extends "heartbeat" | "done">(number: number, kind: Kind) =>
     keys.has(promotionKey(number, kind)) ? repository.switchObject(number, kind) : undefined;
+  const records = await mapLimited(numbers, REQUESTS_AT_ONCE, async (number) => {
+    const heartbeat = await read(number, "heartbeat");
+    return { number, heartbeat, decision: heartbeat ? undefined : await read(number, "done") };
+  });
   const timelines: FoundTimeline[] = [];
   let lastCancelled = 0;
-  for (const number of numbers) {
-    const heartbeat = await read(number, "heartbeat");
-    const decision = heartbeat ? undefined : await read(number, "done");
+  for (const { number, heartbeat, decision } of records) {
     if (heartbeat) timelines.push({ ...heartbeat.timeline, heartbeat });
     else if (number === 0) timelines.push(FIRST_TIMELINE);
     else if (decision?.id !== undefined) timelines.push(timelineBegunBy(decision, timelines.at(-1)!.lineage));

@@ -145,7 +145,9 @@ export function ownerState(heartbeat: Heartbeat | undefined, nowMs: number) {
   if (heartbeat === undefined) return { state: "unknown", text: "no cluster has reported to this repository" } as const;
   const { movedTo, isStopped, writtenMs } = heartbeat;
   const time = new Date(writtenMs).toISOString();
-  if (movedTo) return { state: "moved", text: `the cluster, or a copy of its folder, has gone on in ${movedTo}` } as const;
+  if (movedTo) {
+    return { state: "moved", text: `the cluster, or a copy of its folder, has gone on in ${movedTo}` } as const;
+  }
   if (isStopped) return { state: "stopped", text: `the cluster was shut down at ${time}` } as const;
   return nowMs - writtenMs < 3 * HEARTBEAT_MS
     ? { state: "running", text: `the cluster was running at ${time}` } as const

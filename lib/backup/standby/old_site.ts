@@ -126,7 +126,9 @@ export class OldSite {
   async divergedSchemas(): Promise<DivergedSchemas> {
     const { disk, dataFolder } = this.volume;
     const { schemaIds } = this.kept;
-    return schemaIds === "all" ? { lacking: [], referenced: [] } : await readDivergedSchemas(disk, dataFolder, schemaIds);
+    return schemaIds === "all"
+      ? { lacking: [], referenced: [] }
+      : await readDivergedSchemas(disk, dataFolder, schemaIds);
   }
 }
 

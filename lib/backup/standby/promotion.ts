@@ -40,7 +40,13 @@ import type { RestoreSource } from "../restore_source.ts";
 import { parseGiven } from "../restored_settings.ts";
 import { type Stores, StoreWork } from "../store_work.ts";
 import { isComplete, requirePoint, SAMPLE_BYTES } from "../verdict.ts";
-import { fenceStandby, mirrorFolder, type StandbyState, standbyStateFile, type StandbyVolume } from "./standby_state.ts";
+import {
+  fenceStandby,
+  mirrorFolder,
+  type StandbyState,
+  standbyStateFile,
+  type StandbyVolume,
+} from "./standby_state.ts";
 import { readSchemaIds } from "./stored_schemas.ts";
 import { calledOff, SwitchAttempt } from "./switch_attempt.ts";
 
@@ -185,9 +191,16 @@ class Sources {
     if (typeof found.best === "string") throw outage;
     const { lacks } = found.best;
     const gaps = lacks.gaps.map((gap) => gap.cause === "lost" ? { ...gap, cause: "remote" as const } : gap);
-    const lostChanges = `the store may have more than this standby, and the old site cannot be stopped: ${outage.message}`;
-    return { ...found, losses: [], best: { ...found.best, lacks: { ...lacks, gaps, lostChanges } } };
+    return withoutOldSite({ ...found, losses: [], best: { ...found.best, lacks: { ...lacks, gaps } } }, outage);
   }
+}
+
+/** Without the store, nobody knows what else the old site has, or still acknowledges. */
+function withoutOldSite(found: Assessment, error: StoreError): Assessment {
+  const { best } = found;
+  if (typeof best === "string") return found;
+  const lostChanges = best.lacks.lostChanges ?? `the old site can be neither asked nor stopped, since ${error.message}`;
+  return { ...found, best: { ...best, lacks: { ...best.lacks, lostChanges } } };
 }
 
 /** A standby's folder, of which a promotion has taken the fence. */
@@ -294,8 +307,10 @@ class Promoter {
       await folder.save({ id, number });
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
-      if (!(error instanceof StoreError)) throw error;
-      return await this.#withoutStore(error);
+      if (error instanceof StoreError) return await this.#withoutStore(error);
+      // The number is another promotion's, which must not be cancelled in turn.
+      if (error instanceof CommandFailure) await folder.save({ id });
+      throw error;
     }
     return await this.#switch(attempt).finally(() => attempt.close());
   }
@@ -327,7 +342,9 @@ class Promoter {
       const later = isLatest ? "" : ` That gives up its changes after ${new Date(point.takenMs).toISOString()}.`;
       this.#require(new Question(`The old site is running, and will be stopped for good.${later}`, true));
     } else if (isUnstarted(found, point)) {
-      this.#require(new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."));
+      this.#require(
+        new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."),
+      );
     }
     if (!attempt.isConditional) {
       this.#require(new Question("The store has no conditional writes, so nobody else must promote or cancel now."));
@@ -350,11 +367,8 @@ class Promoter {
 
   /** The brokers record the promotion when the store lets them; see `ownership.ts`. */
   async #withoutStore(error: StoreError): Promise<PromotionReport> {
-    const found = await this.#sources.assess();
+    const found = withoutOldSite(await this.#sources.assess(), error);
     const point = requirePoint(found, this.options.acceptsLosses);
-    const question = `The old site cannot be asked, and may be running, since ${error.message}. ` +
-      "It is stopped, without its later records, as soon as this site can write to the store.";
-    if (this.#sources.outage === undefined) this.#require(new Question(question, true));
     return await this.folder.finish((await this.#writeFolder(found, point, "unasked", false)).report);
   }
 
@@ -364,7 +378,12 @@ class Promoter {
   }
 
   /** Performs step 4. */
-  async #writeFolder(found: Assessment, point: RecoveryPoint, oldSite: PromotionReport["oldSite"], isLossless: boolean) {
+  async #writeFolder(
+    found: Assessment,
+    point: RecoveryPoint,
+    oldSite: PromotionReport["oldSite"],
+    isLossless: boolean,
+  ) {
     const { options, folder, options: { disk, clock, dataFolder } } = this;
     const { stores } = this.#sources;
     let promotion!: Promotion;

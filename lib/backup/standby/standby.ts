@@ -22,7 +22,13 @@ import { limitStoreGarbage, StoreWork } from "../store_work.ts";
 import { isComplete, verdictLines } from "../verdict.ts";
 import { type KnownBlocks, MirrorUpdate } from "./mirror_update.ts";
 import { cancelPromotion } from "./promotion.ts";
-import { fenceStandby, mirrorFolder, type StandbyState, standbyStateFile, type StandbyVolume } from "./standby_state.ts";
+import {
+  fenceStandby,
+  mirrorFolder,
+  type StandbyState,
+  standbyStateFile,
+  type StandbyVolume,
+} from "./standby_state.ts";
 
 /** Without news, assessments are this far apart, and take at most this part of the time. Both bound their cost. */
 const MIN_ASSESSMENT_MS = 120_000;

@@ -10,7 +10,9 @@ import { Standby } from "./standby.ts";
 /** As in the alert `KaasStandbyBehind`. */
 const BEHIND_MS = 5 * 60_000;
 
-export type StandbyStatus = Pick<Standby, "pointMs" | "currentMs" | "problem"> & Partial<Pick<Standby, "progress" | "owner">>;
+export type StandbyStatus =
+  & Pick<Standby, "pointMs" | "currentMs" | "problem">
+  & Partial<Pick<Standby, "progress" | "owner">>;
 
 /** @throws {Error} if the address cannot be listened on */
 export function serveStandbyHealth({ clock, logger }: Platform, status: () => StandbyStatus, address: HealthAddress) {
@@ -44,7 +46,12 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
     livez: () => verdict(),
     readyz: () => verdict(unready()),
     healthz: () =>
-      verdict(unready(), problem(), silent(), lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`),
+      verdict(
+        unready(),
+        problem(),
+        silent(),
+        lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`,
+      ),
     details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()), cluster: status().owner?.state }),
   }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics(), reportLimit: limitHits.report });
 }

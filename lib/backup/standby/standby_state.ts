@@ -29,7 +29,9 @@ export interface StandbyVolume extends Platform {
   readonly access: StoreAccess;
 }
 
-export function standbyStateFile({ disk, dataFolder }: Pick<StandbyVolume, "disk" | "dataFolder">): JsonFile<StandbyState> {
+export function standbyStateFile(
+  { disk, dataFolder }: Pick<StandbyVolume, "disk" | "dataFolder">,
+): JsonFile<StandbyState> {
   return new JsonFile(disk, `${dataFolder}/${STANDBY_STATE}`, stateSchema.parse);
 }
 

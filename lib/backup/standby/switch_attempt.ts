@@ -53,7 +53,10 @@ export class SwitchAttempt {
 
   /** Resolves to whether a broker of the old site has answered within this time. */
   isAnswered(timeoutMs: number): Promise<boolean> {
-    return until(this.options.clock, async () => await this.#answer() !== undefined, { intervalMs: POLL_MS, timeoutMs });
+    return until(this.options.clock, async () => await this.#answer() !== undefined, {
+      intervalMs: POLL_MS,
+      timeoutMs,
+    });
   }
 
   /** Has the old site take a step. An answer that does not come in time is a problem too. */
@@ -67,7 +70,11 @@ export class SwitchAttempt {
       return answer?.step === step;
     };
     if (await until(clock, isDone, { intervalMs: POLL_MS, timeoutMs })) return answer!;
-    return { id, step, problem: `it has not finished within ${timeoutMs / 1000} s; a longer --wait gives it more time` };
+    return {
+      id,
+      step,
+      problem: `it has not finished within ${timeoutMs / 1000} s; a longer --wait gives it more time`,
+    };
   }
 
   /** Ends the renewals. */

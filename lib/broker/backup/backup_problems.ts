@@ -20,7 +20,10 @@ export type TopicVisibility = (topic: string) => boolean;
 export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisibility): string[] {
   const problems = gapLines(gaps, sees);
   if (gaps.some(({ cause }) => cause === "vanished")) {
-    problems.push("bring a vanished topic back with topics restore --from backup, or give it up with backup run " + ACCEPT_DATA_LOSS);
+    problems.push(
+      "bring a vanished topic back with topics restore --from backup, or give it up with backup run " +
+        ACCEPT_DATA_LOSS,
+    );
   }
   if (lost.length > 0) problems.push(`${counted(lost.length, "object")} missing or damaged`);
   for (const [holder, paths] of Map.groupBy(stubs.unreadable, holderOf)) {
@@ -31,7 +34,9 @@ export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisi
 
 /** Puts the outcome of a `StoreCheck` into words. @param nowMs monotonic */
 export function checkedLines(outcome: Outcome | undefined, nowMs: number, sees: TopicVisibility) {
-  if (outcome === undefined) return { problems: ["the store is still being checked; ask again in a moment"], notes: [] };
+  if (outcome === undefined) {
+    return { problems: ["the store is still being checked; ask again in a moment"], notes: [] };
+  }
   const { found, startMs } = outcome;
   if (typeof found === "string") return { problems: [`the store cannot be checked: ${found}`], notes: [] };
   const { best, losses } = found;

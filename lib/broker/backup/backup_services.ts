@@ -166,7 +166,16 @@ export function createBackupServices(platform: Platform, options: BackupServices
     const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
     return { backups, mover };
   }
-  const scheduler: BackupScheduler = backupScheduler({ ...platform, config, dataFolder, partitions, remote, healer, exported, create });
+  const scheduler: BackupScheduler = backupScheduler({
+    ...platform,
+    config,
+    dataFolder,
+    partitions,
+    remote,
+    healer,
+    exported,
+    create,
+  });
   const handOver: Backups["handOver"] = async (...args) => await scheduler.backups()?.handOver(...args);
   const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, handOver });
 

@@ -6,7 +6,14 @@ import { neededRepositories, repositoryUrl } from "../../backup/backup_state.ts"
 import { findBackups } from "../../backup/catalog.ts";
 import { PIN_RENEWAL_MS, renewPins } from "../../backup/pins.ts";
 import { SharedProgress } from "../../backup/repository/progress.ts";
-import { FIRST_TIMELINE, type Heartbeat, HEARTBEAT_MS, promotionKey, type SwitchAnswer, type SwitchRequest } from "../../backup/repository/promotions.ts";
+import {
+  FIRST_TIMELINE,
+  type Heartbeat,
+  HEARTBEAT_MS,
+  promotionKey,
+  type SwitchAnswer,
+  type SwitchRequest,
+} from "../../backup/repository/promotions.ts";
 import type { BackupSummary } from "../../backup/repository/repository.ts";
 import type { RestoreReport } from "../../backup/restore.ts";
 import { RestoreSource } from "../../backup/restore_source.ts";
@@ -185,7 +192,10 @@ export class Backups {
   }
 
   /** See `Demotion`. Never rejects. */
-  async handOver({ step, lost }: SwitchRequest, attempt: number): Promise<Omit<SwitchAnswer, "id" | "step"> | undefined> {
+  async handOver(
+    { step, lost }: SwitchRequest,
+    attempt: number,
+  ): Promise<Omit<SwitchAnswer, "id" | "step"> | undefined> {
     if (!this.#isKeeper) return undefined;
     try {
       await this.#load();
@@ -208,7 +218,8 @@ export class Backups {
     const archived = this.#mayArchive && await this.#archiver.archive().catch((error) => {
       if (!this.#archiver.isBackupUrgent) throw error;
     });
-    const isNeeded = !archived || Object.values(archived.gaps).some(awaitsBackup) || this.#keeper.state!.lost.length > 0;
+    const isNeeded = !archived || Object.values(archived.gaps).some(awaitsBackup) ||
+      this.#keeper.state!.lost.length > 0;
     if (isNeeded) await this.#backUp({ checksObjects: true });
   }
 
@@ -281,6 +292,7 @@ export class Backups {
       if (!this.#mayArchive || this.#ownershipCheckMs === -Infinity) return;
       this.#nextHeartbeatMs = clock.monotonicMs() + (isStopped ? Infinity : HEARTBEAT_MS);
       const { url, takeover: timeline = FIRST_TIMELINE } = this.#keeper.state!;
+      await this.#archiver.readHeartbeat();
       const heartbeat: Heartbeat = { timeline, writtenMs: clock.wallMs(), isStopped, ...this.#uploaded };
       await stores.putJson(url!, promotionKey(timeline.number, "heartbeat"), heartbeat);
     });
@@ -299,6 +311,7 @@ export class Backups {
   /** Assesses the cluster's own repository. The next backup replaces what is lost, as far as the volume has that. */
   async #assess(query: Pick<AssessmentQuery, "id" | "readBytes">, progress: SharedProgress): Promise<Assessment> {
     const { stores, logger } = this.options;
+    await this.#archiver.readHeartbeat();
     const { url, lost } = this.#keeper.state!;
     const found = await stores.assess(url!, { ...query, suspects: lost, expected: this.#uploaded }, progress);
     const keys = found.losses.map(({ key }) => key).filter((key) => !lost.includes(key));
@@ -364,7 +377,9 @@ export class Backups {
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
       this.#requireUrl();
-      if (!backups.some((one) => one.id === (id ?? one.id))) throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
+      if (!backups.some((one) => one.id === (id ?? one.id))) {
+        throw new CommandFailure(`${url} has no backup ${id ?? "yet"}`);
+      }
       const query = { id: id ?? undefined, readBytes: Infinity };
       const found = await this.#tracked("verifying", (shared) => this.#assess(query, shared), progress);
       progress?.("verifying the remote segments that the backup does not have");

@@ -96,7 +96,11 @@ export class Demotion implements Component {
     if (!hasUrl) return;
     this.#timers.push(
       onTicks(clock, POLL_MS, () => this.#checkVolume().catch(ignoreDiskError)),
-      onTicks(clock, () => this.#open ? QUICK_POLL_MS : POLL_MS, () => this.#checkStore().catch(() => this.#giveUpIfCutOff())),
+      onTicks(
+        clock,
+        () => this.#open ? QUICK_POLL_MS : POLL_MS,
+        () => this.#checkStore().catch(() => this.#giveUpIfCutOff()),
+      ),
     );
   }
 
@@ -141,7 +145,9 @@ export class Demotion implements Component {
     if (this.#state === undefined || this.#isSuperseded) return;
     const url = repositoryUrl(config, this.#state)!;
     const hasNews = clock.monotonicMs() >= this.#nextListingMs ||
-      await (this.#open ? stores.switchObject(url, this.#open.number, "done") : stores.switchObject(url, this.#next, "request"));
+      await (this.#open
+        ? stores.switchObject(url, this.#open.number, "done")
+        : stores.switchObject(url, this.#next, "request"));
     if (hasNews) await this.#readHistory(url);
     this.#reachedMs = clock.monotonicMs();
     if (this.#open !== undefined) await this.#serve(url, this.#open);
@@ -184,7 +190,9 @@ export class Demotion implements Component {
     const request = await stores.switchObject(url, open.number, "request");
     // The store has lost the decision on this site's own promotion, which the controller writes again.
     if (this.#isStopped || (request && request.id === this.#state?.takeover?.id)) return;
-    if (request?.renewals !== open.renewals) Object.assign(open, { renewals: request?.renewals, renewedMs: clock.monotonicMs() });
+    if (request?.renewals !== open.renewals) {
+      Object.assign(open, { renewals: request?.renewals, renewedMs: clock.monotonicMs() });
+    }
     if (open.renewals !== null && clock.monotonicMs() - open.renewedMs > LAPSE_MS) {
       await stores.decide(url, { timeline: open.number, isCancelled: true });
       return await this.#readHistory(url);

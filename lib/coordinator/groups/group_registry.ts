@@ -216,7 +216,12 @@ export class GroupRegistry {
     try {
       await ready;
       const wallMs = () => this.#options.clock.wallMs();
-      const journal = await Journal.open({ ...options, isInFeed: hasOffsetsTopicRecord, isRenewal: repeatsOffset, wallMs });
+      const journal = await Journal.open({
+        ...options,
+        isInFeed: hasOffsetsTopicRecord,
+        isRenewal: repeatsOffset,
+        wallMs,
+      });
       this.#journal = journal;
       const groups = await this.#scan(journal);
       let count = 0;

@@ -317,7 +317,8 @@ export class Journal {
   #apply(record: JournalRecord): void {
     const changed = this.#changed;
     // Once the version has changed, comparing would only cost time.
-    const live = changed.isSeen && record.timestamp - changed.timestamp < MAX_UNCOUNTED_MS && this.#live.get(record.key);
+    const live = changed.isSeen && record.timestamp - changed.timestamp < MAX_UNCOUNTED_MS &&
+      this.#live.get(record.key);
     const isRenewal = live && this.#options.isRenewal?.(record, live);
     this.#live.apply(record);
     this.#appliedCount++;

@@ -65,8 +65,8 @@ for (const part of ["kafka-clients-4.4", "confluent"] as const) {
         await admin("backup run", wire);
         for (let restarts = 0; restarts < 3; restarts++) await wire.restart();
         await allRead("lost");
-        await admin(`restore ${store.url} --data ${restored.path}`);
         await wire.stop();
+        await admin(`restore ${store.url} --data ${restored.path} --wait 1ms`);
         wire = await WireBroker.start({ ...settings, "log.dir": restored.path });
         await allRead("in place of the lost record", "next");
       });

@@ -118,7 +118,7 @@ async function drill({ url, environment }: S3Server): Promise<void> {
   }
 
   // Without its coordinators, the topic alone has the same transactions.
-  await admin(`restore ${url}/drill --backup ${id} --topic accounts --as audit`, broker);
+  await admin(`topics clone accounts audit --from ${url}/drill --backup ${id}`, broker);
   await restored.bookings(2 * (ranges[0].first + ranges[1].first), "audit");
 }
 
@@ -161,7 +161,7 @@ async function overTls(s3: S3Server): Promise<void> {
   await admin("topics create t --partitions 2", broker);
   for (const partition of [0, 1]) await startCommand(broker.bootstrap, `produce t -p ${partition}`, [lines]).output();
   await admin("backup run", broker);
-  await admin("restore --topic t --as u", broker);
+  await admin("topics clone t u --from backup", broker);
   assert.ok(await startCommand(broker.bootstrap, "consume u").output() === lines + lines);
 }
 

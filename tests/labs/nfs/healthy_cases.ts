@@ -160,7 +160,7 @@ export async function backupsRestore(cluster: LabCluster): Promise<void> {
     await patiently("backup run");
   }
   const written = await readAll("tiered");
-  await patiently("restore --topic tiered --as copy");
+  await patiently("topics clone tiered copy --from backup");
   await patiently("configs alter --topic tiered --set remote.storage.enable=true --set local.retention.ms=1");
   await becomes(
     () => server.sh(`find ${DATA}/tiered -name '*.log' -size +0; find ${DATA}/copy -name '*.remote'; true`),

@@ -43,7 +43,7 @@ async function switchTo(cluster: LabCluster, dataFolder: string): Promise<void> 
   };
   await Promise.race([standby, until(hasFollowed, "the standby to follow increments", PATIENCE_MS)]);
 
-  const report = await outputOf(promoter.spawn(...kaas("promote", "--planned", "--json")));
+  const report = await outputOf(promoter.spawn(...kaas("promote", "--yes", "--wait=1m", "--json")));
   assert.equal(JSON.parse(report).isLossless, true, report);
   await until(() => cluster.reachable.length === 0, "the old site to exit", PATIENCE_MS);
   assert.match(await standby, /the folder has been promoted/);

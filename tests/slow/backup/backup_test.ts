@@ -58,7 +58,7 @@ backupTest("The key of a secured cluster's authority is restored for its owner a
   }
   await admin("backup run", setup.wire);
   const folder = `${setup.store.path}/restored`;
-  await admin(`restore ${setup.store.url} --data ${folder}`);
+  await admin(`restore ${setup.store.url} --data ${folder} --drill`);
   assert.equal(Deno.statSync(`${folder}/__cluster/secure/ca.pem`).mode! & 0o777, 0o600);
   assert.deepEqual(pathsIn(folder, /admin.properties/), []);
 });
@@ -75,7 +75,7 @@ backupTest("A restored cluster makes backups although the old repository has los
   await write(copy, "t", "h");
   assert.ok((await incompleteBackup(copy)).uploadedBytes < 10_000);
   await assertRefused(/missing or damaged/, "backup status", copy);
-  assert.deepEqual(await valuesOf(await restored({}, `${second.url} --allow-incomplete`), "t"), [..."fgh"]);
+  assert.deepEqual(await valuesOf(await restored({}, `${second.url} --accept-data-loss`), "t"), [..."fgh"]);
 });
 
 backupTest(
@@ -87,16 +87,17 @@ backupTest(
     await admin("backup run", wire);
     const large = () => pathsIn(store.path, OBJECT).filter((path) => Deno.statSync(path).size > 1e6);
     const [object] = large();
+    const copy = await restored({ "remote.fetch.max.wait.ms": 60_000 });
     damage(object, 5000);
     await assertRefused(new RegExp(`${object} +damaged +t/0/\\S+log`), `backup verify ${store.url}`);
-    const copy = await restored({ "remote.fetch.max.wait.ms": 60_000 });
+    await assertRefused(/t\/0 lacks offsets/, `restore ${store.url} --data ${store.path}/new --drill`);
     await copy.opened("t");
     assert.equal((await copy.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
 
     const small = () => pathsIn(store.path, OBJECT).filter((path) => !large().includes(path));
     for (const lost of [() => [], large, small, () => pathsIn(store.path, /backups\//)]) {
       for (const path of lost()) Deno.removeSync(path);
-      await assertRefused(/has lost 1 object/, "backup verify", wire);
+      await assertRefused(/has lost \d object/, "backup verify", wire);
       await assertRefused(/missing or damaged/, "backup status", wire);
       await admin("backup run", wire);
       assert.deepEqual((await admin("backup verify", wire)).losses, []);
@@ -164,8 +165,8 @@ backupTest("A store that lies costs no local file, and one that is away stops no
   // An empty mount point.
   Deno.mkdirSync(store.path);
   const [, url] = /(file:\S+) is unavailable: .*mount its volume/.exec((await tryAdmin("backup run", wire)).err)!;
-  Deno.mkdirSync(new URL(url));
-  await admin("backup run", wire);
+  await admin("backup run --accept-data-loss", wire);
+  assert.equal((await admin("backup status", wire)).url, url);
 });
 
 backupTest(
@@ -194,7 +195,7 @@ backupTest(
   },
 );
 
-backupTest("Clusters on one prefix leave each other alone, and a restored one becomes independent", {
+backupTest("Clusters on one prefix leave each other alone, and a drill with a store of its own becomes independent", {
   ...sweeping,
   "cluster.id": "same",
 }, async ({ wire, store, restored, swept }) => {
@@ -207,15 +208,23 @@ backupTest("Clusters on one prefix leave each other alone, and a restored one be
   await using twin = await WireBroker.start({ ...own, "cluster.id": "same" });
   await admin("backup run", twin);
   const { url } = await admin("backup status", wire);
-  await assertRefused(new RegExp(`several clusters[^]*${url}`), `restore ${store.url} --data ${store.path}/new`);
-  const copy = await restored(own, url);
+  await assertRefused(
+    new RegExp(`several clusters[^]*${url}`),
+    `restore ${store.url} --data ${store.path}/new --drill`,
+  );
+  using second = temporaryFolder();
+  const copy = await restored({ ...own, "backup.url": second.url }, url);
   await admin("topics delete t --purge --yes", wire);
   await admin("backup run", wire);
   await swept();
   await admin("backup verify", twin);
   await admin("backup run", copy);
   await until(() => pathsIn(new URL(`${url}/pins`).pathname, /json$/).length === 0, "the pin to be released");
-  Deno.removeSync(new URL(url), { recursive: true });
+  await assertRefused(/is in use/, `backup delete ${url} --yes --accept-data-loss`);
+  await wire.stop();
+  await assertRefused(/only backups of a cluster/, `backup delete ${url} --yes`);
+  assert.equal((await tryAdmin(`backup delete ${url} --yes --accept-data-loss`)).code, 0);
+  assert.deepEqual(pathsIn(new URL(url).pathname, /./), []);
   await copy.restart();
   assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
   await untilLocalFrom(copy, "t", 2);
@@ -267,23 +276,27 @@ backupTest(
   "One topic comes back into a running cluster, and bad requests change nothing",
   {},
   async ({ wire, store }) => {
-    await assertRefused(/has no backup/, `restore ${store.url} --data ${store.path}/new`);
+    await assertRefused(/has no backup/, `restore ${store.url} --data ${store.path}/new --drill`);
     await wire.createTopic("t");
     await write(wire, "t", "abc");
     await admin("groups reset-offsets g --topic t --to-offset 2 --execute", wire);
     await admin("backup run", wire);
     await assertRefused(/is not empty/, `restore ${store.url} --data ${wire.folder}`);
-    await assertRefused(/already exists/, "restore --topic t", wire);
-    await assertRefused(/has a topic u/, "restore --topic u", wire);
-    await assertRefused(/only from its own repository/, "restore file:///etc --topic t --as u", wire);
-    await assertRefused(/Expected s3:/, `restore ${store.url}/../x --topic t`, wire);
-    await assertRefused(/expected URL and --data/, `restore ${store.url}`);
+    await assertRefused(/needs a new name/, "topics clone t t --from backup", wire);
+    await assertRefused(/has a topic u/, "topics restore u --from backup --execute", wire);
+    await assertRefused(/only from its own repository/, "topics clone t u --from file:///etc", wire);
+    await assertRefused(/Expected s3:/, `topics restore t --from ${store.url}/../x --execute`, wire);
+    await assertRefused(/--data/, `restore ${store.url}`);
     await admin("topics delete t --purge --yes", wire);
     await admin("backup run", wire);
-    for (const name of ["t", "u"]) {
-      await admin(`restore ${store.url} --topic t --as ${name}`, wire);
-      assert.deepEqual(await valuesOf(wire, name), [..."abc"]);
-    }
+    await admin(`topics clone t u --from ${store.url}`, wire);
+    await assertRefused(/already exists/, "topics clone t u --from backup", wire);
+    await wire.createTopic("t");
+    await write(wire, "t", "XY");
+    assert.match((await tryAdmin("topics restore t --from backup", wire)).out, /^Topic t can be restored[^]*--execute/);
+    assert.deepEqual(await valuesOf(wire, "t"), [..."XY"]);
+    await admin("topics restore t --from backup --execute", wire);
+    for (const name of ["t", "u"]) assert.deepEqual(await valuesOf(wire, name), [..."abc"]);
     assert.match((await tryAdmin("groups describe g", wire)).out, /^t +0 +2 +3 /m);
     await untilLocalFrom(wire, "t", 0);
   },
@@ -308,10 +321,13 @@ backupTest("Users, ACLs and settings come back, and each command needs its right
     assert.deepEqual(await admin(command, copy), await admin(command, wire));
   }
   await assertRefused(/no backup.url/, "backup run", copy);
-  await assertRefused(/backup.url/, "configs alter --topic t --set remote.storage.enable=true", copy);
-  await assertRefused(/TOPIC_AUTHORIZATION_FAILED/, "restore --topic t --as mine", wire);
+  await using plain = await WireBroker.start();
+  await assertRefused(/backup.url/, "topics create t --config remote.storage.enable=true", plain);
+  await assertRefused(/TOPIC_AUTHORIZATION_FAILED/, "topics clone t mine --from backup", wire);
   await admin("acls allow alice --operation Alter --on-cluster", wire);
-  for (const command of ["backup run", "backup status", "backup verify", "restore --topic other"]) {
+  for (
+    const command of ["backup run", "backup status", "backup verify", "topics restore other --from backup --execute"]
+  ) {
     await assertRefused(/CLUSTER_AUTHORIZATION_FAILED/, command, wire);
   }
 });

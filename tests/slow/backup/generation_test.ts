@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { restoreCluster } from "../../../lib/backup/restore.ts";
 import { StoreWork } from "../../../lib/backup/store_work.ts";
+import { requirePoint } from "../../../lib/backup/verdict.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { groupParticipant } from "../../../lib/cluster/membership/shard_layout.ts";
@@ -63,9 +64,11 @@ class Site extends AsyncDisposableStack {
   async restore(url: string, { wallMs = Date.now(), isReadOnly = false } = {}): Promise<void> {
     const machine = { disk: realDisk, clock: { ...steadyClock, wallMs: () => wallMs }, random: systemRandom };
     const stores = new StoreWork(machine, { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores });
-    if (isReadOnly) stores.touch = stores.publish = () => Promise.reject(new DiskError("permission", "write", url));
+    if (isReadOnly) stores.touch = stores.putJson = () => Promise.reject(new DiskError("permission", "write", url));
     const dataFolder = this.use(temporaryFolder()).path;
-    const report = await restoreCluster({ ...machine, stores, url, dataFolder, progress: new SharedProgress() });
+    const progress = new SharedProgress();
+    const point = requirePoint(await stores.assess(url, { readBytes: 0 }, progress), false);
+    const report = await restoreCluster({ ...machine, stores, point, dataFolder, progress });
     assert.equal(Boolean(report.generationProblem), isReadOnly);
     await this.serve(dataFolder);
   }
@@ -151,7 +154,7 @@ for (const protocol of [1, 2] as const) {
         ["topics delete t --yes", "topics undelete t"],
         ["topics restore t --snapshot s --execute"],
         ["topics undelete t --replace"],
-        ["topics delete t --yes --purge", "restore --topic t"],
+        ["topics delete t --yes --purge", "topics restore t --from backup --execute"],
         ["topics delete t --yes", "topics undelete t --as other"],
       ]
     ) {
@@ -306,7 +309,7 @@ Deno.test("Records that come back past their retention stay, unless --config say
       clone: "topics clone t clone --snapshot s",
       t: "topics restore t --snapshot s --execute",
       deleted: "topics undelete deleted",
-      copy: "restore --topic t --as copy",
+      copy: "topics clone t copy --from backup",
     })
   ) {
     const { out } = await tryAdmin(command, site.wire);
@@ -316,7 +319,7 @@ Deno.test("Records that come back past their retention stay, unless --config say
     assert.ok(out.includes(`topics alter ${topic} --config retention.ms=${HOUR_MS} --config retention.bytes=1`), out);
   }
   await site.wire.deleteTopic("deleted");
-  for (const command of ["topics clone t x", "topics undelete deleted --as x", "restore --topic t --as x"]) {
+  for (const command of ["topics clone t x", "topics undelete deleted --as x", "topics clone t x --from backup"]) {
     await assertRefused(/retention.ms/, `${command} --config retention.ms=-5`, site.wire);
     const conflict = "--config remote.storage.enable=true --config cleanup.policy=compact";
     await assertRefused(/cannot be combined/, `${command} ${conflict}`, site.wire);
@@ -324,7 +327,7 @@ Deno.test("Records that come back past their retention stay, unless --config say
     assert.equal((await site.admin("topics describe x"))[0].configs["retention.ms"], "1000");
     await site.wire.deleteTopic("x");
   }
-  await site.admin("restore --topic young --as x");
+  await site.admin("topics clone young x --from backup");
   assert.deepEqual((await site.admin("topics describe x"))[0].configs, {});
 });
 
@@ -349,7 +352,7 @@ Deno.test("A cluster that is restored days later keeps the records that are past
   const { path } = site.use(temporaryFolder());
   await assertRefused(/retention.mss/, `restore ${url} --data ${path} --config retention.mss=1`);
   assert.deepEqual([...Deno.readDirSync(path)], []);
-  await admin(`restore ${url} --data ${path} --config retention.ms=-1`);
+  await admin(`restore ${url} --data ${path} --drill --config retention.ms=-1`);
   await site.serve(path);
   assert.deepEqual(await limits(), ["-1", "-1", "-1"]);
 });

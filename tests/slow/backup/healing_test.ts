@@ -154,9 +154,9 @@ backupTest(
     assert.match((await tryAdmin("backup run", wire)).out, gap);
     for (const command of ["backup status", "backup verify", "health"]) await assertRefused(gap, command, wire);
     await until(async () => (await wire.fetch("t", 3)).errorCode === ErrorCode.CORRUPT_MESSAGE, "an error");
-    await assertRefused(gap, `restore ${store.url} --data ${store.path}/new`);
-    assert.deepEqual(await valuesOf(await restored({}, `${store.url} --allow-incomplete`), "t"), [..."abce"]);
-    await admin("backup run --accept-losses", wire);
+    await assertRefused(gap, `restore ${store.url} --data ${store.path}/new --drill`);
+    assert.deepEqual(await valuesOf(await restored({}, `${store.url} --accept-data-loss`), "t"), [..."abce"]);
+    await admin("backup run --accept-data-loss", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abce"]);
     await admin("backup verify", wire);
   },
@@ -188,7 +188,7 @@ backupTest("An offline partition keeps its last state in the backup, and is name
   await incompleteBackup(wire);
   await assertRefused(/t\/0 lacks any records from offset 3 on: the partition was offline/, "backup status", wire);
   await swept();
-  const copy = await restored();
+  const copy = await restored({}, `${setup.store.url} --accept-data-loss`);
   assert.deepEqual([await valuesOf(copy, "t"), await valuesOf(copy, "u")], [[..."abc"], [..."xy"]]);
   assert.match((await tryAdmin("groups describe g", copy)).out, /^t +0 +3 +3 /m);
 
@@ -210,10 +210,10 @@ backupTest(
     await incompleteBackup(wire);
     await swept();
     await assertRefused(/t\/0 lacks .* vanished/, "backup status", wire);
-    await admin("restore --topic t", wire);
+    await admin("topics restore t --from backup --execute --accept-data-loss", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
     assert.match((await incompleteBackup(wire)).problems.join(), /^u-lost-\w+\/0 lacks [^/]*$/);
-    assert.deepEqual((await admin("backup run --accept-losses", wire)).problems, []);
+    assert.deepEqual((await admin("backup run --accept-data-loss", wire)).problems, []);
   },
 );
 
@@ -229,7 +229,7 @@ backupTest(
     });
     await incompleteBackup(wire);
     await write(wire, "t", "d");
-    await admin("backup run --accept-losses", wire);
+    await admin("backup run --accept-data-loss", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
     await admin("backup verify", wire);
   },
@@ -311,7 +311,8 @@ backupTest("An earlier backup stands in for what the latest has lost", {}, async
     Deno.removeSync(`${wire.folder}/u`, { recursive: true });
     damage(segmentsOf(wire)[0], 100);
   });
-  await admin("restore --topic t --as earlier", wire);
+  await assertRefused(/cannot be read, and no increment leads up to/, "topics clone t earlier --from backup", wire);
+  await admin("topics clone t earlier --from backup --accept-data-loss", wire);
   assert.match((await incompleteBackup(wire)).problems.join(), /^u\/0 lacks [^/]* vanished [^/]*$/);
   assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
 });

@@ -45,14 +45,13 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   assert.doesNotMatch((await tryAdmin("users list", late)).out, /early/);
   assert.deepEqual(pathsIn(`${late.data}/q`, /./), []);
   assert.match((await tryAdmin("topics describe t", late)).out, /9223372036854775807/);
-  await admin("backup run", late);
 
-  await admin(`restore --topic t --as then --to-datetime ${first}`, site);
-  await admin("restore --topic q", site);
+  await admin(`topics clone t then --from backup --to-datetime ${first}`, site);
+  await admin("topics restore q --from backup --execute", site);
   assert.deepEqual([await textOf(site, "then"), await textOf(site, "q")], ["ab", "xyz!"]);
   await assertRefused(
     /no backup from before that time/,
-    "restore --topic t --as x --to-datetime 2020-01-01T00:00:00Z",
+    "topics clone t x --from backup --to-datetime 2020-01-01T00:00:00Z",
     site,
   );
 });
@@ -130,10 +129,10 @@ Deno.test("A missing, damaged or foreign increment is named, with the last consi
   ] as const;
   for (const [problem, cause] of faults) {
     cause();
-    const message = new RegExp(`${path}.*${problem.source}.*last consistent point is 20`);
-    await assertRefused(message, `restore ${sites.store.url} --data ${sites.folder()}`);
+    const message = new RegExp(`last consistent point is 20[^]*${path}.*${problem.source}`);
+    await assertRefused(message, `restore ${sites.store.url} --data ${sites.folder()} --drill`);
     await assertRefused(problem, `standby ${sites.store.url} --data ${sites.folder()} --once`);
-    assert.equal(await textOf(await sites.restored("--allow-incomplete")), "a");
+    assert.equal(await textOf(await sites.restored("--accept-data-loss")), "a");
   }
   await assertRefused(/the changes after/, "backup verify", site);
   await until(async () => (await tryAdmin("backup status", site)).code === 0, "a new backup");
@@ -158,7 +157,7 @@ Deno.test("A volume that was rolled back does not continue the chain", async () 
   await twin.opened("t");
   await write(twin, "t", "XY");
   await archived(twin);
-  assert.equal(await textOf(await sites.restored("", url)), "ab");
+  assert.equal(await textOf(await sites.restored("--accept-data-loss", url)), "ab");
   assert.equal(await textOf(await sites.restored("", (await admin("backup status", twin)).url)), "aXY");
 });
 
@@ -176,5 +175,8 @@ Deno.test("A large clone waits for a backup, and increments expire with their wi
   await archived(site);
   await until(() => !sites.objects(/increments/).some((path) => early.includes(path)), "the expiry");
   assert.deepEqual(await valuesOf(await sites.restored(), "copy", 17), ["a", "b"]);
-  await assertRefused(/increments expire/, `restore ${sites.store.url} --data ${sites.folder()} --to-datetime ${time}`);
+  await assertRefused(
+    /increments expire/,
+    `restore ${sites.store.url} --data ${sites.folder()} --to-datetime ${time} --drill`,
+  );
 });

@@ -116,34 +116,36 @@ backupTest("The last backup of a deleted topic is not thinned", {}, async ({ wir
   await wire.deleteTopic("t");
   for (const letter of "abcdefghijkl") await write(wire, "u", letter).then(() => admin("backup run", wire));
   assert.equal((await admin("backup status", wire)).backups.length, 11);
-  await admin("restore --topic t", wire);
+  await admin("topics restore t --from backup --execute", wire);
   assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
 });
 
 backupTest("Clusters that share a URL cannot read each other, and a person can tell them apart", {}, async (setup) => {
-  const { wire, store, restored } = setup;
+  const { wire, store } = setup;
   await wire.createTopic("pay");
   await write(wire, "pay", "abc");
   await admin("backup run", wire);
   const { url } = await admin("backup status", wire);
-  const drill = await restored();
-  await admin(`restore ${url} --topic pay --as again`, drill);
-  await admin("backup run", drill);
-  assert.ok((await tryAdmin("topics delete again --purge --yes", drill)).err.includes(url));
+  const folder = `${store.path}/copy`;
+  await wire.restart(() => Promise.resolve(cpSync(wire.folder, folder, { recursive: true })));
+  await using copy = await WireBroker.start({ "backup.url": store.url, ...onRequest, "log.dir": folder });
+  await admin(`topics clone pay again --from ${url}`, copy);
+  await admin("backup run", copy);
+  assert.ok((await tryAdmin("topics delete again --purge --yes", copy)).err.includes(url));
   await using other = await WireBroker.start({ "backup.url": store.url, ...onRequest });
   await admin("backup run", other);
-  await assertRefused(/only from its own repository/, `restore ${url} --topic pay`, other);
-  const { code, err } = await tryAdmin(`restore ${store.url} --topic pay`, other);
+  await assertRefused(/only from its own repository/, `topics restore pay --from ${url} --execute`, other);
+  const { code, err } = await tryAdmin(`topics restore pay --from ${store.url} --execute`, other);
   assert.ok(code !== 0 && !err.includes(url), err);
   await using trusted = await WireBroker.start({
     "backup.url": store.url,
     ...onRequest,
     "backup.restore.urls": [store.url],
   });
-  await admin(`restore ${url} --topic pay`, trusted);
+  await admin(`topics restore pay --from ${url} --execute`, trusted);
 
-  const choices = (await tryAdmin(`restore ${store.url} --data ${store.path}/new`)).err;
-  assert.match(choices, new RegExp(`${url}\\n +1 MiB in 1 topic: pay\\n +1 backup, from 20`));
+  const choices = (await tryAdmin(`restore ${store.url} --data ${store.path}/new --drill`)).err;
+  assert.match(choices, new RegExp(`${url}\\n.*\\n +1 MiB in 1 topic: pay\\n +1 backup, from 20`));
   assert.match(choices, new RegExp(`2 topics: again, pay\\n.*\\n +restored, copied or moved from ${url}`));
   assert.match(choices, /0 MiB in 0 topics/);
 });
@@ -210,10 +212,10 @@ backupTest(
     await admin("backup run", wire);
     Deno.removeSync(first);
     await assertRefused(
-      /idle\/0 lacks offsets 0 to 2[^]*--allow-incomplete/,
-      `restore ${store.url} --data ${store.path}/new`,
+      /idle\/0 lacks offsets 0 to 2[^]*--accept-data-loss/,
+      `restore ${store.url} --data ${store.path}/new --drill`,
     );
-    const copy = await restored({}, `${store.url} --allow-incomplete`);
+    const copy = await restored({}, `${store.url} --accept-data-loss`);
     assert.deepEqual(await valuesOf(copy, "busy"), [..."xy"]);
     assert.equal(await copy.append("idle", { records: [{ value: "d" }] }), 3);
   },
@@ -248,7 +250,7 @@ Deno.test("A former store that is gone stops no backup, and is named", async () 
   await write(wire, "u", "xy");
   await incompleteBackup(wire);
   await assertRefused(/still needs file:\S+\/old\/[^]*t\/0 lacks offsets/, "backup status", wire);
-  await admin("restore --topic u --as v", wire);
+  await admin("topics clone u v --from backup", wire);
   Deno.renameSync(`${root.path}/away`, `${root.path}/old`);
   assert.deepEqual((await admin("backup run", wire)).problems, []);
   await admin("backup verify", wire);
@@ -325,6 +327,6 @@ backupTest(
     await incompleteBackup(wire);
     await assertRefused(/damaged/, "backup verify", wire);
     await incompleteBackup(wire);
-    await assertRefused(/t\/0 lacks offsets 0 to 0/, `restore ${store.url} --data ${store.path}/new`);
+    await assertRefused(/t\/0 lacks offsets 0 to 0/, `restore ${store.url} --data ${store.path}/new --drill`);
   },
 );

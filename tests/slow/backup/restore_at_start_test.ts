@@ -1,26 +1,38 @@
 /** A restore in front of the brokers' start never replaces data. */
 
 import assert from "node:assert/strict";
-import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
-import type { Stores } from "../../../lib/backup/store_work.ts";
-import { keepAlive, systemClock, systemRandom } from "../../../lib/base/clock.ts";
+import { keepAlive } from "../../../lib/base/clock.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { temporaryFolder } from "../../support/backup/support.ts";
+import { promotionOptions, Sites, textOf } from "../../support/backup/sites.ts";
+import { admin, archived, assertRefused, temporaryFolder, write } from "../../support/backup/support.ts";
 
 Deno.test("A restore at the start spares a folder that was filled while the store was asked", async () => {
   using folder = temporaryFolder();
   const dataFolder = folder.path;
   const names = ["__cluster", "imported"];
-  const stores = {
-    names: () => Promise.resolve([]),
-    async ids() {
-      for (const name of names) await Deno.mkdir(`${dataFolder}/${name}`);
-      return ["0001-id"];
-    },
-  } as unknown as Stores;
-  const machine = { disk: realDisk, clock: systemClock, random: systemRandom };
-  const options = { ...machine, stores, url: "s3://bucket", dataFolder, progress: new SharedProgress() };
-  assert.equal(await keepAlive(restoreAtStart(options, 0)), null);
+  using store = temporaryFolder();
+  Deno.mkdirSync(`${store.path}/backups`);
+  Deno.writeTextFileSync(`${store.path}/backups/0001-id.json`, "");
+  async function list(path: string) {
+    if (path.endsWith("/backups")) { for (const name of names) await Deno.mkdir(`${dataFolder}/${name}`); }
+    return await realDisk.list(path);
+  }
+  const options = promotionOptions(dataFolder, { ...realDisk, list });
+  assert.equal(await keepAlive(restoreAtStart(options, { url: store.url, nodeId: 0, isDrill: false })), null);
   assert.deepEqual((await realDisk.list(dataFolder)).map(({ name }) => name).sort(), names);
+});
+
+Deno.test("A restore at the start never stops a cluster that is running, and can be a drill beside that", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t");
+  const folder = sites.folder();
+  const command = `restore ${sites.store.url} --data ${folder} --before-node 0`;
+  await assertRefused(/old site is running/, `${command} --wait 1m`);
+  await write(site, "t", "a");
+  await archived(site);
+  await admin(`${command} --drill`);
+  assert.equal(await textOf(await sites.start(folder)), "a");
+  await write(site, "t", "b");
 });

@@ -11,14 +11,15 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { admin, assertRefused, pathsIn, temporaryFolder, tryAdmin, valuesOf } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 
-/** Starts a broker with a store. `restore` backs a broker up, and resolves to a folder that was restored from that. */
+/** Starts a broker with a store. `restore` backs a broker up, stops it, and resolves to a folder that was restored from that. */
 async function original(cleanup: AsyncDisposableStack, settings: StaticSettings = {}) {
   const store = cleanup.use(temporaryFolder());
   const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, "backup.interval.ms": 0, ...settings }));
   async function restore(from = wire): Promise<string> {
     const { path } = cleanup.use(temporaryFolder());
     await admin("backup run", from);
-    await admin(`restore ${(await admin("backup status", from)).url} --data ${path}`);
+    await from.stop();
+    await admin(`restore ${store.url} --data ${path} --wait 1ms --yes`);
     return path;
   }
   const startOn = async (folder: string, settings: StaticSettings = {}) =>
@@ -54,9 +55,9 @@ Deno.test("A backup holds no secret, and a broker starts only when each is given
   await admin("configs alter --all-brokers --set plugin.password=gouda", wire);
   const folder = await restore();
   assert.deepEqual(pathsIn(folder, /./).filter((path) => Deno.readTextFileSync(path).includes("gouda")), []);
-  await startOn(folder, secret);
+  const child = await startOn(folder, secret);
   await assert.rejects(startOn(folder), /delegation.token.secret.key: .* give it again/);
-  await startOn(await restore(), { [WAIVER_SETTING]: "delegation.token.secret.key" });
+  await startOn(await restore(child), { [WAIVER_SETTING]: "delegation.token.secret.key" });
 });
 
 Deno.test("Damaged settings keep a broker from starting", async () => {

@@ -2,19 +2,23 @@
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
-import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { promote } from "../../../lib/backup/standby/promotion.ts";
-import { systemRandom } from "../../../lib/base/clock.ts";
-import { silentLogger } from "../../../lib/base/observability/logger.ts";
-import { FULL_SIZES } from "../../../lib/config/memory_plan.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { sweeping } from "../../support/backup/backup_case.ts";
-import { INCREMENT, offsetOf, type Site, Sites, textOf, transaction } from "../../support/backup/sites.ts";
+import {
+  INCREMENT,
+  offsetOf,
+  promotionOptions,
+  type Site,
+  Sites,
+  textOf,
+  transaction,
+} from "../../support/backup/sites.ts";
 import { admin, archived, assertRefused, follow, pathsIn, tryAdmin, write } from "../../support/backup/support.ts";
-import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { until } from "../../support/processes/broker_process.ts";
 import { record, Rest } from "../../support/schemas/rest.ts";
 
 const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
@@ -33,7 +37,7 @@ Deno.test("A planned switch loses nothing and uploads nothing again, and the way
   await admin("configs alter --all-brokers --set backup.interval.ms=0", first);
   await (await transaction(first, "E")).end(true);
   await transaction(first, "X");
-  assert.equal((await admin(`promote --planned --data ${folder}`)).isLossless, true);
+  assert.equal((await admin(`promote --yes --wait 1m --data ${folder}`)).isLossless, true);
   const late = first.produce("t", batchOf(["late"])).then(({ errorCode }) => errorCode, () => -1);
   assert.match(await first.broker.superseded, /another site has been promoted/);
   await assertRefused(/./, "topics create late", first);
@@ -52,11 +56,12 @@ Deno.test("A planned switch loses nothing and uploads nothing again, and the way
   const inodes = () => pathsIn(`${first.data}/t`, /\.log$/).slice(0, 2).map((path) => Deno.statSync(path).ino);
   const before = inodes();
   await follow(`${sites.store.url} --data ${first.data}`);
-  // Brokers that start while the promotion waits only hand over.
+  // Brokers that start while the promotion waits hand over too.
   await second.stop();
-  await assertRefused(/start its brokers/, `promote --planned --wait 1ms --data ${first.data}`);
+  const promoting = admin(`promote --yes --wait 1m --data ${first.data}`);
+  await until(() => sites.objects(/2\.request$/).length > 0, "the request");
   await sites.start(folder);
-  await admin(`promote --planned --data ${first.data}`);
+  assert.equal((await promoting).isLossless, true);
   assert.deepEqual(inodes(), before);
   const again = await sites.start(first.data);
   assert.equal(await textOf(again), "abcdEf");
@@ -75,7 +80,7 @@ Deno.test("An old site that is cut off harms nothing, and its records are listed
   await archived(old);
   const folder = await sites.standby();
   old.faults.isStoreAway = true;
-  assert.equal((await admin(`promote --data ${folder}`)).isLossless, false);
+  assert.equal((await admin(`promote --data ${folder} --wait 1ms`)).isLossless, false);
   await spanning.end(true);
   await (await transaction(old, "X")).end(false);
   await transaction(old, "O");
@@ -91,7 +96,7 @@ Deno.test("An old site that is cut off harms nothing, and its records are listed
   await archived(site);
   assert.equal(await textOf(await sites.restored()), "abc");
 
-  await assertRefused(/has 3 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  await assertRefused(/has 3 records.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
   const file = `${sites.folder()}/lost`;
   assert.deepEqual((await admin(`diverged --data ${old.data} --export ${file}`)).partitions, [
     { topic: "t", partition: 0, firstOffset: 1, records: 2, uncommitted: 1 },
@@ -99,9 +104,12 @@ Deno.test("An old site that is cut off harms nothing, and its records are listed
   ]);
   const lines = Deno.readTextFileSync(file).trim().split("\n").map((line) => JSON.parse(line));
   assert.deepEqual(lines.map(({ value, uncommitted }) => uncommitted ? `${value}?` : value).sort(), ["O?", "S", "y"]);
-  await assertRefused(/no other site has taken over/, `standby ${sites.store.url} --data ${folder} --once --discard`);
-  await follow(`${sites.store.url} --data ${old.data} --discard`);
-  await admin(`promote --planned --data ${old.data}`);
+  await assertRefused(
+    /no other site has taken over/,
+    `standby ${sites.store.url} --data ${folder} --once --accept-data-loss`,
+  );
+  await follow(`${sites.store.url} --data ${old.data} --accept-data-loss`);
+  await admin(`promote --yes --wait 1m --data ${old.data}`);
   assert.equal(await textOf(await sites.start(old.data)), "abc");
 });
 
@@ -119,15 +127,15 @@ Deno.test("Schemas that only the old site has are listed, and make its exported 
   await rest.register("t-value", record("T", { to: ["null", "City"] }), { references });
   await at(old, "produce t --schema t-value", '{"to":{}}');
   await old.stop();
-  await admin(`promote --data ${folder}`);
+  await admin(`promote --data ${folder} --wait 1ms`);
 
-  await assertRefused(/1 record, 1 schema.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  await assertRefused(/1 record, 1 schema.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
   const file = `${sites.folder()}/lost`;
-  const { schemas } = await admin(`diverged --data ${old.data} --export ${file} --export-schemas ${file}.json`);
+  const { schemas } = await admin(`diverged --data ${old.data} --export ${file}`);
   assert.deepEqual(schemas, [{ subject: "t-value", version: 2, id: 3 }]);
   const site = await sites.start(folder);
   await Rest.of(site.broker).register("t-value", record("T", { other: ["null", "int"] }));
-  await at(site, `schemas import ${file}.json --context old`);
+  await at(site, `schemas import ${file} --context old`);
   await at(site, `produce t --json ${file}`);
   assert.equal(await at(site, "consume t"), '{"to":{}}\n');
 });
@@ -143,12 +151,14 @@ Deno.test("What the old site was still uploading during a promotion is never rea
   await write(old, "t", "XY");
   await admin("backup run", old);
   await old.stop();
-  const late = sites.objects(/./).filter((path) => !before.includes(path)).map((path) => ({
+  const late = sites.objects(/./).filter((path) => !before.includes(path) || path.endsWith(".heartbeat")).map((
+    path,
+  ) => ({
     path,
     bytes: Deno.readFileSync(path),
   }));
   for (const { path } of late) Deno.removeSync(path);
-  const { url } = await admin(`promote --data ${folder}`);
+  const { url } = await admin(`promote --data ${folder} --wait 1ms`);
   for (const { path, bytes } of late) Deno.writeFileSync(path, bytes);
   const site = await sites.serve(folder);
   await write(site, "t", "b");
@@ -165,15 +175,17 @@ Deno.test("Of two promotions one wins, and the loser goes on as a standby", asyn
   await write(old, "t", "a");
   await old.stop();
   const folders = [await sites.standby(), await sites.standby()];
-  const codes = await Promise.all(folders.map(async (folder) => (await tryAdmin(`promote --data ${folder}`)).code));
+  const codes = await Promise.all(
+    folders.map(async (folder) => (await tryAdmin(`promote --data ${folder} --wait 1ms`)).code),
+  );
   assert.deepEqual(codes.toSorted(), [0, 1]);
   const [winner, loser] = codes[0] === 0 ? folders : folders.toReversed();
-  await assertRefused(/another standby has been promoted/, `promote --data ${loser}`);
+  await assertRefused(/Another folder has taken over/, `promote --data ${loser} --wait 1ms`);
   await assert.rejects(sites.start(loser), /belongs to a standby/);
   assert.deepEqual(pathsIn(loser, /\.log$/), []);
   await write(await sites.serve(winner), "t", "b");
   await follow(`${sites.store.url} --data ${loser}`);
-  await admin(`promote --planned --data ${loser}`);
+  await admin(`promote --yes --wait 1m --data ${loser}`);
   assert.equal(await textOf(await sites.start(loser)), "ab");
 });
 
@@ -188,40 +200,43 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   const folder = await sites.standby();
   const drill = sites.folder();
   const { out } = await tryAdmin(`promote --data ${folder} --drill ${drill}`);
-  assert.match(out, /broker --data .* --set backup.interval.ms=0$/m);
+  assert.match(out, /^Made a separate cluster/);
   const practice = await sites.start(drill);
   assert.equal(await textOf(practice), "abc");
   await write(practice, "t", "X");
-  await admin("backup run", practice);
+  await admin("configs alter --all-brokers --set backup.interval.ms=1 --set backup.max.lag.ms=1", practice);
+  await write(practice, "t", "YZ");
+  await assertRefused(/no backup.url/, "backup run", practice);
+  assert.equal([...Deno.readDirSync(sites.store.path)].filter(({ name }) => name !== "generations").length, 1);
 
   const disk = { ...realDisk, link: (from: string) => Promise.reject(new DiskError("permission", "link", from)) };
-  const machine = {
-    disk,
-    clock: steadyClock,
-    random: systemRandom,
-    logger: silentLogger,
-    progress: new SharedProgress(),
-  };
-  await assert.rejects(
-    promote({
-      ...machine,
-      dataFolder: folder,
-      access: { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores },
-    }),
-    /no conditional writes/,
-  );
+  await assertRefused(/old site is running.*--yes/, `promote --data ${folder} --wait 1m`);
+  await write(site, "t", "d");
+  await site.stop();
+  await assert.rejects(promote(promotionOptions(folder, disk)), /no conditional writes/);
+  assert.equal(await textOf(await sites.start(site.data)), "abcd");
+});
+
+Deno.test("A lost increment is given up only with the flag, after the command has named the last point", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve();
+  await site.createTopic("t");
+  await write(site, "t", "abc");
+  await archived(site);
+  const folder = await sites.standby();
   for (const letter of "de") await write(site, "t", letter).then(() => archived(site));
   const { url } = await admin("backup status", site);
+  await site.stop();
   Deno.removeSync(pathsIn(new URL(url).pathname, INCREMENT).at(-2)!);
-  await assertRefused(/last consistent point/, `promote --data ${folder}`);
-  assert.deepEqual(sites.objects(/\.begun$/), []);
-  await admin(`promote --data ${folder} --allow-incomplete`);
+  await assertRefused(/last consistent point/, `promote --data ${folder} --wait 1ms`);
+  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms`);
   assert.equal(await textOf(await sites.serve(folder)), "abc");
 });
 
 Deno.test("Records that the store had lost before a promotion are listed at the old site", async () => {
   await using sites = new Sites();
-  const old = await sites.serve();
+  const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
+  await admin("backup run", old);
   const folder = await sites.standby();
   await old.createTopic("t", { "segment.bytes": "5500000" });
   await write(old, "t", "abcdef", 1e6);
@@ -229,8 +244,8 @@ Deno.test("Records that the store had lost before a promotion are listed at the 
   await old.stop();
   Deno.removeSync(sites.objects(/\/data\//).find((path) => bytesOf([path]) > 4e6)!);
   await assertRefused(/missing/, `standby ${sites.store.url} --data ${folder} --once`);
-  await admin(`promote --data ${folder} --allow-incomplete`);
-  await assertRefused(/has 5 records.*--discard/, `standby ${sites.store.url} --data ${old.data} --once`);
+  await admin(`promote --data ${folder} --accept-data-loss --wait 1ms`);
+  await assertRefused(/has 5 records.*--accept-data-loss/, `standby ${sites.store.url} --data ${old.data} --once`);
 });
 
 for (const cluster of ["its cluster", "a promoted cluster"]) {
@@ -241,13 +256,16 @@ for (const cluster of ["its cluster", "a promoted cluster"]) {
     await site.stop();
     let { data } = site;
     if (cluster === "a promoted cluster") {
-      await admin(`promote --data ${data = await sites.standby()}`);
+      await admin(`promote --data ${data = await sites.standby()} --wait 1ms`);
       await (await sites.serve(data)).stop();
     }
     const moved = sites.folder();
     cpSync(data, moved, { recursive: true });
-    const { url } = await admin("backup status", await sites.serve(moved));
+    const later = await sites.serve(moved);
+    await admin("backup run", later);
+    const { url } = await admin("backup status", later);
     await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
-    await follow(`${url} --data ${sites.folder()}`);
+    await assertRefused(/has gone on in/, `promote --data ${folder} --wait 1ms`);
+    await follow(`${url} --data ${folder}`);
   });
 }

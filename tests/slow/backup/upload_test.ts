@@ -112,7 +112,7 @@ Deno.test("The smallest broker verifies one object at a time", async () => {
     most = Math.max(most, ++reading);
     return await realDisk.readFile(path).finally(() => reading--);
   };
-  assert.deepEqual((await stores.verify(url, "b", { readsAll: true }, new SharedProgress())).losses, []);
+  assert.deepEqual((await stores.assess(url, { id: "b", readBytes: Infinity }, new SharedProgress())).losses, []);
   assert.equal(most, 1);
 });
 

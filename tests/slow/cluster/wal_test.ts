@@ -96,7 +96,7 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
     await load.progress();
     await ask("backup run");
     const dataFolder = await Deno.makeTempDir({ prefix: "kaas-restored-" });
-    await admin(`restore file://${store}`, "--data", dataFolder);
+    await admin(`restore file://${store} --drill`, "--data", dataFolder);
     await withCluster({ brokerCount: 1, dataFolder }, (restored) => load.verify({ cluster: restored }));
   }).finally(() => Deno.remove(store, { recursive: true }));
 });

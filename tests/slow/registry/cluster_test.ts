@@ -57,7 +57,9 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
   await lost.terminate();
   await lost.restart();
   await lost.admin("backup run");
-  for (const name of ["first", "second"]) await admin(`restore file://${folder}/store --data ${folder}/${name}`);
+  for (const name of ["first", "second"]) {
+    await admin(`restore file://${folder}/store --data ${folder}/${name} --drill`);
+  }
   const subjects = ["late", ":.new:late"];
   const register = (url: string, name: string) =>
     Promise.all(subjects.map((one) => Rest.at(url).register(one, record(name))));
@@ -81,7 +83,7 @@ Deno.test("A promoted standby has the schemas that only increments hold, and han
   await admin(`standby file://${folder}/store --data ${folder}/new --once`);
   const registrations = new Registrations();
   await registrations.add([Rest.at(old.registryUrl)], 10);
-  await admin(`promote --planned --data ${folder}/new`);
+  await admin(`promote --yes --wait 1m --data ${folder}/new`);
   await using promoted = await start(`${folder}/new`);
   const rest = Rest.at(promoted.registryUrl);
   await registrations.verify([rest]);

@@ -14,7 +14,7 @@ export const OBJECT = /\/data\/[-\w]+$/;
 interface Setup {
   readonly wire: WireBroker;
   readonly store: { readonly path: string; readonly url: string };
-  /** Restores the cluster, and starts a broker on it. */
+  /** Restores the cluster as a drill, and starts a broker on that. */
   restored(settings?: StaticSettings, from?: string): Promise<WireBroker>;
   /** Resolves when two more sweeps have run from start to end. */
   swept(): Promise<void>;
@@ -27,7 +27,7 @@ export function backupTest(name: string, settings: StaticSettings, test: (setup:
     const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, ...onRequest, ...settings }));
     async function restored(settings = {}, from = store.url) {
       const { path } = cleanup.use(temporaryFolder());
-      await admin(`restore ${from} --data ${path}`);
+      await admin(`restore ${from} --data ${path} --drill`);
       const idle = { "remote.log.manager.task.interval.ms": 1e9 };
       return cleanup.use(await WireBroker.start({ ...idle, ...settings, "log.dir": path }));
     }

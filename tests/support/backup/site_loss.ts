@@ -60,7 +60,9 @@ export async function loseSite({ url: bucket, environment }: S3Server, fate: "de
     await Promise.all(brokers.map((broker) => broker.kill()));
     await Deno.remove(first, { recursive: true });
   }
-  const { takenMs } = await admin(`promote --data ${second}`, { environment });
+  const wait = fate === "alive" ? " --yes --wait 1m" : "";
+  const { takenMs, isLossless } = await admin(`promote --data ${second}${wait}`, { environment });
+  assert.equal(isLossless, fate === "alive");
   const broker = await start(second);
   assert.equal((await standby.status).code, 0);
   await working;
@@ -84,11 +86,6 @@ export async function loseSite({ url: bucket, environment }: S3Server, fate: "de
     "the old site to stop",
   );
   await Promise.all(brokers.map((one) => one.kill()));
-  await admin(`diverged --data ${first} --export ${volumes.path}/lost`, { environment });
-  const lost = await Deno.readTextFile(`${volumes.path}/lost`);
-  for (const [at, { first: kept }] of ranges.entries()) {
-    for (let order = 0; order < times[at].length; order++) {
-      assert.equal(lost.split(`"key":"${at}/${order}"`).length - 1, order < kept ? 0 : 2, `transfer ${at}/${order}`);
-    }
-  }
+  assert.deepEqual((await admin(`diverged --data ${first}`, { environment })).partitions, []);
+  for (const [at, { first: kept }] of ranges.entries()) assert.ok(kept >= times[at].length, `teller ${at}`);
 }

@@ -1,9 +1,14 @@
 /** Brokers in this process that share a folder as their store, and upload changes all the time. */
 
 import assert from "node:assert/strict";
+import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
+import type { PromotionOptions } from "../../../lib/backup/standby/promotion.ts";
+import { type Clock, systemRandom } from "../../../lib/base/clock.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import type { StaticSettings } from "../../../lib/config/broker_config.ts";
+import { FULL_SIZES } from "../../../lib/config/memory_plan.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
-import { DiskError } from "../../../lib/volume/disk/disk.ts";
+import { type Disk, DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { steadyClock } from "../brokers/steady_clock.ts";
 import { WireBroker } from "../brokers/wire_broker.ts";
@@ -17,6 +22,11 @@ export const INCREMENT = /\/increments\/[\d-]+$/;
 
 export class Sites extends AsyncDisposableStack {
   readonly store = this.use(temporaryFolder());
+
+  /** @param speed how much faster than real time the brokers' timers run */
+  constructor(private readonly speed = 1) {
+    super();
+  }
 
   folder(): string {
     return this.use(temporaryFolder()).path;
@@ -45,17 +55,16 @@ export class Sites extends AsyncDisposableStack {
       },
     });
     const all = { "log.dir": folder, "backup.url": this.store.url, "backup.interval.ms": 20, ...settings };
-    const wire = await WireBroker.start(all, { disk });
-    let stopping: Promise<void> | undefined;
-    const stop = wire.stop.bind(wire);
-    return this.use(Object.assign(wire, { data: folder, faults, stop: () => stopping ??= stop() }));
+    const patient = this.speed > 1 ? { "broker.session.timeout.ms": 600_000, "backup.request.timeout.ms": 1e6 } : {};
+    const wire = await WireBroker.start({ ...patient, ...all }, { disk, clock: fastClock(this.speed) });
+    return this.use(Object.assign(wire, { data: folder, faults }));
   }
 
-  /** Restores the cluster, and starts a broker that leaves the store alone. */
+  /** Restores the cluster as a drill, and starts a broker on that. */
   async restored(flags = "", from = this.store.url): Promise<Site> {
     const folder = this.folder();
-    await admin(`restore ${from} --data ${folder} ${flags}`.trim());
-    return await this.start(folder, { "backup.interval.ms": 0 });
+    await admin(`restore ${from} --data ${folder} --drill ${flags}`.trim());
+    return await this.start(folder);
   }
 
   /** Returns the folder of a new standby. */
@@ -75,6 +84,30 @@ export type Site = WireBroker & {
   readonly faults: { isStoreAway: boolean; readonly linked: string[] };
 };
 
+/** Returns a clock whose timers run faster. Its wall clock is right. */
+export function fastClock(speed: number): Clock {
+  return {
+    wallMs: () => steadyClock.wallMs(),
+    monotonicMs: () => steadyClock.monotonicMs() * speed,
+    schedule: (delayMs, fire) => steadyClock.schedule(delayMs / speed, fire),
+  };
+}
+
+/** Returns the options of a promotion that waits for no old site, and whose every question is answered with no. */
+export function promotionOptions(dataFolder: string, disk: Disk = realDisk): PromotionOptions {
+  return {
+    disk,
+    clock: steadyClock,
+    random: systemRandom,
+    logger: silentLogger,
+    dataFolder,
+    access: { environment: {}, timeoutMs: 60_000, sizes: FULL_SIZES.stores },
+    progress: new SharedProgress(),
+    waitMs: 0,
+    confirm: () => false,
+  };
+}
+
 /** Begins a transaction that writes `value` to topic `t`, and commits offset 1 for the group `value`. */
 export async function transaction(site: Site, value: string): Promise<TransactionalClient> {
   const client = new TransactionalClient(
@@ -89,11 +122,10 @@ export async function transaction(site: Site, value: string): Promise<Transactio
 }
 
 /** Returns the committed values of a topic, joined. */
-export async function textOf(site: Site, topic = "t"): Promise<string> {
+export async function textOf(site: Site, topic = "t", firstOffset = 0): Promise<string> {
   await site.opened(topic);
-  return (await committedValues((offset) => site.fetch(topic, offset, { isolationLevel: 1 }))).map((value) =>
-    value.trim()
-  ).join("");
+  return (await committedValues((offset) => site.fetch(topic, Math.max(offset, firstOffset), { isolationLevel: 1 })))
+    .map((value) => value.trim()).join("");
 }
 
 export async function offsetOf({ client }: Site, groupId: string): Promise<number> {

@@ -1,7 +1,9 @@
 /** What the tests of backups share. */
 
 import assert from "node:assert/strict";
+import { backupStatus } from "../../../lib/admin/operations/backup.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { fetchedRecords, WireClient } from "../brokers/wire_broker.ts";
 import { until } from "../processes/broker_process.ts";
 import { run } from "../processes/command_line.ts";
@@ -35,14 +37,15 @@ export async function incompleteBackup(broker: { port: number }) {
 /** Resolves, to a time for `--to-datetime`, when the store has all that the cluster has acknowledged. */
 export async function archived(broker: { port: number }): Promise<string> {
   const sinceMs = Date.now();
-  let status = "";
+  const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: broker.port }], timeoutMs: 60_000 });
+  let status: Awaited<ReturnType<typeof backupStatus>> | undefined;
   await until(async () => {
     const askedMs = Date.now();
-    status = (await tryAdmin("backup status --json", broker)).out || "{}";
-    return askedMs - (JSON.parse(status).ageMs ?? Infinity) > sinceMs;
+    status = await backupStatus(client).catch(() => undefined);
+    return askedMs - (status?.ageMs ?? Infinity) > sinceMs;
   }, "an increment").catch((cause) => {
-    throw new Error(status, { cause });
-  });
+    throw new Error(JSON.stringify(status), { cause });
+  }).finally(() => client.close());
   const nowMs = Date.now();
   await until(() => Date.now() > nowMs, "the next ms");
   return new Date(nowMs).toISOString();

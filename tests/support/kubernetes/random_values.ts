@@ -28,7 +28,7 @@ const samples: Record<string, Manifest[]> = {
   authorization: [{}, {}, {}, { type: "simple", superUsers: ["CN=admin"] }],
   backup: [{ url: "s3://bucket/a", secretName: "123" }, {}],
   // A standby has no brokers to check.
-  standby: [{ enabled: false }, { discard: true }],
+  standby: [{ enabled: false }, { acceptDataLoss: true }],
   nodePort: [30_000],
 };
 

@@ -58,8 +58,8 @@
   {{- else if .Values.backup.restore }}
     {{- fail "backup.restore: must be empty for a standby, which fills the volume itself" }}
   {{- end }}
-{{- else if (.Values.standby).discard }}
-  {{- fail "standby.discard: turn it off together with standby.enabled, or the next switch would drop records unasked" }}
+{{- else if (.Values.standby).acceptDataLoss }}
+  {{- fail "standby.acceptDataLoss: turn it off together with standby.enabled, or the next switch would drop records unasked" }}
 {{- end }}
 
 {{- if and .Values.secure .Values.listeners }}

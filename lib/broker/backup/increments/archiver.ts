@@ -126,6 +126,14 @@ export class Archiver implements BackupChain, IncrementOrder {
     });
   }
 
+  /** Raises {@link lastNumber} to what a former controller has reported, unless the chain is open. @throws {StoreError} */
+  async readHeartbeat(): Promise<void> {
+    if (this.#chain !== null) return;
+    const { url, timeline, backups } = this.options.state();
+    const last = await this.options.stores.switchObject(url!, timeline, "heartbeat");
+    if (last && last.backupId === backups.at(-1)?.id) this.lastNumber = Math.max(this.lastNumber, last.increment);
+  }
+
   /** Forgets the end of the chain, which another broker may move from now on. */
   close(): Promise<void> {
     return this.#running.run(() => this.#close());
@@ -134,7 +142,10 @@ export class Archiver implements BackupChain, IncrementOrder {
   async backedUp({ keepsOlder }: { readonly keepsOlder: boolean }): Promise<void> {
     if (this.#chain === null) return;
     // This increment proves that the former backup and the chain have all that the new backup has.
-    const hasCaughtUp = await this.archive({ isForced: true }).then(({ gaps }) => Object.keys(gaps).length === 0, () => false);
+    const hasCaughtUp = await this.archive({ isForced: true }).then(
+      ({ gaps }) => Object.keys(gaps).length === 0,
+      () => false,
+    );
     if (keepsOlder || !hasCaughtUp) await this.close();
   }
 
@@ -158,6 +169,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     if (state.url !== url) this.lastNumber = 0;
     const origin = state.name;
     if (this.#chain !== null) return { origin, after: this.#chain.end.number, earlierIds: this.#chain.nextIds };
+    if (state.url === url) await this.readHeartbeat();
     const branch = state.takeover?.lineage.at(-1);
     const known = Math.max(state.backups.at(-1)?.after ?? 0, branch?.increment ?? 0, this.lastNumber);
     const after = (await stores.lastIncrement(url, state.timeline, known))?.number ?? known;
@@ -202,6 +214,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       const { name, timeline, takeover } = this.options.state();
       if (backup.chain?.origin !== name) return undefined;
       const end = await stores.chainEnd(backup, takeover?.lineage ?? []);
+      await this.readHeartbeat();
       // The store has lost the last increments, of which a standby may have copies.
       if (end.number < this.lastNumber) return undefined;
       const isInherited = end.id === null || end.timeline < timeline;

@@ -135,7 +135,14 @@ export class IncrementMember {
     for (const [path, journal] of ownedJournals(coordinators)) {
       journals.set(path, journal.changesSince(knownJournals.find((one) => one.path === path)?.version ?? ""));
     }
-    return this.#cut = { id, checksum: changes.checksum, frozenFor: changes.barrier.frozenFor, logs, unopened, journals };
+    return this.#cut = {
+      id,
+      checksum: changes.checksum,
+      frozenFor: changes.barrier.frozenFor,
+      logs,
+      unopened,
+      journals,
+    };
   }
 
   /** A log that was not open at the cut ends where its takeover finds the end. */

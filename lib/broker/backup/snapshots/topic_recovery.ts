@@ -329,7 +329,9 @@ export class TopicRecovery {
   }
 
   /** Makes the checks of {@link install} that need no files. Resolves to the limits before any is lifted. */
-  async validate(installation: Pick<Installation, "name" | "topic" | "configs" | "replaces">): Promise<RetentionReport> {
+  async validate(
+    installation: Pick<Installation, "name" | "topic" | "configs" | "replaces">,
+  ): Promise<RetentionReport> {
     const { name, replaces } = installation;
     this.#plan(name, replaces);
     if (replaces) refuseIfActive(await this.options.coordinatorCalls.activeGroupsOf(replaces));

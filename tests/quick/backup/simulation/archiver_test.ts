@@ -2,7 +2,9 @@
 
 import assert from "node:assert/strict";
 import { OBJECT_BYTES } from "../../../../lib/backup/repository/object_writer.ts";
+import { SharedProgress } from "../../../../lib/backup/repository/progress.ts";
 import { backupKey } from "../../../../lib/backup/repository/repository.ts";
+import { requirePoint } from "../../../../lib/backup/verdict.ts";
 import { finishesWithin } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { Backups } from "../../../../lib/broker/backup/backups.ts";
@@ -42,7 +44,7 @@ Deno.test("An increment keeps journal entries that fill several batches", async 
   await journal.append([entry(5)]);
   const { number: last } = await world.archiver.archive();
   await disk.makeFolder("copy/__cluster/transactions");
-  await world.stores.replay(backup, { last, topics: [], root: "copy", tailsFolder: "copy" });
+  await world.stores.replay(backup, [], { last, topics: [], root: "copy", tailsFolder: "copy" });
   const copy = await Journal.open({ disk, folder: `copy/${path}`, epoch: 2 });
   assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
 });
@@ -98,7 +100,8 @@ Deno.test("Increments go on at once after a change of controller that has failed
     await disk.settle();
   }
   const end = await world.append();
-  await backups.drain().catch(() => backups.drain());
+  const request = { id: "", step: "stop" as const, lost: [], renewals: 0 };
+  assert.ok(await backups.handOver(request, 0) ?? await backups.handOver(request, 0));
   await world.assertRestores(0, end);
 });
 
@@ -113,7 +116,8 @@ Deno.test("An increment has the time at which the other brokers have cut, also i
   await disk.settle();
   clock.advance(3000);
   await archiving;
-  assert.equal((await world.stores.point(backup, {})).takenMs - startMs, 50);
+  const found = await world.stores.assess(backup.url, { readBytes: 0 }, new SharedProgress());
+  assert.equal(requirePoint(found, false).takenMs - startMs, 50);
 });
 
 Deno.test("While backup.url is being changed, no increment names a part in another store", async () => {
@@ -149,7 +153,7 @@ Deno.test("A frozen broker hands a shard over, and does not acknowledge the entr
     },
   });
   shards.lead(0, 1);
-  barrier.freeze();
+  barrier.freeze(1);
   const appending = (await opening).append([{ key: Uint8Array.of(1), value: null }]);
   const outcomes = [appending, shards.resign(0)].map((work) => finishesWithin(clock, 5000, work));
   for (let seconds = 0; seconds < 5; seconds++) await disk.settle().then(() => clock.advance(1000));

@@ -9,6 +9,7 @@ import { refuseKafkaFolders, refuseUnfinishedRestore } from "../../../../lib/clu
 import { readGeneration } from "../../../../lib/cluster/membership/generation_file.ts";
 import { idFile } from "../../../../lib/cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { exists } from "../../../../lib/volume/disk/exists.ts";
 import { listIfExists } from "../../../../lib/volume/disk/list_if_exists.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
@@ -73,7 +74,7 @@ Deno.test("After a crash at any step, the log and the latest backup are whole, a
     await world.sweepTwice();
     await world.assertServes(await world.log(), promised.start, end);
     await world.assertRestores(promised.start, end);
-    assert.deepEqual((await findBackups(world.stores, STORE)).ids, [id]);
+    assert.deepEqual(await world.stores.ids(await findBackups(world.stores, STORE)), [id]);
     assert.deepEqual(await world.broker.snapshots.store.list(), []);
   };
   await run(0);
@@ -170,10 +171,34 @@ Deno.test("A standby and its promotion survive a crash at any step, and no broke
       if (seed % 2 === 0) {
         await world.follow("/second").catch((error) => assert.match(error.message, /a promotion has begun/));
       }
+      const isFinished = seed % 3 === 0 && await world.cancel("/second");
+      if (isFinished) return;
+      if (seed % 3 === 0) await world.follow("/second");
       await world.promote("/second");
     });
     await world.assertServes(await world.takeOver("/second/t/0", 2 ** 31 - 1), 0, 8);
-    assert.equal((await backupStateFile(world.broker.disk, "/second").readOrThrow())!.timeline, 1);
+    const { url, takeover } = (await backupStateFile(world.broker.disk, "/second").readOrThrow())!;
+    assert.deepEqual((await world.stores.history(url!)).timelines.map(({ id }) => id), [undefined, takeover!.id]);
+    await assert.rejects(world.backUp(), /another site has been promoted/);
+  };
+  await run(0);
+  await forEachSeed(30, run);
+});
+
+Deno.test("A restore that takes the repository over survives a crash at any step, and can be run again", async () => {
+  const steps = { count: 0 };
+  const run = async (seed: number) => {
+    const world = await crashIn(seed, steps, async (world) => {
+      await world.append();
+      await world.backUp();
+      await world.append();
+      await world.archive();
+      return () => world.takeOverRepository("/second");
+    });
+    const { disk } = world.broker;
+    const isServed = await refuseUnfinishedRestore(disk, "/second").then(() => exists(disk, "/second/t"), () => false);
+    if (!isServed) await world.takeOverRepository("/second");
+    await world.assertServes(await world.takeOver("/second/t/0", 2 ** 31 - 1), 0, 4);
     await assert.rejects(world.backUp(), /another site has been promoted/);
   };
   await run(0);

@@ -5,9 +5,15 @@ import { BackupKeeper } from "../../../../lib/backup/backup_keeper.ts";
 import { backupStateFile } from "../../../../lib/backup/backup_state.ts";
 import { SharedProgress } from "../../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../../lib/backup/repository/repository.ts";
-import { restoreCluster, type RestoreReport } from "../../../../lib/backup/restore.ts";
+import type { RestoreReport } from "../../../../lib/backup/restore.ts";
 import { backedUpLogs, latestCopies } from "../../../../lib/backup/segment_copies.ts";
-import { promote } from "../../../../lib/backup/standby/promotion.ts";
+import {
+  cancelPromotion,
+  drill,
+  promote,
+  type PromotionOptions,
+  restore,
+} from "../../../../lib/backup/standby/promotion.ts";
 import { Standby } from "../../../../lib/backup/standby/standby.ts";
 import { prepareStandby } from "../../../../lib/backup/standby/standby_folder.ts";
 import type { StandbyVolume } from "../../../../lib/backup/standby/standby_state.ts";
@@ -181,16 +187,7 @@ export class BackupWorld {
   }
 
   restore(dataFolder: string): Promise<RestoreReport> {
-    const { disk, clock, random } = this.broker;
-    return restoreCluster({
-      disk,
-      clock,
-      random,
-      stores: this.stores,
-      url: STORE,
-      dataFolder,
-      progress: new SharedProgress(),
-    });
+    return drill(this.#promotion(dataFolder), dataFolder, STORE);
   }
 
   /** Brings the standby in `dataFolder` up to date. */
@@ -199,7 +196,7 @@ export class BackupWorld {
     const url = await prepareStandby({
       ...volume,
       url: STORE,
-      discards: true,
+      acceptsLosses: true,
       requireStopped: () => Promise.resolve(),
     });
     const standby = await Standby.open(volume, url);
@@ -208,7 +205,20 @@ export class BackupWorld {
   }
 
   promote(dataFolder: string): Promise<RestoreReport> {
-    return promote({ ...this.#volume(dataFolder), progress: new SharedProgress() });
+    return promote(this.#promotion(dataFolder));
+  }
+
+  cancel(dataFolder: string): Promise<RestoreReport | undefined> {
+    return cancelPromotion(this.#volume(dataFolder));
+  }
+
+  /** Like {@link restore}, but takes the repository over. */
+  takeOverRepository(dataFolder: string): Promise<RestoreReport> {
+    return restore(this.#promotion(dataFolder), STORE);
+  }
+
+  #promotion(dataFolder: string): PromotionOptions {
+    return { ...this.#volume(dataFolder), progress: new SharedProgress(), waitMs: 0, confirm: () => false };
   }
 
   #volume(dataFolder: string): StandbyVolume {

@@ -191,7 +191,7 @@ export class History implements AsyncDisposable {
 
   async follow(): Promise<void> {
     await this.#ensureBackup();
-    const command = `standby ${this.#backups.at(-1)!.url} --data ${this.#standby} --once --discard`;
+    const command = `standby ${this.#backups.at(-1)!.url} --data ${this.#standby} --once --accept-data-loss`;
     // A backup may expire while the standby reads that backup.
     await until(async () => (await tryAdmin(command)).code === 0, "the standby");
   }
@@ -200,7 +200,7 @@ export class History implements AsyncDisposable {
   async failOver({ isPlanned = false } = {}): Promise<void> {
     if (pathsIn(this.#standby, /standby.json$/).length === 0) await this.follow();
     await (isPlanned ? this.write() : this.archive().then(() => this.#site.crash()));
-    await admin(`promote --data ${this.#standby}${isPlanned ? " --planned" : ""}`);
+    await admin(`promote --data ${this.#standby}${isPlanned ? " --yes --wait 1m" : " --wait 1ms"}`);
     await (isPlanned ? this.#site.stop() : Deno.remove(this.#folder, { recursive: true }));
     [this.#folder, this.#standby] = [this.#standby, this.#folder];
     await this.#start();
@@ -304,7 +304,7 @@ export class History implements AsyncDisposable {
       gaps: { topic: string; firstOffset: number; endOffset: number }[];
     } = JSON.parse(out);
     if (!losses.some(({ paths }) => paths.some((one) => one === "/" || one.startsWith("__cluster")))) {
-      await this.#drill(code === 0 ? url : `${url} --allow-incomplete`, async ({ wire }) => {
+      await this.#drill(code === 0 ? url : `${url} --accept-data-loss`, async ({ wire }) => {
         for (const topic of topics) {
           const isReported = (offset: number) =>
             gaps.some((gap) => gap.topic === topic.name && gap.firstOffset <= offset && offset < gap.endOffset);
@@ -348,9 +348,8 @@ export class History implements AsyncDisposable {
     await this.#site.crash();
     Deno.removeSync(this.#folder, { recursive: true });
     const { url, id, topics } = this.#backups.at(-1)!;
-    await admin(`restore ${url} --backup ${id} --data ${this.#folder}`);
+    await admin(`restore ${url} --backup ${id} --data ${this.#folder} --wait 1ms --yes`);
     this.#site = await Site.start(this.#folder, {});
-    this.#standby = this.#newFolder();
     await this.#goOnWith(topics);
   }
 
@@ -398,7 +397,7 @@ export class History implements AsyncDisposable {
   #drill(from: string, check: (site: Site) => Promise<void>): Promise<void> {
     return this.#withoutNewPins(async () => {
       const folder = this.#newFolder();
-      await admin(`restore ${from} --data ${folder}`);
+      await admin(`restore ${from} --data ${folder} --drill`);
       const idle = {
         "backup.interval.ms": 0,
         "backup.sweep.interval.ms": DAY_MS,
@@ -409,7 +408,7 @@ export class History implements AsyncDisposable {
     });
   }
 
-  /** Whoever throws a cluster away deletes its pins. */
+  /** The pins of a cluster that is thrown away take a week to lapse, and would keep the sweeps from their work. */
   async #withoutNewPins(run: () => Promise<void>): Promise<void> {
     const pins = () => new Set(pathsIn(this.#store, /\/pins\//));
     const before = pins();

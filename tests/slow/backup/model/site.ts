@@ -6,6 +6,7 @@ import type { BrokerInternals } from "../../../../lib/broker/instruments.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { fastClock } from "../../../support/backup/sites.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { WireBroker } from "../../../support/brokers/wire_broker.ts";
 import { isReplay } from "../../../support/seeds.ts";
@@ -24,11 +25,7 @@ export class Site implements AsyncDisposable {
   /** @param aheadMs how far the wall clock is wrong */
   static async start(folder: string, settings: StaticSettings, aheadMs = 0): Promise<Site> {
     const site = new Site();
-    const clock: Clock = {
-      wallMs: () => steadyClock.wallMs() + aheadMs,
-      monotonicMs: () => steadyClock.monotonicMs() * SPEED,
-      schedule: (delayMs, fire) => steadyClock.schedule(delayMs / SPEED, fire),
-    };
+    const clock: Clock = { ...fastClock(SPEED), wallMs: () => steadyClock.wallMs() + aheadMs };
     const write = (line: string) => isReplay && console.log(line.trimEnd());
     const patient = { "broker.session.timeout.ms": 120_000, "backup.request.timeout.ms": 600_000 };
     site.wire = await WireBroker.start({ ...patient, ...settings, "log.dir": folder }, {

@@ -1,0 +1,150 @@
+/** A switch is interrupted at each of its requests to the store, and then cancelled or repeated. One site must serve. */
+
+import assert from "node:assert/strict";
+import { promote } from "../../../lib/backup/standby/promotion.ts";
+import { keepAlive } from "../../../lib/base/clock.ts";
+import { type Disk, DiskError } from "../../../lib/volume/disk/disk.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
+import { archived, follow, tryAdmin, write } from "../../support/backup/support.ts";
+import { batchOf } from "../../support/brokers/wire_broker.ts";
+import { isFullSize } from "../../support/full_size.ts";
+
+const SPEED = 10;
+
+/** `killed` comes before the request. After `answer lost` the store answers again, and after `cut off` it does not. */
+type Fault = "killed" | "answer lost" | "cut off";
+
+/** Two sites that switch back and forth. */
+class Pair extends Sites {
+  serving!: Site;
+  other = "";
+  /** All that has been acknowledged. */
+  text = "";
+
+  async begin(): Promise<this> {
+    this.serving = await this.serve();
+    await this.serving.createTopic("t");
+    await this.#write();
+    await archived(this.serving);
+    this.other = await this.standby();
+    return this;
+  }
+
+  async #write(): Promise<void> {
+    await write(this.serving, "t", "a");
+    this.text += "a";
+  }
+
+  /**
+   * Promotes the standby, with a fault at one request. A request is named by its operation, the kind of its object, and the
+   * number of writes before. Resolves to the names of the requests, and to whether the command has succeeded.
+   */
+  async promote(fault?: Fault, at?: string) {
+    const requests = new Set<string>();
+    let writes = 0;
+    let isDown = false;
+    let hasFailed = false;
+    const call = async (operation: string, paths: string[], run: () => Promise<unknown>) => {
+      const path = paths.findLast((one) => one.startsWith(this.store.path));
+      const failure = new DiskError("io", operation, paths[0]);
+      if (isDown && (fault === "killed" || path)) throw failure;
+      if (!path || path.endsWith(".tmp") || !["list", "readFile", "open", "link", "rename"].includes(operation)) {
+        return await run();
+      }
+      const [, folder, suffix] =
+        /\/(backups|increments|promotions|data|generations)(?:\/.*?(\.[a-z]+)?)?$/.exec(path) ?? [];
+      const name = `${writes} ${operation} ${folder}${suffix ?? ""}`;
+      if (operation === "link" || operation === "rename") writes++;
+      if (folder) requests.add(name);
+      if (name !== at || hasFailed) return await run();
+      hasFailed = true;
+      isDown = fault !== "answer lost";
+      if (fault !== "killed") await run().catch(() => {});
+      throw failure;
+    };
+    const disk = new Proxy(realDisk, {
+      get(_, name: keyof Disk) {
+        const member = realDisk[name];
+        if (typeof member !== "function") return member;
+        return (...args: unknown[]) =>
+          call(name, args.filter((arg) => typeof arg === "string"), () => Reflect.apply(member, realDisk, args));
+      },
+    });
+    const options = { ...promotionOptions(this.other, disk), waitMs: 60_000, confirmed: "all" as const };
+    const report = await keepAlive(promote(options)).catch(() => undefined);
+    return { requests, hasFailed, report };
+  }
+
+  /** Asserts that exactly one site serves, with all that was acknowledged, and makes the other a standby. */
+  async assertOneServes(isSwitched: boolean, inFlight: Promise<number>): Promise<void> {
+    if (isSwitched) {
+      const old = this.serving;
+      await old.broker.superseded;
+      await old.stop();
+      await assert.rejects(this.start(old.data), /another site/);
+      this.serving = await this.start(this.other);
+      this.other = old.data;
+    } else await assert.rejects(this.start(this.other), /belongs to a standby/);
+    const isAcknowledged = await inFlight === 0;
+    const text = await textOf(this.serving);
+    assert.ok(text === `${this.text}b` || (!isAcknowledged && text === this.text), `${text} after ${this.text}`);
+    this.text = text;
+    await this.#write();
+    await archived(this.serving);
+    await follow(`${this.store.url} --data ${this.other}`);
+  }
+
+  /** Sends a record that may wait in a frozen broker. Resolves to its error code. */
+  send(): Promise<number> {
+    return this.serving.produce("t", batchOf(["b"]), { timeoutMs: 1e7 }).then(({ errorCode }) => errorCode, () => -1);
+  }
+}
+
+/** Returns the names of the requests of a switch that nothing disturbs. */
+async function requestsOfSwitch(): Promise<string[]> {
+  await using pair = await new Pair(SPEED).begin();
+  const { requests, report } = await pair.promote();
+  assert.ok(report?.isLossless);
+  return [...requests];
+}
+
+const isWrite = (request: string) => / (link|rename) /.test(request);
+
+Deno.test("Wherever a switch is interrupted, one site serves after it is cancelled or repeated", async (t) => {
+  const all = await requestsOfSwitch();
+  // Below the full size, the first read after a write stands for all reads up to the next write.
+  const requests = all.filter((name, at) => isFullSize || isWrite(name) || isWrite(all[at - 1] ?? ""));
+  const outcomes = new Set<string>();
+  for (const fault of ["killed", "answer lost", "cut off"] as const) {
+    for (const sequel of ["cancelled", "repeated"]) {
+      await t.step(`${fault}, and then ${sequel}`, async () => {
+        await using pair = await new Pair(SPEED).begin();
+        for (const at of requests) {
+          const { report, hasFailed } = await pair.promote(fault, at);
+          const inFlight = pair.send();
+          const flags = sequel === "cancelled" ? "--cancel" : "--yes --wait 1m";
+          const second = report ? undefined : await tryAdmin(`promote --data ${pair.other} ${flags} --json`);
+          const result = report ?? JSON.parse(second!.out || assert.fail(`${at}: ${second!.err}`));
+          if (!result.isCancelled) assert.equal(result.isLossless, true, at);
+          if (hasFailed) outcomes.add(`${sequel} ${second?.code} ${Boolean(result.isCancelled)}`);
+          await pair.assertOneServes(!result.isCancelled, inFlight).catch((cause) => {
+            throw new Error(`${at}: ${cause}`, { cause });
+          });
+        }
+      });
+    }
+  }
+  for (const outcome of ["cancelled 0 true", "cancelled 1 false", "repeated 0 false"]) {
+    assert.ok(outcomes.has(outcome), outcome);
+  }
+});
+
+Deno.test("An old site that has stopped for an abandoned switch goes on by itself, and so does the standby", async () => {
+  await using pair = await new Pair(SPEED).begin();
+  await pair.promote("killed", (await requestsOfSwitch()).find((name) => name.endsWith("link promotions.done")));
+  assert.match((await tryAdmin(`standby ${pair.store.url} --data ${pair.other} --once`)).err, /--cancel/);
+  const inFlight = pair.send();
+  assert.equal(await inFlight, 0);
+  await pair.assertOneServes(false, inFlight);
+});

@@ -1,0 +1,240 @@
+/**
+ * Each object of a small repository is missing, flipped, stale or unreadable in turn. What every command then *says* is
+ * compared with what a consumer *gets* from a restore.
+ */
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { dirname } from "node:path";
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { unfenced } from "../../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { type Site, Sites, textOf } from "../../support/backup/sites.ts";
+import {
+  admin,
+  archived,
+  follow,
+  pathsIn,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  write,
+} from "../../support/backup/support.ts";
+import { isFullSize } from "../../support/full_size.ts";
+import { until } from "../../support/processes/broker_process.ts";
+
+const TOPICS = ["t", "tiered"] as const;
+const SETTINGS = { "remote.log.manager.task.interval.ms": 50, "backup.sweep.interval.ms": 1 };
+const QUIET = {
+  "remote.fetch.max.wait.ms": 600_000,
+  "backup.interval.ms": 0,
+  "backup.sweep.interval.ms": 1e9,
+  "remote.log.manager.task.interval.ms": 1e9,
+};
+
+const FAULTS: Record<string, (path: string) => void> = {
+  missing: (path) => Deno.removeSync(path),
+  flipped(path) {
+    const bytes = Deno.readFileSync(path);
+    Deno.writeFileSync(
+      path,
+      bytes.length > 0 ? bytes.with(bytes.length >> 1, bytes[bytes.length >> 1] ^ 4) : Uint8Array.of(1),
+    );
+  },
+  /** The store answers with an earlier object of the same kind. */
+  stale(path) {
+    const others = pathsIn(dirname(path), /./).filter((other) => other !== path);
+    const sameKind = others.filter((other) => other.split(".").at(-1) === path.split(".").at(-1));
+    const earlier = (sameKind.length > 0 ? sameKind : others).at(0);
+    Deno.writeFileSync(path, earlier ? Deno.readFileSync(earlier) : new Uint8Array(0));
+  },
+  /** The object is listed, but each read fails. */
+  unreadable(path) {
+    Deno.removeSync(path);
+    Deno.mkdirSync(path);
+  },
+};
+
+/** A repository with two timelines and every kind of object, and the folders that go with it. */
+class History extends Sites {
+  /** Each record is a letter. */
+  readonly acknowledged: { topic: string; letter: string; atMs: number }[] = [];
+  readonly saved = this.folder();
+  oldSite = "";
+  newSite = "";
+  standbyFolder = "";
+  /** The objects that only the latest backup needs, and the increments after that backup. */
+  ofLatestBackup: string[] = [];
+  lastIncrements: string[] = [];
+
+  async make(): Promise<this> {
+    const old = await this.serve(undefined, SETTINGS);
+    await old.createTopic("t");
+    await old.createTopic("tiered", tiered);
+    await old.createTopic("purged");
+    await write(old, "purged", "x", 2000);
+    await this.#write(old, "ab");
+    await admin("backup run", old);
+    await untilLocalFrom(old, "tiered", 1);
+    await admin(`restore ${this.store.url} --data ${this.folder()} --drill`);
+    await this.#write(old, "c");
+    this.oldSite = old.data;
+    this.newSite = await this.standby();
+    await admin(`promote --data ${this.newSite} --yes --wait 1m`);
+    await old.stop();
+
+    const site = await this.serve(this.newSite, { ...SETTINGS, "backup.sweep.interval.ms": 1e9 });
+    await admin("backup run", site);
+    await this.#write(site, "d");
+    await write(site, "purged", "y".repeat(5), 1e6);
+    await admin("topics delete purged --purge --yes", site);
+    await this.#write(site, "e");
+    const before = this.objects(/./);
+    await admin("backup run", site);
+    const added = this.objects(/./).filter((path) => !before.includes(path));
+    this.ofLatestBackup = added.filter((path) => !path.includes("/increments/"));
+    for (const letter of "fg") await this.#write(site, letter);
+    await site.stop();
+    this.lastIncrements = this.objects(/increments/).filter((path) => !before.includes(path));
+    this.standbyFolder = await this.standby();
+    cpSync(this.store.path, this.saved, { recursive: true });
+    return this;
+  }
+
+  async #write(site: Site, letters: string): Promise<void> {
+    for (const topic of TOPICS) {
+      await site.opened(topic);
+      for (const letter of letters) {
+        await write(site, topic, letter);
+        this.acknowledged.push({ topic, letter, atMs: Date.now() });
+      }
+    }
+    await archived(site);
+  }
+
+  reset(): void {
+    for (const { name } of Deno.readDirSync(this.store.path)) {
+      Deno.removeSync(`${this.store.path}/${name}`, { recursive: true });
+    }
+    cpSync(this.saved, this.store.path, { recursive: true });
+  }
+
+  copyOf(folder: string): string {
+    const copy = this.folder();
+    cpSync(folder, copy, { recursive: true, preserveTimestamps: true });
+    return copy;
+  }
+
+  /** Asserts that a restored folder serves all that was acknowledged before the stated time, except for the named gaps. */
+  async assertServes(folder: string, { takenMs, lacks }: Report): Promise<void> {
+    await using site = await this.start(folder, QUIET);
+    for (const topic of TOPICS) {
+      const written = this.acknowledged.filter((one) => one.topic === topic);
+      const isNamed = (offset: number) =>
+        lacks.gaps.some((gap) =>
+          gap.topic === topic && gap.firstOffset <= offset && offset < (gap.endOffset ?? Infinity)
+        );
+      const promised = written.filter(({ atMs }, offset) => atMs < takenMs && !isNamed(offset));
+      if (promised.length === 0) continue;
+      const text = await textOf(site, topic, written.indexOf(promised[0]));
+      assert.deepEqual(promised.filter(({ letter }) => !text.includes(letter)), [], `${topic} has ${text}`);
+      assert.match(text, /^a?b?c?d?e?f?g?$/);
+    }
+  }
+}
+
+interface Report {
+  readonly takenMs: number;
+  readonly lacks: { readonly gaps: readonly { topic: string; firstOffset: number; endOffset: number | null }[] };
+}
+
+async function ask(command: string, site?: Site) {
+  const { code, out, err } = await tryAdmin(`${command} --json`, site);
+  return { isFine: code === 0, err, json: out === "" ? undefined : JSON.parse(out) };
+}
+
+/** Restores with `command`, if need be with the flag, and checks the report. Resolves to that report if nothing lacks. */
+async function checkRestore(history: History, command: (folder: string) => string): Promise<Report | undefined> {
+  const folder = history.folder();
+  const plain = await ask(command(folder));
+  const forced = plain.isFine ? plain : await ask(`${command(folder)} --accept-data-loss`);
+  if (forced.isFine) await history.assertServes(folder, forced.json);
+  else assert.match(forced.err, /no other backup has/);
+  return plain.isFine ? plain.json : undefined;
+}
+
+async function checkCommands(history: History, path: string): Promise<void> {
+  const { store: { url }, acknowledged } = history;
+  const hasAll = (report: Report | undefined) => report !== undefined && report.takenMs >= acknowledged.at(-1)!.atMs;
+  const restored = await checkRestore(history, (folder) => `restore ${url} --data ${folder} --drill`);
+  for (const command of ["status", "verify"]) {
+    const { isFine, json } = await ask(`backup ${command} ${url}`);
+    assert.equal(json.isComplete, restored !== undefined, command);
+    if (isFine || restored) assert.equal(json.takenMs, restored?.takenMs, command);
+  }
+  const isOnlyCopy = history.lastIncrements.includes(path) ||
+    (/\/data\//.test(path) && !history.ofLatestBackup.includes(path));
+  if (!isOnlyCopy) assert.ok(hasAll(restored), "another copy has everything");
+
+  // A new standby is healthy only if it has it all, apart from tiered records that it does not read.
+  const fresh = history.folder();
+  const isFollowing = (await tryAdmin(`standby ${url} --data ${fresh} --once`)).code === 0;
+  if (restored) assert.ok(isFollowing);
+  if (isFollowing && !restored) {
+    assert.match((await ask(`promote --data ${fresh} --drill ${history.folder()}`)).err, /- tiered\/0 lacks/);
+  }
+
+  // The old site must not be told that it can go, if it has the only copy of something.
+  const { json: diverged } = await ask(`diverged --data ${history.oldSite}`);
+  const { json: { gaps = [] } } = await ask(`backup verify ${url}`);
+  const isOnOldVolume = ({ topic, firstOffset }: Report["lacks"]["gaps"][0]) => topic === "t" && firstOffset < 3;
+  if (gaps.some(isOnOldVolume)) assert.notDeepEqual(diverged.partitions, []);
+  if (restored && !path.endsWith("1.done")) assert.deepEqual(diverged.partitions, []);
+
+  const standby = history.copyOf(history.standbyFolder);
+  const promoted = await ask(`promote --data ${standby} --wait 1ms`);
+  if (promoted.isFine) assert.ok(hasAll(promoted.json));
+  else assert.match(promoted.err, /:\n(- tiered\/0 lacks.*\n)+Add/, "the standby has all but the tiered records");
+  if (promoted.isFine) await history.assertServes(standby, promoted.json);
+}
+
+/** The cluster may mend the store, so a restore comes after its answers. */
+async function checkCluster(history: History): Promise<void> {
+  const folder = history.copyOf(history.newSite);
+  const file = backupStateFile(realDisk, folder);
+  await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, inode: undefined });
+  await using site = await history.start(folder, QUIET);
+  await until(async () => (await ask("backup status", site)).json !== undefined, "the controller");
+  const isFine = (await ask("backup status", site)).isFine ||
+    !/backup: (?!holds)/.test((await tryAdmin("health", site)).out);
+  const restored = isFine && await checkRestore(history, (to) => `restore ${history.store.url} --data ${to} --drill`);
+  if (isFine) {
+    assert.ok(restored && restored.takenMs >= history.acknowledged.at(-1)!.atMs, "the cluster says that all is well");
+  }
+}
+
+Deno.test("Whatever happens to one object, no command says more than a restore gives", async (t) => {
+  await using history = await new History(5).make();
+  const paths = history.objects(/./).filter((path) => !path.includes("/generations/"));
+  const kinds = new Set(paths.map((path) => /\/(\w+)\/[^/]*?(\.[a-z]+)?$/.exec(path)!.slice(1).join("")));
+  for (const kind of ["backups.json", "data", "increments", "pins.json", "promotions.done", "promotions.heartbeat"]) {
+    assert.ok(kinds.has(kind), kind);
+  }
+  await follow(`${history.store.url} --data ${history.standbyFolder}`);
+  for (const [turn, [name, fault]] of Object.entries(FAULTS).entries()) {
+    await t.step(name, async () => {
+      // Below the full size, each object has one of the faults.
+      for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
+        try {
+          for (const check of [checkCommands, checkCluster]) {
+            history.reset();
+            fault(path);
+            await check(history, path);
+          }
+        } catch (cause) {
+          throw new Error(`${path} is ${name}: ${cause}`, { cause });
+        }
+      }
+    });
+  }
+});
