@@ -63,7 +63,7 @@ async function laterState(options: StandbyFolderOptions, stored: StandbyState): 
   if (same === stored.url || (await stores.ids(same)).length > 0) return { ...stored, url: same, isRestore: undefined };
   const url = await findBackups(stores, options.url);
   const { timelines } = await stores.history(stored.url).catch(ignoreDiskError) ?? {};
-  const hasMoved = timelines?.at(-1)!.heartbeat?.movedTo === url;
+  const hasMoved = timelines?.at(-1)?.heartbeat?.movedTo === url;
   if (stored.attempt === undefined && (hasMoved || acceptsLosses)) return { ...stored, url, lost: undefined };
   throw new CommandFailure(
     `${dataFolder} has a copy of ${stored.url}; add ${ACCEPT_DATA_LOSS} to give that copy up, and follow ${url}`,

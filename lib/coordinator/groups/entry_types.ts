@@ -3,6 +3,7 @@
  * types are numbered from 1000. Times are wall-clock ms.
  */
 
+import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { RecordType } from "../../protocol/offsets_topic_schemas.ts";
 import {
   array,
@@ -23,7 +24,6 @@ import {
   topologyDescriptionStruct,
   topologyStruct,
 } from "../../protocol/streams_structs.ts";
-import { MalformedFrame } from "../../protocol/malformed_frame.ts";
 import { entryType } from "../../storage/journal/entry_type.ts";
 import type { JournalEntry } from "../../storage/journal/journal.ts";
 

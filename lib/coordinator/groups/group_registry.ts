@@ -24,6 +24,7 @@ import { StateMemory } from "../state_memory.ts";
 import { ClassicGroup } from "./classic/classic_group.ts";
 import type { GroupEffects, GroupState } from "./classic/classic_requests.ts";
 import { DurableOffsets } from "./durable_offsets.ts";
+import { repeatsOffset } from "./entry_types.ts";
 import {
   departuresEntry,
   departuresRemoval,
@@ -41,7 +42,6 @@ import { changeEntries, membershipRemovals, StoredMembership } from "./membershi
 import { combineChanges, type OffsetChange, OffsetLedger } from "./offset_ledger.ts";
 import { covers, Departures, hasMembers, toMonotonic, topicsIn } from "./offset_retention.ts";
 import { type PartitionOffset, partitionOffsetOf } from "./offsets.ts";
-import { repeatsOffset } from "./entry_types.ts";
 import { hasOffsetsTopicRecord } from "./offsets_topic_records.ts";
 import { ProducerEpochs } from "./producer_epochs.ts";
 

@@ -60,6 +60,21 @@ Deno.test("A key is sent as it is signed: escaped", async () => {
   assert.equal(new TextDecoder().decode(await store.get("data/a")), "/bucket/env%3Dprod/data/a");
 });
 
+Deno.test("A small write without an answer is repeated long before the deadline", async () => {
+  const answered = Promise.withResolvers<Response>();
+  let requests = 0;
+  const options = { hostname: "127.0.0.1", port: 0, onListen() {} };
+  await using server = Deno.serve(options, () => requests++ === 0 ? answered.promise : new Response());
+  const environment = {
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${server.addr.port}`,
+    AWS_ACCESS_KEY_ID: "id",
+    AWS_SECRET_ACCESS_KEY: "key",
+  };
+  const store = await s3Store("s3://bucket", environment, { clock: systemClock, timeoutMs: 600_000 });
+  await store.create("increments/a", new Uint8Array(100)).finally(() => answered.resolve(new Response()));
+  assert.equal(requests, 2);
+});
+
 async function drill({ url, environment }: S3Server): Promise<void> {
   using volume = temporaryFolder();
   await using processes = new AsyncDisposableStack();

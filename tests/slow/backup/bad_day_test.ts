@@ -1,0 +1,310 @@
+/** Restores and promotions where the store, the old site or the person is not as planned. */
+
+import assert from "node:assert/strict";
+import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { Standby } from "../../../lib/backup/standby/standby.ts";
+import { unfenced } from "../../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { OBJECT } from "../../support/backup/backup_case.ts";
+import {
+  fastClock,
+  INCREMENT,
+  offsetOf,
+  promotionOptions,
+  type Site,
+  Sites,
+  textOf,
+} from "../../support/backup/sites.ts";
+import {
+  admin,
+  archived,
+  assertRefused,
+  follow,
+  tiered,
+  tryAdmin,
+  untilLocalFrom,
+  write,
+} from "../../support/backup/support.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
+import { until } from "../../support/processes/broker_process.ts";
+
+const DAY_MS = 86_400_000;
+const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
+
+/** Starts a site whose topic `t` has these letters, also in the store. */
+async function siteWith(sites: Sites, letters: string, settings = {}, bytes = 1): Promise<Site> {
+  const site = await sites.serve(undefined, settings);
+  await site.createTopic("t");
+  await write(site, "t", letters, bytes);
+  await archived(site);
+  return site;
+}
+
+/** Runs `work` while the store's volume is not mounted. */
+async function withoutStore<T>({ store: { path } }: Sites, work: () => Promise<T>): Promise<T> {
+  Deno.renameSync(path, `${path}.away`);
+  Deno.writeTextFileSync(path, "");
+  try {
+    return await work();
+  } finally {
+    Deno.removeSync(path);
+    Deno.renameSync(`${path}.away`, path);
+  }
+}
+
+Deno.test("An old site uploads again what the store has lost, before it stops", async () => {
+  await using sites = new Sites();
+  const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
+  await admin("backup run", old);
+  const folder = await sites.standby();
+  await old.createTopic("t");
+  await write(old, "t", "abc", 1e6);
+  await admin("backup run", old);
+  Deno.removeSync(sites.objects(OBJECT).find((path) => bytesOf([path]) > 1e6)!);
+  const { out } = await tryAdmin(`promote --data ${folder} --yes --wait 1m`);
+  assert.match(out, /^Switched without loss/);
+  assert.equal(await textOf(await sites.start(folder)), "abc");
+});
+
+Deno.test("An old site that cannot hand a partition over is not stopped", async () => {
+  await using sites = new Sites();
+  const old = await siteWith(sites, "a");
+  await old.createTopic("u");
+  await write(old, "u", "x");
+  await admin("backup run", old);
+  const folder = await sites.standby();
+  await old.restart(() => Deno.remove(`${old.data}/u/0`, { recursive: true }));
+  await assertRefused(/goes on serving: 1 partition offline/, `promote --data ${folder} --yes --wait 1m`);
+  await write(old, "t", "b");
+  const { isLossless, lacks } = await admin(`promote --data ${folder} --yes --wait 1m --accept-data-loss`);
+  assert.deepEqual([isLossless, lacks.gaps.map(({ topic }: { topic: string }) => topic)], [false, ["u"]]);
+  assert.equal(await textOf(await sites.start(folder)), "ab");
+});
+
+Deno.test("A restore continues the repository: nothing is uploaded again, a bound holds, and standbys follow", async () => {
+  await using sites = new Sites();
+  const lost = await siteWith(sites, "abc", { "backup.max.lag.ms": 60_000 }, 1e6);
+  const { url } = await admin("backup status", lost);
+  await admin("backup run", lost);
+  const standby = await sites.standby();
+  await lost.stop();
+  const before = sites.objects(/./);
+  const folder = sites.folder();
+  assert.match((await tryAdmin(`restore ${sites.store.url} --data ${folder} --wait 1ms`)).out, /^Took over from/);
+  const site = await sites.serve(folder);
+  await write(site, "t", "d");
+  await admin("backup run", site);
+  assert.equal((await admin("backup status", site)).url, url);
+  assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 100_000);
+  await assert.rejects(sites.start(lost.data), /another site has been promoted/);
+  await follow(`${sites.store.url} --data ${standby}`);
+  await assertRefused(/old site is running/, `promote --data ${standby} --wait 1m`);
+  await site.stop();
+  await admin(`promote --data ${standby} --wait 1ms`);
+  assert.equal(await textOf(await sites.start(standby)), "abcd");
+});
+
+Deno.test("A restore to the wrong time can be repeated with a later one, until the retention is over", async () => {
+  await using sites = new Sites();
+  const first = await siteWith(sites, "a");
+  const early = await archived(first);
+  await write(first, "t", "b");
+  await admin("backup run", first);
+  await write(first, "t", "c");
+  const late = await archived(first);
+  await first.stop();
+  const restored = async (time: string, settings = {}) => {
+    const folder = sites.folder();
+    await admin(`restore ${sites.store.url} --data ${folder} --wait 1ms --to-datetime ${time}`);
+    return await sites.serve(folder, settings);
+  };
+  const second = await restored(early, { "backup.sweep.interval.ms": 1 });
+  await write(second, "t", "XYZ");
+  await admin("backup run", second);
+  assert.equal(await textOf(await sites.restored()), "aXYZ");
+  await second.stop();
+
+  const third = await restored(late);
+  await write(third, "t", "d");
+  await archived(third);
+  assert.equal(await textOf(await sites.restored()), "abcd");
+  assert.deepEqual((await admin(`diverged --data ${second.data}`)).partitions.map(Object.values), [["t", 0, 1, 3, 0]]);
+  await third.stop();
+  const last = await sites.serve(third.data, { "backup.sweep.interval.ms": 1, "backup.retention.ms": 0 });
+  await admin("backup run", last);
+  await until(() => sites.objects(/\/(backups\/(b|t000001)|increments\/00000[01])/).length === 0, "the expiry");
+  assert.equal(await textOf(await sites.restored()), "abcd");
+});
+
+Deno.test("A complete standby is promoted while the store is away, and stops the old site when that is back", async () => {
+  await using sites = new Sites();
+  const old = await siteWith(sites, "ab", { "remote.log.manager.task.interval.ms": 50 });
+  await old.createTopic("cold", tiered);
+  await write(old, "cold", "xy");
+  await admin("backup run", old);
+  await untilLocalFrom(old, "cold", 1);
+  await admin("backup run", old);
+  await write(old, "t", "c");
+  await archived(old);
+  const folder = await sites.standby();
+  await write(old, "t", "L");
+  await archived(old);
+  const site = await withoutStore(sites, async () => {
+    const lacking = /neither asked nor stopped[^]*cold\/0 lacks offsets 0 to 0: they are only in the store/;
+    await assertRefused(lacking, `promote --data ${folder} --yes`);
+    const drill = sites.folder();
+    await admin(`promote --data ${folder} --drill ${drill} --accept-data-loss`);
+    assert.equal(await textOf(await sites.start(drill)), "abc");
+    assert.match((await tryAdmin(`promote --data ${folder} --accept-data-loss`)).out, lacking);
+    const site = await sites.start(folder, { "remote.fetch.max.wait.ms": 60_000 });
+    assert.equal(await textOf(site), "abc");
+    await write(site, "t", "d");
+    await assertRefused(/does not know of this site's promotion/, "health", site);
+    return site;
+  });
+  await old.broker.superseded;
+  await old.stop();
+  await archived(site);
+  await until(async () => (await site.fetch("cold", 0)).errorCode === 0, "the tiered records");
+  assert.deepEqual([await textOf(site, "cold"), await textOf(await sites.restored())], ["xy", "abcd"]);
+  assert.deepEqual((await admin(`diverged --data ${old.data}`)).partitions.map(Object.values), [["t", 0, 3, 1, 0]]);
+});
+
+Deno.test("A timeline is found when both objects that announce it are lost, and its owner writes them again", async () => {
+  await using sites = new Sites(100);
+  await (await siteWith(sites, "a")).stop();
+  const folder = await sites.standby();
+  await admin(`promote --data ${folder} --wait 1ms`);
+  const site = await sites.serve(folder);
+  for (const letter of "bc") {
+    await write(site, "t", letter);
+    await archived(site);
+    await site.restart(async () => {
+      for (const path of sites.objects(/promotions/)) Deno.removeSync(path);
+      assert.match(await textOf(await sites.restored()), new RegExp(`^ab?${letter}$`));
+    });
+    await until(() => sites.objects(/1\.(done|heartbeat)$/).length === 2, "the records of the timeline");
+    await admin("backup run", site);
+  }
+});
+
+Deno.test("An idle, a stopped, a dead and a departed cluster look different in the store", async () => {
+  await using sites = new Sites(100);
+  const site = await siteWith(sites, "a");
+  const status = async () => JSON.parse((await tryAdmin(`backup status ${sites.store.url} --json`)).out);
+  const sinceMs = Date.now();
+  await until(async () => (await status()).takenMs > sinceMs, "a heartbeat");
+  assert.equal((await status()).cluster.state, "running");
+  const folder = await sites.standby();
+  const clock = { ...fastClock(1), wallMs: () => Date.now() + DAY_MS };
+  const standby = await Standby.open({ ...promotionOptions(folder), clock }, (await status()).url);
+  await standby.follow();
+  assert.equal(standby.owner.state, "silent");
+  await site.stop();
+  await standby.follow();
+  assert.equal(standby.owner.state, "stopped");
+
+  const second = `file://${sites.folder()}`;
+  const moved = await sites.start(site.data, { "backup.url": second });
+  await admin("backup run", moved);
+  const { url, cluster } = await status();
+  assert.equal(cluster.state, "moved");
+  await standby.follow();
+  assert.match(standby.problem!, new RegExp(`has gone on in ${second}`));
+  await follow(`${second} --data ${folder}`);
+  assert.equal((await tryAdmin(`backup delete ${url} --yes --accept-data-loss`)).code, 0);
+  assert.deepEqual(sites.objects(/./), []);
+});
+
+Deno.test("An idle standby lists nothing between its assessments", async () => {
+  await using sites = new Sites();
+  const site = await siteWith(sites, "a");
+  const requests: string[] = [];
+  const disk = {
+    ...realDisk,
+    list: (path: string) => (path.startsWith(sites.store.path) && requests.push("list"), realDisk.list(path)),
+  };
+  const folder = await sites.standby();
+  const standby = await Standby.open(promotionOptions(folder, disk), (await admin("backup status", site)).url);
+  await standby.follow();
+  requests.length = 0;
+  await standby.follow();
+  const beforeMs = standby.pointMs!;
+  await write(site, "t", "b");
+  await archived(site);
+  await standby.follow();
+  assert.deepEqual([requests, standby.problem, standby.pointMs! > beforeMs], [[], null, true]);
+});
+
+Deno.test("An offset that is committed again makes no increment, and is restored with the next change", async () => {
+  await using sites = new Sites();
+  const site = await siteWith(sites, "ab");
+  const commit = (committedOffset: number) =>
+    until(async () => {
+      const topics = [{ name: "t", partitions: [{ partitionIndex: 0, committedOffset }] }];
+      const request = { groupId: "g", generationIdOrMemberEpoch: -1, topics };
+      return (await new LooseClient(site.client).call("OffsetCommit", request, 8)).topics[0].partitions[0].errorCode ===
+        0;
+    }, "the commit").then(() => archived(site));
+  await commit(1);
+  const before = sites.objects(INCREMENT);
+  for (let count = 0; count < 3; count++) await commit(1);
+  assert.deepEqual(sites.objects(INCREMENT), before);
+  await commit(2);
+  assert.equal(await offsetOf(await sites.restored(), "g"), 2);
+});
+
+Deno.test("An undeleted, cloned or rewound topic is in the store when its command ends, without a second upload", async () => {
+  await using sites = new Sites();
+  const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
+  const middle = new Date().toISOString();
+  await site.append("t", { timestamp: Date.now() + DAY_MS, records: [{ value: "z" }] });
+  await admin("backup run", site);
+  await admin("topics delete t --yes", site);
+  await admin("backup run", site);
+  const commands = {
+    "topics undelete t": ["t", "z"],
+    "topics clone t copy": ["copy", "z"],
+    [`topics restore t --to-datetime ${middle} --execute`]: ["t", ""],
+  };
+  for (const [command, [topic, end]] of Object.entries(commands)) {
+    const before = sites.objects(/./);
+    await admin(command, site);
+    site.faults.isStoreAway = true;
+    assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5e6, command);
+    await using copy = await sites.restored();
+    assert.equal(await textOf(copy, topic), "a".repeat(20) + end, command);
+    site.faults.isStoreAway = false;
+  }
+});
+
+Deno.test("A drill writes its pin again, says when it cannot, and the pin lapses when the drill is gone", async () => {
+  await using sites = new Sites(20);
+  const site = await siteWith(sites, "a", { "backup.sweep.interval.ms": 1 });
+  await admin("backup run", site);
+  const folder = sites.folder();
+  await admin(`restore ${sites.store.url} --data ${folder} --drill`);
+  const drill = await sites.start(folder, { "remote.log.manager.task.interval.ms": 1e9 });
+  await drill.restart(() => {
+    Deno.removeSync(sites.objects(/pins/)[0]);
+    drill.faults.isStoreAway = true;
+    return Promise.resolve();
+  });
+  const warns = async () => /records that this cluster needs may expire/.test((await tryAdmin("health", drill)).out);
+  await until(warns, "the warning");
+  drill.faults.isStoreAway = false;
+  await until(async () => sites.objects(/pins/).length === 1 && !await warns(), "the pin");
+  await drill.stop();
+
+  const file = backupStateFile(realDisk, site.data);
+  const renewedMs = JSON.parse(Deno.readTextFileSync(sites.objects(/pins/)[0])).renewedMs;
+  await until(
+    async () => Object.values((await file.readOrThrow())!.seenPins).some((pin) => pin.renewedMs === renewedMs),
+    "a sweep",
+  );
+  await site.restart(async () => {
+    const state = (await file.readOrThrow())!;
+    await file.write(unfenced(realDisk), { ...state, uptimeMs: state.uptimeMs + 8 * DAY_MS });
+  });
+  await until(() => sites.objects(/pins/).length === 0, "the pin to lapse");
+});
