@@ -38,6 +38,8 @@ const inheritanceSchema = z.object({
   repository: z.string().optional(),
   /** A drill makes no backups in the store of that repository. */
   isDrill: z.boolean().optional(),
+  /** Whether a standby's copies have stood in for a store that was not mounted. */
+  wasStoreAway: z.boolean().optional(),
 });
 type Inheritance = z.infer<typeof inheritanceSchema>;
 
@@ -72,6 +74,7 @@ export async function recordInheritance(
   await file.write(unfenced(disk), {
     settings: saved && { ...saved, values: { ...saved.values, ...changed } },
     ...origin,
+    wasStoreAway: await isUnmounted(disk, origin.repository),
   });
 }
 
@@ -151,19 +154,24 @@ function withInherited({ config, logger }: Setup, { settings, repository = "", i
   return inherited.with({ "backup.url": undefined, "remote.log.storage.system.enable": true });
 }
 
+async function isUnmounted(disk: ReadOnlyDisk, url: string | null | undefined): Promise<boolean> {
+  return url?.startsWith("file:") === true && !await exists(disk, fileURLToPath(url));
+}
+
 /** Names the stores that the first broker does not find. Later, a store that is away must not keep brokers down. */
-async function missingMounts({ disk, config }: Setup, { repository }: Inheritance): Promise<string[]> {
+async function missingMounts({ disk, config }: Setup, { repository, wasStoreAway }: Inheritance): Promise<string[]> {
   const records = await listIfExists(disk, brokersFolder(dataFoldersOf(config)[0]));
-  if (records.some(({ name }) => name.endsWith(".json"))) return [];
-  const isMissing = async (url?: string | null) => url?.startsWith("file:") && !await exists(disk, fileURLToPath(url));
+  if (wasStoreAway || records.some(({ name }) => name.endsWith(".json"))) return [];
   const problems: string[] = [];
-  if (await isMissing(repository)) {
+  if (await isUnmounted(disk, repository)) {
     problems.push(
       `Its records are in ${repository}, which does not exist here; mount the backups at that path, ` +
         "or empty the data folder and restore from the path that the brokers have",
     );
   }
   const url = config.get("backup.url");
-  if (await isMissing(url)) problems.push(`backup.url: ${url} does not exist here; mount it, or give another URL`);
+  if (await isUnmounted(disk, url)) {
+    problems.push(`backup.url: ${url} does not exist here; mount it, or give another URL`);
+  }
   return problems;
 }

@@ -173,12 +173,19 @@ class Sources {
     readonly outage: StoreError | undefined,
   ) {}
 
-  static async open(options: PromotionOptions, state: StandbyState, mirror: Mirror | undefined): Promise<Sources> {
-    const open = async (outage?: StoreError) => {
-      const stores = new StoreWork(options, options.access, { mirror, outage });
+  static async open(
+    options: PromotionOptions,
+    state: StandbyState,
+    mirror: Mirror | undefined,
+    outage?: StoreError,
+  ): Promise<Sources> {
+    const stores = new StoreWork(options, options.access, { mirror, outage });
+    try {
       return new Sources(options, state, stores, await stores.history(state.url), outage);
-    };
-    return await open().catch((error) => error instanceof StoreError ? open(error) : Promise.reject(error));
+    } catch (error) {
+      if (outage || !(error instanceof StoreError)) throw error;
+      return await Sources.open(options, state, mirror, error);
+    }
   }
 
   async assess(given: Partial<AssessmentQuery> = {}): Promise<Assessment> {
@@ -307,7 +314,7 @@ class Promoter {
       await folder.save({ id, number });
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
-      if (error instanceof StoreError) return await this.#withoutStore(error);
+      if (error instanceof StoreError) return await this.#withoutStore(error, mirror);
       // The number is another promotion's, which must not be cancelled in turn.
       if (error instanceof CommandFailure) await folder.save({ id });
       throw error;
@@ -366,9 +373,13 @@ class Promoter {
   }
 
   /** The brokers record the promotion when the store lets them; see `ownership.ts`. */
-  async #withoutStore(error: StoreError): Promise<PromotionReport> {
+  async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
+    const { options, folder: { state } } = this;
+    // A volume that is not mounted looks like an empty store, but its objects are not lost.
+    const listed = await new StoreWork(options, options.access).ids(state.url).catch(ignoreDiskError);
+    if (!listed?.length) this.#sources = await Sources.open(options, state, mirror, error);
     const found = withoutOldSite(await this.#sources.assess(), error);
-    const point = requirePoint(found, this.options.acceptsLosses);
+    const point = requirePoint(found, options.acceptsLosses);
     return await this.folder.finish((await this.#writeFolder(found, point, "unasked", false)).report);
   }
 

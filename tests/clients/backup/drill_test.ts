@@ -30,7 +30,9 @@ Deno.test("The documented drill keeps old records, and backups go on", {
   await using s3 = await S3Server.start();
   const address = `127.0.0.1:${freePort()}`;
   using root = new OwnRoot({ ...s3.environment, KAAS_BOOTSTRAP: address, KAFKA_LOG_RETENTION_MS: "1000" });
-  const drill = /^## Drill.*?^#/ms.exec(readSource("docs/backup.md"))![0].match(/(?<=^ {7})kaas .*/gm)!;
+  const drill = /^## Restoring a lost volume.*?^#/ms.exec(readSource("docs/backup.md"))![0].match(
+    /(?<=^ {7})kaas .*/gm,
+  )!;
   await root.run(`kaas admin import-kafka ${kafkaFolder(root)} --unclean --data /data`);
   const flags = "--set backup.url=s3://backups/kaas --set log.retention.ms=-1 --set log.retention.check.interval.ms=50";
   await root.serve(`kaas broker --data /data --listen ${address} ${flags}`, () => root.run("kaas admin backup run"));

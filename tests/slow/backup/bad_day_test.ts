@@ -258,7 +258,7 @@ Deno.test("An undeleted, cloned or rewound topic is in the store when its comman
   await using sites = new Sites();
   const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
   const middle = new Date().toISOString();
-  await site.append("t", { timestamp: Date.now() + DAY_MS, records: [{ value: "z" }] });
+  await site.append("t", { timestamp: Date.now() + 60_000, records: [{ value: "z" }] });
   await admin("backup run", site);
   await admin("topics delete t --yes", site);
   await admin("backup run", site);

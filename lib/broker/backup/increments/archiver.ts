@@ -147,6 +147,8 @@ export class Archiver implements BackupChain, IncrementOrder {
       () => false,
     );
     if (keepsOlder || !hasCaughtUp) await this.close();
+    // The last increment still names the gaps that the backup has closed.
+    if (!hasCaughtUp) await this.archive().catch(() => {});
   }
 
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }> {
