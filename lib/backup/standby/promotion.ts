@@ -33,7 +33,7 @@ import { findBackups } from "../catalog.ts";
 import { firstClaimOf } from "../ownership.ts";
 import type { History } from "../repository/history.ts";
 import { Mirror } from "../repository/mirror.ts";
-import { isInLineage, type Promotion, timelineBegunBy, timelineOf } from "../repository/promotions.ts";
+import { type Decision, isInLineage, type Promotion, timelineBegunBy, timelineOf } from "../repository/promotions.ts";
 import { backupKey, REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { requireEmpty, restoreCluster, type RestoreOptions, type RestoreReport } from "../restore.ts";
 import type { RestoreSource } from "../restore_source.ts";
@@ -236,12 +236,11 @@ class PromotedFolder {
    * @param isLast whether no new attempt follows @param isForced whether to finish although the store cannot be asked
    */
   async settle({ isLast = false, isForced = false, mustReachStore = false }): Promise<PromotionReport | undefined> {
-    const { volume, state: { url, attempt, isRestore } } = this;
+    const { volume, state: { attempt, isRestore } } = this;
     const report = attempt?.report as PromotionReport | undefined;
     if (report?.oldSite === "unasked" && !isLast) return await this.finish(report);
     if (attempt?.number !== undefined && report?.oldSite !== "unasked") {
-      const cancellation = { timeline: attempt.number, isCancelled: true } as const;
-      const decision = await new StoreWork(volume, volume.access).decide(url, cancellation).catch((error) => {
+      const decision = await this.#cancel(attempt.number, report !== undefined).catch((error) => {
         if (!(error instanceof StoreError)) throw error;
         return error;
       });
@@ -260,6 +259,15 @@ class PromotedFolder {
     if (attempt) await this.#removeRestored();
     if (isRestore && isLast) await this.#removeStandby();
     else if (attempt) await this.save(undefined);
+  }
+
+  /** Resolves to the decision that stands, if there is one. @throws {StoreError} */
+  async #cancel(timeline: number, mayBeDecided: boolean): Promise<Decision | undefined> {
+    const { volume, state: { url } } = this;
+    const stores = new StoreWork(volume, volume.access);
+    // The old site polls for the request of this number, so a number without a request must stay free.
+    if (!mayBeDecided && !await stores.switchObject(url, timeline, "request")) return undefined;
+    return await stores.decide(url, { timeline, isCancelled: true });
   }
 
   /** Performs step 6. */

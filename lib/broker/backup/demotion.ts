@@ -99,7 +99,7 @@ export class Demotion implements Component {
       onTicks(
         clock,
         () => this.#open ? QUICK_POLL_MS : POLL_MS,
-        () => this.#checkStore().catch(() => this.#giveUpIfCutOff()),
+        () => this.#checkStore().catch(() => this.#noteOutage()),
       ),
     );
   }
@@ -232,8 +232,10 @@ export class Demotion implements Component {
     barrier.freeze(attempt);
   }
 
-  #giveUpIfCutOff(): void {
+  #noteOutage(): void {
     const { clock, barrier } = this.options;
+    // Attempts may come and go meanwhile.
+    this.#nextListingMs = -Infinity;
     if (barrier.isFrozen && clock.monotonicMs() - this.#reachedMs > MAX_CUT_OFF_MS) this.#ended.resolve(this.#reason);
   }
 }

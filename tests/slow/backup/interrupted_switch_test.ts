@@ -10,6 +10,7 @@ import { archived, follow, tryAdmin, write } from "../../support/backup/support.
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { isFullSize } from "../../support/full_size.ts";
 
+/** The old site lists the attempts every minute at this speed. No switch waits that long, so none may depend on it. */
 const SPEED = 10;
 
 /** `killed` comes before the request. After `answer lost` the store answers again, and after `cut off` it does not. */
@@ -71,7 +72,7 @@ class Pair extends Sites {
           call(name, args.filter((arg) => typeof arg === "string"), () => Reflect.apply(member, realDisk, args));
       },
     });
-    const options = { ...promotionOptions(this.other, disk), waitMs: 60_000, confirmed: "all" as const };
+    const options = { ...promotionOptions(this.other, disk), waitMs: 30_000, confirmed: "all" as const };
     const report = await keepAlive(promote(options)).catch(() => undefined);
     return { requests, hasFailed, report };
   }
@@ -123,7 +124,7 @@ Deno.test("Wherever a switch is interrupted, one site serves after it is cancell
         for (const at of requests) {
           const { report, hasFailed } = await pair.promote(fault, at);
           const inFlight = pair.send();
-          const flags = sequel === "cancelled" ? "--cancel" : "--yes --wait 1m";
+          const flags = sequel === "cancelled" ? "--cancel" : "--yes --wait 30s";
           const second = report ? undefined : await tryAdmin(`promote --data ${pair.other} ${flags} --json`);
           const result = report ?? JSON.parse(second!.out || assert.fail(`${at}: ${second!.err}`));
           if (!result.isCancelled) assert.equal(result.isLossless, true, at);
