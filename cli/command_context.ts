@@ -17,6 +17,8 @@ export interface CommandContext {
   readonly invocation?: string;
   /** Reads a text file. @throws the system error */
   readonly readTextFile: (path: string) => Promise<string>;
+  /** Returns the ID of the file system that holds a path; null if there is no such path. */
+  readonly deviceOf: (path: string) => Promise<number | null>;
   /**
    * Permanently revokes permissions that the command no longer needs, for both kaas and its dependencies. A command that
    * reads the volume keeps `sys`, to recognize NFS.

@@ -26,6 +26,7 @@ export async function startProcess(): Promise<never> {
     environment,
     invocation: invocationOf(environment),
     readTextFile: readInputText,
+    deviceOf: (path) => Deno.stat(path).then(({ dev }) => dev, () => null),
     giveUp: async (...rights) => {
       for (const name of rights) await Deno.permissions.revoke({ name });
     },

@@ -5,11 +5,18 @@ import type { SavedSettings } from "../lib/backup/settings/saved_settings.ts";
 import { UsageError } from "../lib/base/command_errors.ts";
 import { errorText, type Logger } from "../lib/base/observability/logger.ts";
 import { isProperties } from "../lib/config/properties.ts";
-import { brokerFolderOf, providedValues, resolveSettings, type StartSettings } from "./broker_settings.ts";
+import {
+  brokerFolderOf,
+  givenFolderOf,
+  providedValues,
+  resolveSettings,
+  type StartSettings,
+} from "./broker_settings.ts";
 import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
+import { containerFolder } from "./kafka/image_volumes.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { environmentName, type ShortName, shortNames } from "./setting_names.ts";
 
@@ -51,19 +58,21 @@ export async function gatherSettings(
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
   const mounted = isContainer && path === undefined ? await readMounted(context) : null;
-  const sources = {
+  const given = {
     isContainer,
     isSecure: flags.secure === true,
-    secrets: [...await imageSecrets(context), ...await bitnamiSettings(context, isContainer)],
+    secrets: [...await imageSecrets(context), ...await bitnamiSettings(context)],
     flags: Object.fromEntries(shortNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
   };
-  const provided = await providedValues(sources, context);
-  const dataFolder = brokerFolderOf({ ...sources, provided });
+  const provided = await providedValues(given, context);
+  const imageFolder = isContainer ? await containerFolder(context, givenFolderOf({ ...given, provided })) : undefined;
+  const sources = { ...given, provided, imageFolder };
+  const dataFolder = brokerFolderOf(sources);
   const former = dataFolder === null ? null : await formerSettingsIn?.(dataFolder);
-  const settings = resolveSettings({ ...sources, provided, former });
+  const settings = resolveSettings({ ...sources, former });
   if ("problems" in settings) throw new UsageError(settings.problems);
   return settings;
 }

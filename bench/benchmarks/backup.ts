@@ -46,7 +46,7 @@ async function withBroker<T>(options: BrokerOptions, use: (broker: BrokerProcess
 async function fill({ port }: BrokerProcess, gb: number): Promise<void> {
   const records = Array.from({ length: 16 }, () => ({ value: crypto.getRandomValues(new Uint8Array(1000)) }));
   const batch = buildBatch({ timestamp: Date.now(), records });
-  await admin("topics create t --partitions 3 --config flush.ms=1000", { port });
+  await admin("topics create t --partitions 3", { port });
   await Promise.all(Array.from({ length: 12 }, async (_, i) => {
     using client = await RawClient.connect(port);
     for (let bytes = 0; bytes < gb * 1e9 / 12; bytes += batch.length) {

@@ -27,7 +27,7 @@ const VALUE_BYTES = 200;
 const BATCHES_ON_THE_WAY = 50;
 const CODECS = ["none", "lz4", "zstd"] as const;
 const RATE = 1000;
-const RELAXED = "log.flush.interval.messages=1000000000";
+const RELAXED = ["unsynced.acks.enable=true", "log.flush.interval.messages=1000000000"];
 const LATENCY_SECONDS = 8;
 /** Rounds that do not count: brokers that have just started compile what they run, on threads that serve nobody. */
 const WARM_UP_ROUNDS = 3;
@@ -64,7 +64,7 @@ export const compactionBenchmark = new Command("compaction")
     const brokers = await Brokers.open(tools);
     try {
       const settings = ["log.cleaner.backoff.ms=100", "log.retention.check.interval.ms=100"];
-      const measured = [await brokers.kaas("kaas", undefined, flags.synced ? settings : [...settings, RELAXED])];
+      const measured = [await brokers.kaas("kaas", undefined, flags.synced ? settings : [...settings, ...RELAXED])];
       if (!flags.withoutKafka) {
         measured.unshift(await brokers.kafka("kafka", flags.synced ? "fsync" : "default", settings));
       }

@@ -80,7 +80,10 @@ function measureDurable(tools: Tools, options: Options, all: readonly string[]):
 function measureRelaxed(tools: Tools, options: Options): Promise<string> {
   return withBrokers(tools, async (brokers) => {
     const kafka = await brokers.kafka("kafka-default", "default");
-    const kaas = await brokers.kaas("kaas-relaxed", undefined, ["log.flush.interval.messages=1000000000"]);
+    const kaas = await brokers.kaas("kaas-relaxed", undefined, [
+      "unsynced.acks.enable=true",
+      "log.flush.interval.messages=1000000000",
+    ]);
     return await compare(tools, options, relaxedScenarios, [kafka, kaas], brokers.folder("figures"));
   });
 }

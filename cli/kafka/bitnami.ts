@@ -19,13 +19,9 @@ export function isForBitnami(environment: ProviderSources["environment"]): boole
 }
 
 /** Returns the settings that Bitnami's variables stand for, which yield to all others. @throws {UsageError} */
-export async function bitnamiSettings(sources: ProviderSources, isContainer: boolean): Promise<GivenSetting[]> {
+export async function bitnamiSettings(sources: ProviderSources): Promise<GivenSetting[]> {
   if (!isForBitnami(sources.environment)) return [];
   const settings = [...await userSettings(sources), ...await tlsSettings(sources)];
-  // Compose files mount their volume there, so records in /data would be lost with the container.
-  if (isContainer && await exists("/bitnami", sources) && !await exists("/data/__cluster", sources)) {
-    settings.push(settingOf("log.dirs", "/bitnami/kafka/data"));
-  }
   const clusterId = await variable("KAFKA_KRAFT_CLUSTER_ID", sources);
   return clusterId ? [...settings, settingOf("cluster.id", clusterId.value, clusterId.where)] : settings;
 }

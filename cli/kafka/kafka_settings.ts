@@ -102,25 +102,43 @@ export function explainUnsupportedSetting(name: string): string {
 /** These protect a cluster whatever its listeners are: rights, limits on clients, and other vendors' security. */
 const alwaysProtective =
   /^(authorizer\.|principal\.builder\.|config\.providers\.|quota\.\w+\.default$|listener\.name\..+\.max\.connection|ldap\.|client\.(users|passwords)|confluent\.(authorizer|security|schema\.validation)\.)/;
-/** The settings of kaas whose loss by a typing error would open the cluster, or lose records. */
-const guarded = Object.keys(brokerSettings).filter((name) =>
-  /^(authorizer\.|ssl\.client\.auth|sasl\.enabled|listener|log\.(dirs|retention\.\w+|cleanup\.policy)$|offsets\.retention\.minutes|(delete\.topic|auto\.create\.topics)\.enable)/
-    .test(name)
-);
+/** The settings of Kafka that put Java code, which may be stricter, in place of its own checks. */
+const pluggedIn =
+  /^(listener\.name\..+\.)?(ssl|sasl|security|principal)\.(.+\.)?(class|providers?|trustmanager\.algorithm)$/;
 const MAX_TYPING_ERRORS = 2;
-const listenerSecurity = /^(listener\.name\..+\.)?(ssl|sasl|security|principal|delegation|connections\.max\.reauth)\./;
 
-/** Returns whether a setting that kaas does not know may protect access to a cluster with these listeners, or its data. */
+/** The settings of kaas whose loss by a typing error would open the cluster, or lose records, and when that is so. */
+const guarded: readonly (readonly [RegExp, (listeners: readonly ListenerSecurity[], value: string) => boolean])[] = [
+  [/^(authorizer\.|log\.(dirs|retention\.\w+|cleanup\.policy)$|offsets\.retention\.minutes)/, () => true],
+  [/^(delete\.topic|auto\.create\.topics)\.enable|^listener\.security/, () => true],
+  [/^listeners$/, (listeners, value) => /SSL|SASL/i.test(value) && listeners.every(isOpen)],
+  [/^ssl\./, (listeners) => listeners.some(({ hasTls }) => hasTls)],
+  [/^(sasl|delegation)\.|^connections\.max\.reauth/, (listeners) => listeners.some(({ hasSasl }) => hasSasl)],
+];
+
+/**
+ * Returns whether a setting that kaas does not know may protect access to a cluster with these listeners, or its data.
+ * @param given the names of the known settings that were given
+ */
 export function mayRestrictAccess(
   { name, values: [value] }: GivenSetting,
   listeners: readonly ListenerSecurity[],
+  given: ReadonlySet<string>,
 ): boolean {
   if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
   if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
   // Brokers have no such settings of topics, and their own defaults would delete the records.
   if (/^(log\.)?retention\.\w+$|^cleanup\.policy$/.test(name) || alwaysProtective.test(name)) return true;
-  return guarded.some((known) => editDistance(name, known) <= MAX_TYPING_ERRORS) ||
-    (listenerSecurity.test(name) && listeners.some(({ protocol }) => protocol !== "PLAINTEXT"));
+  if (pluggedIn.test(name)) return !listeners.every(isOpen);
+  const [, prefix = "", plain] = /^(listener\.name\.[^.]+\.)?(.*)$/s.exec(name)!;
+  return Object.keys(brokerSettings).some((meant) =>
+    editDistance(plain, meant) <= MAX_TYPING_ERRORS && !given.has(prefix + meant) &&
+    guarded.some(([names, matters]) => names.test(meant) && matters(listeners, value))
+  );
+}
+
+function isOpen({ protocol }: ListenerSecurity): boolean {
+  return protocol === "PLAINTEXT";
 }
 
 /** A JAAS file may also be meant only for ZooKeeper. */

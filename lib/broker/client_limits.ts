@@ -2,6 +2,7 @@
 
 import { type MemoryBudget, memoryBudget } from "../base/memory_budget.ts";
 import type { ReportLimit } from "../base/observability/limit_hits.ts";
+import { GROUP_SHARD_COUNT } from "../cluster/membership/shard_layout.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
 import type { RequestContext } from "../network/server/handler.ts";
 import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
@@ -21,19 +22,28 @@ export function clientMemoryBudget(config: BrokerConfig, reportLimit: ReportLimi
 
 /**
  * Returns the limit of elements for a request. A handler works through its request in one step, so users may name what
- * exists, and a fixed amount beyond that. Administrators have other ways to stall a broker.
+ * exists, and a fixed amount beyond that. Whoever may list all groups may also ask for their offsets in any partition.
  */
 export function elementLimit(
-  { config, topics, authorizer }: Pick<Broker, "config" | "topics" | "authorizer">,
+  { config, topics, groups, transactions, authorizer }: Pick<
+    Broker,
+    "config" | "topics" | "groups" | "transactions" | "authorizer"
+  >,
 ): (context: RequestContext) => number {
   let version = -1;
   let existing = 0;
   return (context) => {
-    const isAdministrator = !context.connectionState.login?.isPending &&
-      authorizer.accessOf(context, "").sees("cluster", undefined, "Alter");
-    if (isAdministrator) return MAX_REQUEST_ELEMENTS;
+    const isLoggedIn = !context.connectionState.login?.isPending;
+    const access = authorizer.accessOf(context, "");
+    const ids = isLoggedIn ? estimatedCount(groups) + estimatedCount(transactions) : 0;
+    if (isLoggedIn && (access.sees("cluster") || access.sees("group", "*"))) return MAX_REQUEST_ELEMENTS + ids;
     if (version !== topics.version) existing = [...topics.all()].reduce((sum, one) => sum + 1 + one.partitionCount, 0);
     version = topics.version;
-    return Math.min(config.get("max.request.elements") + 2 * existing, MAX_REQUEST_ELEMENTS);
+    return Math.min(config.get("max.request.elements") + 2 * existing, MAX_REQUEST_ELEMENTS) + ids;
   };
+}
+
+/** Estimates the groups or transactional IDs of the cluster from this broker's shards, over which they are spread evenly. */
+function estimatedCount({ owned }: { readonly owned: ReadonlyMap<number, { readonly size: number }> }): number {
+  return GROUP_SHARD_COUNT * Math.max(0, ...Array.from(owned.values(), ({ size }) => size));
 }

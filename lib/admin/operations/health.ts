@@ -107,8 +107,8 @@ export async function clusterHealth(client: ClusterClient) {
   }
   for (const { nodeId, problems } of told) {
     for (const { check, isOutage, text } of problems) {
-      // Any stranger can reach a limit, and must not be able to change the verdict.
-      const verdict = check === "limits" ? "healthy" : "degraded";
+      // Any stranger can reach a limit, and must not be able to change the verdict. Settings are the operator's choice.
+      const verdict = check === "limits" || check === "settings" ? "healthy" : "degraded";
       add(isOutage ? "unavailable" : verdict, check, nodeId, `broker ${nodeId}: ${text}`);
     }
   }

@@ -40,6 +40,8 @@ export interface MonitoredNode {
   readonly topics: Topics;
   readonly storage: PartitionStorage;
   readonly lostFiles: Set<string>;
+  /** What the settings give up, in a sentence each. */
+  readonly risks: readonly string[];
 }
 
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
@@ -117,7 +119,7 @@ export class BrokerHealth implements HealthSource {
 
   /** For the verdict on the cluster. Only the details name topics and clients. */
   summary(withDetails: boolean) {
-    const { membership, lostFiles, topics, storage: { partitions, resources, wals } } = this.#node!;
+    const { membership, lostFiles, risks, topics, storage: { partitions, resources, wals } } = this.#node!;
     const nowMs = this.clock.monotonicMs();
     const problems = brokerProblems({
       ...this.#healthState(),
@@ -131,6 +133,7 @@ export class BrokerHealth implements HealthSource {
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });
+    for (const text of risks) problems.push({ check: "settings", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }
 

@@ -419,6 +419,11 @@ export class GroupCoordinator {
     return this.#offsets.expire();
   }
 
+  /** The number of groups. */
+  get size(): number {
+    return this.#registry.size;
+  }
+
   /** Lists all groups. Call only while {@link availability} is NONE. */
   list(): GroupListing[] {
     return this.#registry.list();

@@ -194,6 +194,10 @@ export class GroupRegistry {
     return kept instanceof IdleGroup ? kept.type : kept?.group.type;
   }
 
+  get size(): number {
+    return this.#groups.size;
+  }
+
   list(): GroupListing[] {
     return Array.from(this.#groups, ([groupId, kept]) => listingOf(groupId, kept));
   }

@@ -13,6 +13,10 @@ export class IdleIds {
 
   constructor(private readonly pool: MemoryPool) {}
 
+  get size(): number {
+    return this.#byClient.values().reduce((sum, ids) => sum + ids.size, 0);
+  }
+
   clients(): string[] {
     return [...this.#byClient.keys()];
   }

@@ -287,6 +287,11 @@ export class TransactionCoordinator {
     });
   }
 
+  /** The number of transactional ids. */
+  get size(): number {
+    return this.#idle.size + this.#entries.size;
+  }
+
   /** Yields the state of every transactional id. Call only while {@link availability} is NONE. */
   *list(): Iterable<Transaction> {
     // The caller may pause, while ids change between idle and busy.

@@ -21,6 +21,7 @@ import { clientOf, runAsClient } from "../../base/client.ts";
 import { afterMicrotasks, type Clock, systemClock } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import { type MemoryBudget, memoryBudget, MemoryReservation } from "../../base/memory_budget.ts";
+import { collectGarbageIfGrown } from "../../base/observability/garbage.ts";
 import type { ReportLimit } from "../../base/observability/limit_hits.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { Principal } from "../../base/principal.ts";
@@ -39,6 +40,7 @@ import { saslAuthenticateRequest } from "../../protocol/messages/sasl_authentica
 import { saslHandshakeRequest } from "../../protocol/messages/sasl_handshake.ts";
 import { type AnyMessage, defaultOf, isPresent } from "../../protocol/schema.ts";
 import type { Writer } from "../../protocol/writer.ts";
+import { LARGEST_KEPT_BYTES } from "./frame_buffers.ts";
 import {
   type AnyHandler,
   CloseConnection,
@@ -288,6 +290,8 @@ export class Dispatcher {
   #decode(exchange: Exchange, frame: Uint8Array): Decoded {
     const { handler, apiVersion, bodyOffset, isBareToken } = exchange;
     if (isBareToken) return { request: { authBytes: frame }, bytes: 0 };
+    // Decoding copies byte fields, and the budget counts the copies of earlier requests as free.
+    if (frame.length > LARGEST_KEPT_BYTES && !handler.hasRecords) collectGarbageIfGrown();
     const maxElements = frame.length > UNCOUNTED_BYTES ? this.#maxElements?.(exchange) : undefined;
     const cursor = { position: bodyOffset, elements: 0, maxElements };
     try {

@@ -61,6 +61,8 @@ export interface LogConfig {
 export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {
   // Each record reaches a scheduled snapshot before compaction can remove it, so any moment can be restored.
   const snapshotLagMs = Math.min(2 * broker.get("snapshot.interval.ms"), settings["max.compaction.lag.ms"]);
+  // In Kafka, these settings add syncs, so whoever brings them along wants more safety, and not less.
+  const isRelaxed = broker.get("unsynced.acks.enable");
   return {
     segmentBytes: settings["segment.bytes"],
     segmentMs: settings["segment.ms"],
@@ -69,8 +71,8 @@ export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig):
     indexIntervalBytes: settings["index.interval.bytes"],
     maxMessageBytes: settings["max.message.bytes"],
     messageTimestampType: settings["message.timestamp.type"] === "LogAppendTime" ? "LogAppendTime" : "CreateTime",
-    flushMessages: settings["flush.messages"],
-    flushMs: settings["flush.ms"],
+    flushMessages: isRelaxed ? settings["flush.messages"] : null,
+    flushMs: isRelaxed ? settings["flush.ms"] : null,
     producerIdExpirationMs: broker.get("producer.id.expiration.ms"),
     deletes: settings["cleanup.policy"].includes("delete"),
     compacts: settings["cleanup.policy"].includes("compact"),

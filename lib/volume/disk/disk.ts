@@ -113,8 +113,15 @@ export interface Disk {
   remove(path: string, options?: { recursive?: boolean }): Promise<void>;
   /** Makes the names in a folder durable (fsync of the folder). */
   syncFolder(path: string): Promise<void>;
-  /** Returns the free and total bytes of the volume at `path`. */
-  space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
+  /** Returns the size of the volume at `path`. */
+  space(path: string): Promise<VolumeSpace>;
+}
+
+export interface VolumeSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  /** Absent if the file system has no fixed number of inodes. */
+  readonly inodes?: { readonly free: number; readonly total: number } | undefined;
 }
 
 /** The part of a {@link Disk} that changes nothing. */

@@ -32,7 +32,7 @@ export async function returnDelegation(path: string, mode: number): Promise<void
   await Deno.chmod(path, mode & 0o7777).catch(() => {});
 }
 
-/** Opens a file for a command that has no permission to write, and so none for a chmod. @throws the system error */
+/** Opens a file for reading past the page cache. @throws the system error */
 export async function openUndelegated(path: string): Promise<FileHandle> {
   const file = await open(path, DIRECT);
   const reading = <T>(result: Promise<T>) => result.catch((error) => Promise.reject(asDiskError("read", path, error)));

@@ -20,8 +20,16 @@ import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
 import { assert } from "../../base/errors.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
-import { isTemporaryName } from "../../partition_state.ts";
-import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "./disk.ts";
+import { isTemporaryName, WAL_FOLDER } from "../../partition_state.ts";
+import {
+  type Disk,
+  DiskError,
+  type Entry,
+  type FileHandle,
+  type FileStat,
+  type OpenMode,
+  type VolumeSpace,
+} from "./disk.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { isForeignEntry } from "./foreign_entries.ts";
 import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
@@ -73,9 +81,7 @@ export async function openFile(path: string, mode: OpenMode, writesInline = fals
   const options = OPEN_OPTIONS[mode];
   try {
     const found = await (options.createNew ? lookUp(path).catch(() => null) : lookUp(path));
-    if (found?.isOnNfs && mode === "read" && Deno.permissions.querySync({ name: "write" }).state !== "granted") {
-      return await openUndelegated(path);
-    }
+    if (found?.isOnNfs && mode === "read" && mustDeclineDelegation(path)) return await openUndelegated(path);
     const file = await Deno.open(path, mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : options);
     if (found?.isOnNfs && !options.createNew) await returnDelegation(path, found.mode);
     if (owner && options.createNew) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
@@ -83,6 +89,14 @@ export async function openFile(path: string, mode: OpenMode, writesInline = fals
   } catch (error) {
     throw asDiskError("open", path, error);
   }
+}
+
+/**
+ * Other files return their delegation after the open, which needs the permission to write. A broker reads its write-ahead
+ * log so often that it could well die in between, and block the takeover of all its partitions.
+ */
+function mustDeclineDelegation(path: string): boolean {
+  return path.includes(`/${WAL_FOLDER}/`) || Deno.permissions.querySync({ name: "write" }).state !== "granted";
 }
 
 class RealFileHandle implements FileHandle {
@@ -269,10 +283,11 @@ export const realDisk: Disk = {
     }
   },
 
-  async space(path: string): Promise<{ freeBytes: number; totalBytes: number }> {
+  async space(path: string): Promise<VolumeSpace> {
     try {
-      const { bsize, bavail, blocks } = await statfs(path);
-      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
+      const { bsize, bavail, blocks, ffree, files } = await statfs(path);
+      const inodes = files > 0 && ffree >= 0 && ffree <= files ? { free: ffree, total: files } : undefined;
+      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize, inodes };
     } catch (error) {
       throw asDiskError("space", path, error);
     }

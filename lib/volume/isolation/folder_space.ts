@@ -17,7 +17,7 @@ import { settleAll } from "../../base/async/settle_all.ts";
 import { type Clock, finishesWithin, onTicks, type Timer } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import { type Disk, ignoreDiskError } from "../disk/disk.ts";
+import { type Disk, ignoreDiskError, type VolumeSpace } from "../disk/disk.ts";
 import { Ballast } from "./ballast.ts";
 
 const MIB = 1024 * 1024;
@@ -33,6 +33,9 @@ const RESUME_MARGIN = 1 / 4;
 /** With less than this part of the volume above the reserve, and less than these bytes, room is made. */
 const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
+/** The same for inodes, of which a new topic takes many at once. */
+const SHORT_INODE_FRACTION = 1 / 4;
+const MAX_SHORT_INODES = 1_000_000;
 const MIN_SPARE_BYTES = 16 * 1024;
 /** The ballast takes at most this part of a small volume. */
 const MAX_BALLAST_FRACTION = 1 / 32;
@@ -78,6 +81,9 @@ export class FolderSpace {
   /** Free bytes above the reserve at the last measurement, and the bytes admitted since. */
   #headroomBytes = Infinity;
   #admittedBytes = 0;
+  #inodes: VolumeSpace["inodes"];
+  /** The files and folders that this process has created since the last measurement. */
+  #createdCount = 0;
   #measuring: Promise<void> | null = null;
   #releasing: Promise<void> | null = null;
   readonly #ballastMutex = new Mutex();
@@ -146,6 +152,11 @@ export class FolderSpace {
     return null;
   }
 
+  /** Counts a new file or folder. */
+  created(): void {
+    if (++this.#createdCount > (this.#inodes?.free ?? Infinity) * REMEASURE_FRACTION) void this.#measure();
+  }
+
   /** Records that an operation found no space. Resolves when the ballasts have been released, if there are any. */
   exhausted(): Promise<void> {
     if (this.#writer !== null) {
@@ -203,7 +214,9 @@ export class FolderSpace {
     const { disk, config, folder } = this.options;
     const admittedBytes = this.#admittedBytes;
     const unwrittenBytes = this.#writer?.unwrittenBytes() ?? 0;
+    this.#createdCount = 0;
     const space = await disk.space(folder).catch(ignoreDiskError);
+    this.#inodes = space?.inodes;
     const isKnown = space !== undefined && space.totalBytes > 0;
     const reserveBytes = isKnown ? reserveOf(config, space.totalBytes) : 0;
     if (isKnown) this.#totalBytes = space.totalBytes;
@@ -230,7 +243,10 @@ export class FolderSpace {
   }
 
   get #isShort(): boolean {
-    return this.refusal !== null || this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_FRACTION);
+    const { free = Infinity, total = 0 } = this.#inodes ?? {};
+    return this.refusal !== null ||
+      this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_FRACTION) ||
+      free < Math.min(MAX_SHORT_INODES, total * SHORT_INODE_FRACTION);
   }
 
   #publish(): void {
@@ -240,7 +256,10 @@ export class FolderSpace {
     if (refusal === this.refusal) return;
     this.refusal = refusal;
     if (reason === null) logger.info("data folder has room again", { folder });
-    else logger.error("data folder is full: refusing producers", { folder, reason, freeBytes: this.#freeBytes });
+    else {
+      const free = { freeBytes: this.#freeBytes, freeInodes: this.#inodes?.free };
+      logger.error("data folder is full: refusing producers", { folder, reason, ...free });
+    }
   }
 }
 

@@ -141,6 +141,7 @@ export class GuardedDisk implements Disk {
   open(path: string, mode: OpenMode): Promise<FileHandle> {
     const route = this.#routeOf(path);
     const { descriptors } = this;
+    if (mode.startsWith("create")) route.space.created();
     const guard: HandleGuard = {
       scope: route.scope,
       run: (operation, mayRepeat) => this.#retrying(route, mayRepeat, () => route.threads.run(operation)),
@@ -168,6 +169,7 @@ export class GuardedDisk implements Disk {
   }
 
   makeFolder(path: string, options?: { parents?: boolean }): Promise<void> {
+    this.spaceAt(path).created();
     return this.#call("make folder", path, "refuse", (pool) => pool.makeFolder(path, options));
   }
 

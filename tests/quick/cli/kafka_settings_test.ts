@@ -12,15 +12,23 @@ import { jaasOptions } from "../../../lib/security/sasl/jaas.ts";
 
 type Texts = Readonly<Record<string, string>>;
 
-function gather(flags: Record<string, unknown>, environment: Texts, files: Texts = {}) {
+function gather(flags: Record<string, unknown>, environment: Texts, files: Texts = {}, volumes: string[] = []) {
+  // The image has the folders of all volumes, and `files` names what else there is.
+  const paths = ["/", "/tmp", "/var/lib/kafka/data", "/data", "/bitnami/kafka", ...volumes, ...Object.keys(files)];
+  const isUnder = (path: string, folder: string) => `${path}/`.startsWith(folder.replace(/\/?$/, "/"));
+  const deviceOf = (path: string) =>
+    Promise.resolve(
+      paths.some((one) => isUnder(one, path)) ? volumes.findLastIndex((one) => isUnder(path, one)) : null,
+    );
   const readTextFile = (path: string) =>
     path in files ? Promise.resolve(files[path]) : Promise.reject(new Deno.errors.NotFound(path));
-  return gatherSettings(flags, { environment, readTextFile } as CommandContext);
+  return gatherSettings(flags, { environment, readTextFile, deviceOf } as CommandContext);
 }
 
 const fromFile = (text: string, environment: Texts = {}) =>
   gather({ config: "f.yaml" }, environment, { "f.yaml": text });
-const inImage = (environment: Texts, files?: Texts) => gather({ container: true }, environment, files);
+const inImage = (environment: Texts, files?: Texts, volumes?: string[]) =>
+  gather({ container: true }, environment, files, volumes);
 
 /** Each listener as `bound > advertised`. */
 function addresses({ config }: StartSettings): string {
@@ -122,7 +130,9 @@ Deno.test("Without KAFKA_LISTENERS, a broker listens on the ports that it advert
 });
 
 Deno.test("A security setting that kaas cannot obey stops the start, and its value is not shown", async () => {
-  for (const name of ["ssl.engine.factory.class", "listener.name.in.sasl.other", "config.providers.a.param.other"]) {
+  for (
+    const name of ["ssl.engine.factory.class", "listener.name.in.sasl.jaas.confg", "config.providers.a.param.other"]
+  ) {
     const problems = await problemsOf(fromFile(`listeners=SASL_PLAINTEXT://:1\n${name}=hidden`));
     assert.ok(problems.some((problem) => problem.startsWith(`f.yaml:2: ${name}`)), name);
     assert.doesNotMatch(problems.join(), /hidden/);
@@ -140,6 +150,46 @@ Deno.test("Security settings that protect nothing do not stop the start", async 
     KAFKA_PRINCIPAL_BUILDER_CLASS: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
   });
   assert.equal(ignored.length, 3);
+});
+
+Deno.test("Settings without effect in Kafka, or that only tune it, do not stop the start", async () => {
+  const tls = { KAFKA_LISTENERS: "SSL://:1", KAFKA_SSL_KEYSTORE_FILENAME: "store.jks" };
+  const environments: Texts[] = [
+    { KAFKA_REPLICA_SELECTOR_CLASS: "org.apache.kafka.common.replica.RackAwareReplicaSelector" },
+    { ...tls, KAFKA_SSL_ENABLED_MECHANISMS: "PLAIN,SSL" },
+    { ...tls, KAFKA_SSL_KEYSTORE_PATH: "/store", KAFKA_SSL_DEBUG: "true" },
+    { ...tls, KAFKA_SSL_CLIENT_AUTH: "none", KAFKA_SSL_CLIENTAUTH: "none" },
+    { KAFKA_LISTENER: "PLAINTEXT://:1", KAFKA_ADVERTISED_LISTENERS: "PLAINTEXT://k:1" },
+    { KAFKA_SSL_KEYSTORE_CREDENTIALS: "missing" },
+  ];
+  for (const environment of environments) await inImage(environment);
+  await problemsOf(inImage({ ...tls, KAFKA_SSL_CLIENTAUTH: "required" }));
+  await problemsOf(inImage({ KAFKA_LISTENER: "SASL_SSL://:1" }));
+});
+
+Deno.test("The image uses a volume that is mounted for another image, or refuses to start", async () => {
+  const confluent = "/var/lib/kafka/data";
+  const cases: [volumes: string[], environment: Texts, cluster: string, outcome: string | RegExp][] = [
+    [[], {}, "", "/data"],
+    [["/tmp"], {}, "", "/data"],
+    [[confluent], {}, "", confluent],
+    [["/var/lib/kafka"], {}, "", confluent],
+    [["/tmp/kraft-combined-logs"], {}, "", "/tmp/kraft-combined-logs"],
+    [["/tmp/kafka-logs"], {}, "", "/tmp/kafka-logs"],
+    [["/bitnami/kafka"], {}, "", "/bitnami/kafka/data"],
+    [[confluent, "/bitnami"], {}, "", /could be .* or /],
+    [[confluent, "/bitnami"], {}, confluent, confluent],
+    [[confluent], {}, "/data", /could be \/data \(has a cluster\) or/],
+    [[confluent], { KAFKA_LOG_DIRS: "/data" }, "/data", "/data"],
+    [[confluent], { KAFKA_LOG_DIRS: `${confluent}/new` }, "", `${confluent}/new`],
+    [[confluent], { KAFKA_LOG_DIRS: "/tmp/kraft-combined-logs" }, "", /on no volume/],
+    [[], { KAFKA_LOG_DIRS: "/tmp/kraft-combined-logs" }, "", "/tmp/kraft-combined-logs"],
+  ];
+  for (const [volumes, environment, cluster, outcome] of cases) {
+    const gathering = inImage(environment, { [`${cluster}/__cluster`]: "" }, ["/data", ...volumes]);
+    if (typeof outcome === "string") assert.equal((await gathering).dataFolder, outcome, volumes.join());
+    else assert.match((await problemsOf(gathering)).join(), outcome);
+  }
 });
 
 Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's image does", async () => {
@@ -164,7 +214,7 @@ Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's i
   assert.equal(config.get("ssl.keystore.password"), "secret");
   assert.equal(config.get("sasl.jaas.config"), 'a.PlainLoginModule required user_ann="a//;}";');
   assert.deepEqual(new ListenerSecurity(config, "SASL_OUT").mechanisms, ["PLAIN"]);
-  assert.match((await problemsOf(inImage(environment))).join(), /KAFKA_SSL_KEYSTORE_CREDENTIALS/);
+  assert.match((await problemsOf(inImage(environment))).join(), /CREDENTIALS: cannot read \/etc\/kafka\/secrets\/word/);
 });
 
 Deno.test("A listener's own section of a JAAS file replaces the common one", async () => {
@@ -233,11 +283,10 @@ Deno.test("Bitnami's certificates, password files and data folder are found, and
   };
   const files = {
     "/word": "secret\n",
-    "/bitnami": "",
     [`${certs}/kafka.keystore.jks`]: "",
     [`${certs}/kafka.truststore.jks`]: "",
   };
-  const { config, ignored, dataFolder } = await inImage(environment, files);
+  const { config, ignored, dataFolder } = await inImage(environment, files, ["/bitnami"]);
   assert.deepEqual([ignored, dataFolder], [[], "/bitnami/kafka/data"]);
   assert.deepEqual([config.get("ssl.keystore.location"), config.get("ssl.truststore.password")], [
     `${certs}/kafka.keystore.jks`,

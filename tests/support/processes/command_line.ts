@@ -31,6 +31,7 @@ export async function run(args: readonly string[], context: Partial<CommandConte
       },
     },
     environment: {},
+    deviceOf: () => Promise.resolve(null),
     readTextFile: (path) => Promise.reject(new Error(`no file ${path}`)),
     giveUp: () => Promise.resolve(),
     confirm: () => false,

@@ -22,35 +22,65 @@ function log(...counts: number[]): { bytes: Uint8Array; starts: number[] } {
 const { bytes, starts } = log(2, 1, 3, 2);
 
 function find(changes: Partial<WindowRequest>, length = bytes.byteLength, of = bytes): Window {
-  const all = { offset: 0, skipsEmpty: true, limitOffset: 100, maxBytes: 1 << 20 };
+  const all = { offset: 0, finalOffset: 100, limitOffset: 100, maxBytes: 1 << 20 };
   const segment = { previousEnd: 0, endOffset: 8, isAtEnd: length === of.length, onCorrected() {} };
   return findWindow(of, length, { ...all, ...segment, ...changes });
 }
 
 Deno.test("findWindow gives the batch that holds the offset and those behind it", () => {
-  assert.deepEqual(find({}), { kind: "batches", start: 0, end: starts[4], nextOffset: 8 });
+  assert.deepEqual(find({}), { kind: "batches", start: 0, end: starts[4], keptEnd: starts[4], nextOffset: 8 });
   for (const [offset, first] of [[1, 0], [2, 1], [3, 2], [5, 2], [6, 3], [7, 3]]) {
-    assert.deepEqual(find({ offset }), { kind: "batches", start: starts[first], end: starts[4], nextOffset: 8 });
+    assert.deepEqual(find({ offset }), {
+      kind: "batches",
+      start: starts[first],
+      end: starts[4],
+      keptEnd: starts[4],
+      nextOffset: 8,
+    });
   }
   assert.deepEqual(find({ offset: 8 }), { kind: "end", previousEnd: 8 });
 });
 
-Deno.test("findWindow begins with a batch that has records, unless those without count", () => {
-  const start = starts[2];
-  const ofEmpty = new Uint8Array([...emptyBatch(bytes, 0), ...emptyBatch(bytes, starts[1]), ...bytes.subarray(start)]);
-  const { byteLength } = ofEmpty;
-  const found = { kind: "batches", end: byteLength, nextOffset: 8 };
-  assert.deepEqual(find({}, byteLength, ofEmpty), { ...found, start: 2 * HEADER_BYTES });
-  assert.deepEqual(find({ skipsEmpty: false }, byteLength, ofEmpty), { ...found, start: 0 });
-  assert.deepEqual(find({}, 2 * HEADER_BYTES, ofEmpty), { kind: "end", previousEnd: 3 });
+Deno.test("findWindow leaves out batches without records, unless a consumer needs one to reach the end", () => {
+  const batches = starts.slice(0, -1).map((start, at) => bytes.subarray(start, starts[at + 1]));
+  for (let emptied = 0; emptied < 16; emptied++) {
+    const isEmptied = (at: number) => (emptied >> at & 1) === 1;
+    const stored = batches.map((batch, at) => isEmptied(at) ? emptyBatch(batch, 0) : batch);
+    for (const finalOffset of [8, 100]) {
+      const buffer = new Uint8Array(stored.flatMap((batch) => [...batch]));
+      const found = find({ finalOffset }, buffer.length, buffer);
+      const wanted = stored.filter((_, at) => !isEmptied(at) || (at === 3 && finalOffset === 8));
+      const given = found.kind === "batches" ? buffer.subarray(found.start, found.keptEnd) : [];
+      assert.deepEqual([...given], wanted.flatMap((batch) => [...batch]));
+    }
+  }
+});
+
+Deno.test("findWindow does not take a batch with a damaged count for an empty batch", () => {
+  const damaged = bytes.slice();
+  damaged.fill(0, starts[1] + HEADER_BYTES - 4, starts[1] + HEADER_BYTES);
+  assert.deepEqual(find({}, bytes.length, damaged), {
+    kind: "batches",
+    start: 0,
+    end: starts[1],
+    keptEnd: starts[1],
+    nextOffset: 2,
+  });
+  assert.deepEqual(find({ offset: 2 }, bytes.length, damaged), { kind: "corrupt", start: starts[1] });
 });
 
 Deno.test("findWindow ends in front of the first batch that does not fit, or does not count", () => {
-  const second = { kind: "batches", start: 0, end: starts[2], nextOffset: 3 };
+  const second = { kind: "batches", start: 0, end: starts[2], keptEnd: starts[2], nextOffset: 3 };
   assert.deepEqual(find({ maxBytes: starts[3] - 1 }), second);
   assert.deepEqual(find({}, starts[3] - 1), second);
   assert.deepEqual(find({ limitOffset: 3 }), second);
-  assert.deepEqual(find({ maxBytes: 0 }), { kind: "batches", start: 0, end: starts[1], nextOffset: 2 });
+  assert.deepEqual(find({ maxBytes: 0 }), {
+    kind: "batches",
+    start: 0,
+    end: starts[1],
+    keptEnd: starts[1],
+    nextOffset: 2,
+  });
   assert.deepEqual(find({ offset: 3, limitOffset: 3 }), { kind: "limit" });
 });
 
@@ -69,6 +99,7 @@ Deno.test("findWindow stops at bytes that are no batch", () => {
     kind: "batches",
     start: 0,
     end: starts[2],
+    keptEnd: starts[2],
     nextOffset: 3,
   });
   for (const offset of [3, 6]) {
@@ -90,7 +121,13 @@ Deno.test("findWindow corrects any flipped bit of any base offset", () => {
 Deno.test("findWindow accepts a gap left by compaction, but no overlap next to one", () => {
   const compacted = bytes.slice(starts[1]);
   const { length } = compacted;
-  assert.deepEqual(find({}, length, compacted), { kind: "batches", start: 0, end: length, nextOffset: 8 });
+  assert.deepEqual(find({}, length, compacted), {
+    kind: "batches",
+    start: 0,
+    end: length,
+    keptEnd: length,
+    nextOffset: 8,
+  });
   setBaseOffset(compacted, 0, 6);
   assert.deepEqual(find({}, length, compacted), { kind: "corrupt", start: 0 });
 });

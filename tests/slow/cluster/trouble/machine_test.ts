@@ -43,7 +43,8 @@ for (const isKnownAtStart of [true, false]) {
     hasPrlimit,
     async () => {
       const wrapper = isKnownAtStart ? ["prlimit", "--nofile=256"] : [];
-      await withCluster({ brokerCount: 1, optionsOf: () => ({ wrapper }) }, async (cluster) => {
+      const settings = { "unsynced.acks.enable": "true" };
+      await withCluster({ brokerCount: 1, optionsOf: () => ({ wrapper, settings }) }, async (cluster) => {
         const [broker] = cluster.brokers;
         // With relaxed durability, a handle can be closed only after a sync that nobody has asked for.
         await cluster.createTopic("wide", 300, isKnownAtStart ? { "flush.messages": "1000" } : {});

@@ -145,7 +145,7 @@ Deno.test("A marker is synced before its transaction completes, also with relaxe
     assert.equal(log.durableOffset, 0);
     await client.end(false);
     assert.equal(log.durableOffset, 2);
-  }, { "log.flush.interval.messages": 1000 });
+  }, { "unsynced.acks.enable": true, "log.flush.interval.messages": 1000 });
 });
 
 Deno.test("A transaction gets its marker although its coordinator hears late of an earlier topic's deletion", async () => {

@@ -48,7 +48,8 @@ export class ShareWorld {
 
   /** A power failure, and a new start. */
   async restart(): Promise<void> {
-    const { clock, random, settings } = this;
+    const { clock, random } = this;
+    const settings = { "unsynced.acks.enable": true, ...this.settings };
     const disk = this.disk = this.disk.restart();
     disk.calm();
     this.server = await SimulatedBroker.open({ disk, clock, random: random.fork(), settings, epoch: ++this.#epoch });

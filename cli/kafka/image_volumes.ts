@@ -1,0 +1,65 @@
+/**
+ * Compose files mount a volume where the image of Confluent, Apache or Bitnami keeps its data, and often do not name that
+ * folder. Records in any other folder would be lost with the container.
+ */
+
+import { resolve } from "node:path";
+import { UsageError } from "../../lib/base/command_errors.ts";
+import type { CommandContext } from "../command_context.ts";
+
+const OWN_FOLDER = "/data";
+
+/** The data folder of each image, and the mount points that can hold it. */
+const IMAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  "/var/lib/kafka/data": ["/var/lib/kafka/data", "/var/lib/kafka"],
+  "/tmp/kraft-combined-logs": ["/tmp/kraft-combined-logs"],
+  "/tmp/kafka-logs": ["/tmp/kafka-logs"],
+  "/bitnami/kafka/data": ["/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"],
+};
+
+type Machine = Pick<CommandContext, "deviceOf">;
+
+/**
+ * Returns the data folder for a container.
+ * @param given the folder that a setting names
+ * @throws {UsageError} if it is unclear which folder is meant, or the records would lie beside a volume that stays empty
+ */
+export async function containerFolder(machine: Machine, given: string | undefined): Promise<string> {
+  const volumes = await mountedFolders(machine);
+  if (volumes.length === 0) return given ?? OWN_FOLDER;
+  if (given !== undefined) {
+    if (await deviceAbove(machine, given) !== await machine.deviceOf("/")) return given;
+    throw new UsageError([
+      `the data folder ${given} is on no volume, so its records would be lost with the container; ` +
+      `set KAFKA_LOG_DIRS=${volumes[0]}, where a volume is mounted, or mount that volume at ${given}`,
+    ]);
+  }
+  const used: string[] = [];
+  for (const folder of [OWN_FOLDER, ...volumes]) {
+    if (await machine.deviceOf(`${folder}/__cluster`) !== null) used.push(folder);
+  }
+  const candidates = used.length > 0 ? used : volumes;
+  if (candidates.length === 1 && candidates[0] !== OWN_FOLDER) return candidates[0];
+  const folders = [...new Set([...used, ...volumes])].map((one) => used.includes(one) ? `${one} (has a cluster)` : one);
+  throw new UsageError([`the data folder could be ${folders.join(" or ")}; name it in KAFKA_LOG_DIRS`]);
+}
+
+async function mountedFolders(machine: Machine): Promise<string[]> {
+  const mounted = new Set<string>();
+  for (const [folder, mountPoints] of Object.entries(IMAGE_FOLDERS)) {
+    for (const path of mountPoints) {
+      const device = await machine.deviceOf(path);
+      if (device !== null && device !== await deviceAbove(machine, parentOf(path))) mounted.add(folder);
+    }
+  }
+  return [...mounted];
+}
+
+/** Returns the device of a folder, or of the folder in which it would be created. */
+async function deviceAbove(machine: Machine, path: string): Promise<number | null> {
+  return await machine.deviceOf(path) ?? (path === "/" ? null : await deviceAbove(machine, parentOf(path)));
+}
+
+function parentOf(path: string): string {
+  return resolve(path, "..");
+}
