@@ -28,7 +28,7 @@ func (p *pair) isKnown(at int, d difference) bool {
 
 func (p *pair) conditions(at int, d difference) map[string]bool {
 	step := p.script[at]
-	all := map[string]bool{"Kafka is 3.9": *setupName == "legacy", "Kafka says 0": d.a == int64(0), "kaas says now": d.b == int64(now)}
+	all := map[string]bool{"Kafka is 3.9": *setupName == "legacy", "Kafka says 0": d.a == int64(0), "kaas says 0": d.b == int64(0), "kaas says now": d.b == int64(now)}
 	switch r := step.Req.(type) {
 	case *kmsg.ProduceRequest:
 		for _, t := range r.Topics {

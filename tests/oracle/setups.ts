@@ -13,6 +13,7 @@ export const setups = {
   legacy: { brokers: 1, share: 0.1, recorded: 24 },
   secure: { brokers: 1, share: 0.1, recorded: 24 },
   timed: { brokers: 1, share: 0.02, recorded: 12 },
+  cleaned: { brokers: 1, share: 0.05, recorded: 24 },
 };
 
 export type Setup = keyof typeof setups;
@@ -49,6 +50,10 @@ function setupSettings(setup: Setup): Record<string, string> {
       "offsets.retention.check.interval.ms": "100",
       "offsets.topic.num.partitions": "6",
     };
+  }
+  if (setup === "cleaned") {
+    const eager = { "log.cleaner.backoff.ms": "50", "log.retention.check.interval.ms": "50" };
+    return { ...setupSettings("single"), ...eager };
   }
   // On an overloaded machine, a lost session would change leaders. After a kill, however, a broker waits for its end.
   return setup === "kill" || setup === "restart" ? {} : { "broker.session.timeout.ms": "60000" };
@@ -129,9 +134,9 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
     "controller.quorum.voters": `1@127.0.0.1:${first.port + CONTROLLER_PORT_DISTANCE}`,
   };
   // By default, a kill undoes the DeleteRecords of the last minute.
-  const saving = setup === "kill" &&
-    { "log.flush.start.offset.checkpoint.interval.ms": "200", "log.initial.task.delay.ms": "0" };
-  const settings = { ...commonSettings, ...setupSettings(setup), ...joining, ...saving };
+  const saving = setup === "kill" && { "log.flush.start.offset.checkpoint.interval.ms": "200" };
+  const prompt = (setup === "kill" || setup === "cleaned") && { "log.initial.task.delay.ms": "0" };
+  const settings = { ...commonSettings, ...setupSettings(setup), ...joining, ...saving, ...prompt };
   return { apacheKafka: true, port, environment, settings };
 }
 

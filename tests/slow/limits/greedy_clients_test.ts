@@ -63,6 +63,14 @@ Deno.test("With default settings", { ignore }, async (t) => {
     await broker.admin.raw.sendBytes(manyGroupsFrame(40_000));
     assert.notEqual(await broker.admin.raw.receiveFrame(), null, "an administrator may ask for more");
   });
+  await t.step("a monitor may ask about all groups and their offsets", async () => {
+    await broker.admin.grant({ principal: "User:monitor", type: "group", name: "*", operation: "Describe" });
+    const topics = [{ name: "t", partitionIndexes: Array.from({ length: 1000 }, (_, index) => index) }];
+    const groups = Array.from({ length: 50 }, (_, index) => ({ groupId: `g${index}`, topics }));
+    const [fetched] = await broker.as("monitor", 1, (client) => client.call("OffsetFetch", { groups }, 8));
+    assert.equal(fetched.groups.length, 50);
+    assert.equal(await broker.flood("monitor", 1, manyGroupsFrame(40_000)), 1);
+  });
   await t.step("a user without rights does not take the fetch sessions", async () => {
     const sessionOf = (user: string, length: number) => {
       const topics = [{ topic: "t", partitions: Array.from({ length }, (_, partition) => ({ partition })) }];
@@ -94,6 +102,19 @@ Deno.test("With default settings", { ignore }, async (t) => {
   await logged(/audit events were left out.*"of":"User:nobody"/);
   assert.ok(broker.peakBytes() < 1024 * MIB, `${broker.peakBytes()} bytes`);
   await broker.verify();
+});
+
+Deno.test("A user may name all its groups, however many they are", { ignore }, async () => {
+  await using broker = await BesiegedBroker.start({ "max.request.elements": "4096" });
+  const coordinatorKeys = Array.from({ length: 5000 }, (_, index) => `t-with-a-long-name-${index}`);
+  const find = () => broker.as("tenant", 1, (client) => client.call("FindCoordinator", { coordinatorKeys }, 4));
+  await assert.rejects(find());
+  await broker.as("tenant", 50, async (client, first) => {
+    for (const groupId of coordinatorKeys.filter((_, at) => at % 50 === first)) {
+      await until(async () => await stateRequests.offsets(client, groupId, "t") === 0, "a commit");
+    }
+  });
+  assert.equal((await find())[0].coordinators.length, coordinatorKeys.length);
 });
 
 for (const [kind, request] of Object.entries(stateRequests)) {

@@ -40,7 +40,7 @@ export class BesiegedBroker implements AsyncDisposable {
         `--health-listen=127.0.0.1:${ports.health}`,
       ],
       settings: {
-        ...plainUsers("ordinary", ...greedyUsers),
+        ...plainUsers("ordinary", "monitor", ...greedyUsers),
         "ssl.keystore.location": pki.path("broker.pem"),
         "ssl.truststore.location": pki.path("ca.crt"),
         "ssl.client.auth": "required",

@@ -2,9 +2,9 @@
 import { isAvailable, succeeds } from "../processes/programs.ts";
 
 /** Mounts one at `folder`, which is made; false where this process may not mount. */
-export async function mountSmallVolume(folder: string, bytes: number): Promise<boolean> {
+export async function mountSmallVolume(folder: string, bytes: number, inodes = 1 << 20): Promise<boolean> {
   await Deno.mkdir(folder, { recursive: true });
-  return succeeds("mount", "-t", "tmpfs", "-o", `size=${bytes}`, "tmpfs", folder);
+  return succeeds("mount", "-t", "tmpfs", "-o", `size=${bytes},nr_inodes=${inodes}`, "tmpfs", folder);
 }
 
 export function unmountSmallVolume(folder: string): void {

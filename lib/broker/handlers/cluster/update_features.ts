@@ -7,6 +7,8 @@ import type { CheckingHandler } from "../shared/guard.ts";
 
 /** The level of each feature (KIP-584). Clients of lower levels are served too. */
 export const featureLevels: ReadonlyMap<string, number> = new Map([
+  // 4.4-IV2. kaas has no metadata log, but tools take this feature for the broker's version.
+  ["metadata.version", 33],
   // Every commit or abort bumps the producer epoch, and Produce adds partitions implicitly (KIP-890).
   ["transaction.version", 2],
   // Consumer-protocol groups (KIP-848).

@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
-import { defaultLogConfig, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { effectiveSettings } from "../../../../lib/config/topic_config.ts";
+import { defaultLogConfig, logConfigOf, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
 
 Deno.test("relaxedFlush relaxes nothing unless a setting says so", () => {
   const relaxed = (flushMessages: number | null, flushMs: number | null) => {
@@ -14,4 +16,11 @@ Deno.test("relaxedFlush relaxes nothing unless a setting says so", () => {
   assert.deepEqual(relaxed(100, null), { messages: 100, ms: Infinity });
   assert.deepEqual(relaxed(null, 50), { messages: Infinity, ms: 50 });
   assert.deepEqual(relaxed(100, 50), { messages: 100, ms: 50 });
+});
+
+Deno.test("Kafka's settings for flushes relax nothing without a setting of kaas", () => {
+  const settings = { ...effectiveSettings(new Map(), BrokerConfig.of()), "flush.messages": 10_000, "flush.ms": 1000 };
+  assert.equal(relaxedFlush(logConfigOf(settings, BrokerConfig.of())), null);
+  const relaxing = BrokerConfig.of({ "unsynced.acks.enable": true });
+  assert.deepEqual(relaxedFlush(logConfigOf(settings, relaxing)), { messages: 10_000, ms: 1000 });
 });
