@@ -66,6 +66,7 @@ export function withSwitchOptions<Args extends unknown[], Opts extends Record<st
 ) {
   return command
     .option("--wait <DURATION>", "how long to wait for a sign of life from the old site", "2500ms")
+    .option("--verify", "first read every byte, so that damage is found while another copy can be used")
     .option(ACCEPT_DATA_LOSS, "go on without the records that the command has named as lost")
     .option("--config <NAME=VALUE>", "a setting of each topic (repeatable)", collect)
     .option("--yes", "do not ask for confirmation, even to stop an old site that is running")

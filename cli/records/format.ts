@@ -15,7 +15,7 @@ export interface InputLayout {
   /** What ends a record; null for the end of the file. */
   readonly terminator: Uint8Array | null;
   /** Returns whether a piece of the input is no record. */
-  isSkipped?(bytes: Buffer): boolean;
+  isSkipped?(bytes: Buffer, topic: string): boolean;
   /** @throws {SyntaxError} */
   parse(bytes: Buffer): NewRecord;
 }

@@ -5,8 +5,8 @@ import { exactJson, parseExactJson } from "../../lib/base/int64.ts";
 import type { InputLayout, Printer } from "./format.ts";
 
 const NEWLINE = Buffer.from("\n");
-/** How the first line of `diverged --export` begins. */
-const SCHEMAS_LINE = Buffer.from('{"schemas":');
+/** Begins each record of `diverged --export`, which mixes topics. */
+export const DIVERGED = { diverged: true };
 
 export const jsonPrinter: Printer = (record) => {
   const headers = record.headers.map(({ key, value }) => ({ key, value: toJson(value) }));
@@ -19,7 +19,10 @@ export const jsonPrinter: Printer = (record) => {
 /** Reads what {@link jsonPrinter} prints, except for topic, partition and offset. Only `value` is required. */
 export const jsonLayout: InputLayout = {
   terminator: NEWLINE,
-  isSkipped: (bytes) => bytes.subarray(0, SCHEMAS_LINE.length).equals(SCHEMAS_LINE),
+  isSkipped(bytes, topic) {
+    const match = /^\{(?:"schemas":|"diverged":true,"topic":"([^"]*)")/.exec(bytes.toString("latin1", 0, 300));
+    return match !== null && match[1] !== topic;
+  },
   parse(bytes) {
     if (!isUtf8(bytes)) throw new SyntaxError('not UTF-8; write other bytes as {"base64": …}');
     const { key = null, value, headers = [], timestamp } = Object(parseExactJson(`${bytes}`));

@@ -67,7 +67,7 @@ export async function produce(
     const bar = new ProgressBar(terminal, leaders.clock, inputs.reduce((sum, { size }) => sum + size, 0));
     const writeAll = async () => {
       for (const input of inputs) {
-        for await (const { records, bytes } of readRecords(input, layout)) {
+        for await (const { records, bytes } of readRecords(input, layout, topic)) {
           await writer.write(records);
           if (!isTyped) bar.advance(bytes, counted(writer.acknowledged, "record"));
         }
@@ -120,14 +120,14 @@ async function createIfMissing(client: ClusterClient, clock: Clock, name: string
 }
 
 /** Yields records as they arrive, with their size in the input. @throws {CommandFailure} after the last good record */
-async function* readRecords(input: Input, { terminator, isSkipped, parse }: InputLayout) {
+async function* readRecords(input: Input, { terminator, isSkipped, parse }: InputLayout, topic: string) {
   let count = 0;
   for await (const pieces of split(input, terminator)) {
     const bytes = pieces.reduce((sum, { length }) => sum + length + (terminator?.length ?? 0), 0);
     const records: NewRecord[] = [];
     let problem: string | null = null;
     try {
-      for (const piece of pieces) if (!isSkipped?.(piece)) records.push(parse(piece));
+      for (const piece of pieces) if (!isSkipped?.(piece, topic)) records.push(parse(piece));
     } catch (error) {
       if (!(error instanceof SyntaxError)) throw error;
       problem = error.message;

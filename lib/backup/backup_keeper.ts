@@ -187,7 +187,7 @@ export class BackupKeeper {
         suspects = await this.#backUpOnce(held, url, { followsHealing: true }, progress);
       }
       if (acceptsLosses && held.state.gaps.length > 0) {
-        const damaged = held.state.gaps.filter(({ cause }) => cause === "damaged");
+        const damaged = held.state.gaps.filter(isHole);
         await snapshots.heal(
           damaged.map(({ topic, partition, firstOffset }) => ({ topic, partition, offset: firstOffset })),
           true,

@@ -61,6 +61,8 @@ const stateSchema = z.object({
   replacedTimeline: z.int().optional(),
   /** A repository that the cluster has left, until that repository's heartbeat says so. */
   leftUrl: z.string().optional(),
+  /** The repository that this folder was promoted in and has left, while that repository may not know of the promotion. */
+  uninformedUrl: z.string().optional(),
   /** The number of the latest backup. */
   sequence: z.int().default(0),
   /** The URLs of the repositories that the cluster has come from, oldest first. */

@@ -35,6 +35,8 @@ import type { History } from "./repository/history.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import {
   type Heartbeat,
+  ownerState,
+  type Promotion,
   promotionKey,
   type SwitchRequest,
   timelineBegunBy,
@@ -55,6 +57,8 @@ interface OwnershipOptions extends Platform {
 export class RepositoryOwnership {
   /** Why objects that the cluster needs are not protected, as of the last {@link protect}. */
   pinProblems: readonly string[] = [];
+  /** When the heartbeat was written that this process has first seen in a repository that it has left. */
+  #leftHeartbeatMs: number | undefined;
 
   constructor(private readonly options: OwnershipOptions) {}
 
@@ -132,7 +136,8 @@ export class RepositoryOwnership {
       // Version 0.2.0 has kept the lineage only in the store.
       const found = takeover ?? history.timelines.find(({ number }) => number === timeline) ??
         { number: timeline, beganMs: 0, lineage: [{ timeline, backupId: "", increment: 0 }] };
-      return await held.save({ takeover: timelineSchema.parse(found), replacedTimeline: undefined });
+      const uninformedUrl = replacedTimeline === undefined ? held.state.uninformedUrl : held.state.url;
+      return await held.save({ takeover: timelineSchema.parse(found), replacedTimeline: undefined, uninformedUrl });
     }
     const isRecorded = (await stores.switchObject(url, promotion.timeline, "done"))?.id === promotion.id;
     if (replacedTimeline === undefined) {
@@ -147,9 +152,7 @@ export class RepositoryOwnership {
         throw new StoreError("unavailable", url, "another switch has just been decided");
       }
     }
-    // The old site polls only for the request.
-    const request: SwitchRequest = { id: promotion.id, step: "stop", lost: [], renewals: null };
-    await stores.createJson(url, promotionKey(promotion.timeline, "request"), request);
+    await this.#requestStop(url, promotion);
     await held.save({
       timeline: promotion.timeline,
       takeover: timelineBegunBy(promotion),
@@ -193,6 +196,7 @@ export class RepositoryOwnership {
       nextClaim: undefined,
       takeover: undefined,
       replacedTimeline: undefined,
+      uninformedUrl: undefined,
       leftUrl: state.url,
       currentMs: state.currentMs,
       ancestors: [...state.ancestors, ...own],
@@ -214,18 +218,45 @@ export class RepositoryOwnership {
     this.pinProblems = await renewPins(this.options, held.state.pins.filter(({ url }) => needed.includes(url)));
   }
 
-  /** Says in the heartbeat of a repository that was left where the cluster is now. An owner that still runs undoes that. */
+  /** Says in the heartbeat of a repository that was left where the cluster is now, unless another folder goes on there. */
   async announceMove(held: FencedBackupState): Promise<void> {
     const { stores, clock } = this.options;
+    await this.#recordFormerPromotion(held);
     const { leftUrl, url: movedTo } = held.state;
     if (leftUrl === undefined || movedTo === undefined || movedTo === leftUrl) return;
     const owner = (await stores.history(leftUrl)).timelines.at(-1)!;
     const last = owner.heartbeat ?? { timeline: owner, isStopped: false, backupId: "", increment: 0, currentMs: 0 };
+    if (ownerState(owner.heartbeat, clock.wallMs()).state === "running") {
+      // Only time tells a heartbeat from before a crash from that of the original of a copy.
+      this.#leftHeartbeatMs ??= owner.heartbeat!.writtenMs;
+      if (this.#leftHeartbeatMs !== owner.heartbeat!.writtenMs) await held.save({ leftUrl: undefined });
+      return;
+    }
     const heartbeat: Heartbeat = { ...last, writtenMs: clock.wallMs(), movedTo };
     // A repository that has been deleted stays deleted.
     const isThere = (await stores.ids(leftUrl)).length > 0;
     if (isThere) await stores.putJson(leftUrl, promotionKey(owner.number, "heartbeat"), heartbeat);
     await held.save({ leftUrl: undefined });
+  }
+
+  /** Stops the old site of a promotion without the store, after which this site has gone on in another store. */
+  async #recordFormerPromotion(held: FencedBackupState): Promise<void> {
+    const { disk, stores, dataFolders: [dataFolder] } = this.options;
+    const url = held.state.uninformedUrl;
+    if (url === undefined || (await stores.ids(url)).length === 0) return;
+    const history = await stores.history(url);
+    const promotion = (await promotionFile(disk, dataFolder).read()).value;
+    const known = history.timelines.find(({ id }) => id === promotion?.id);
+    const timeline = known?.number ?? history.open ?? history.next;
+    if (promotion && !known && (await stores.decide(url, { ...promotion, timeline }))?.id !== promotion.id) return;
+    if (promotion) await this.#requestStop(url, { ...promotion, timeline });
+    await held.save({ uninformedUrl: undefined, leftUrl: url });
+  }
+
+  /** The old site polls only for the request. */
+  async #requestStop(url: string, { id, timeline }: Promotion): Promise<void> {
+    const request: SwitchRequest = { id, step: "stop", lost: [], renewals: null };
+    await this.options.stores.createJson(url, promotionKey(timeline, "request"), request);
   }
 }
 

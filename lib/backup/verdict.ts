@@ -8,6 +8,8 @@ import { gapText } from "./repository/layout.ts";
 
 /** How much of the backup, and how much of its increments, a quick assessment reads. */
 export const SAMPLE_BYTES = 16 << 20;
+/** How much more a restore reads before it takes over. Brokers then serve some seconds later. */
+export const RESTORE_SAMPLE_BYTES = 512 << 20;
 const NAMED_LOSSES = 100;
 
 /** Returns one line for each thing that is lacking. */
@@ -39,7 +41,12 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
     return [`Not everything can be restored. The last consistent point is ${time}:`, ...listOf(lines)];
   }
   const despite = losses.length > 0 ? `, though the store has lost ${counted(losses.length, "object")}` : "";
-  return [`Everything up to ${time} can be restored${despite}.`, ...unreadLines(best.unreadBytes)];
+  const isDamaged = losses.some(({ problem }) => problem === "damaged");
+  return [
+    `Everything up to ${time} can be restored${despite}.`,
+    ...isDamaged ? ["A large restore finds the damage, and so the good copy, only with --verify."] : [],
+    ...unreadLines(best.unreadBytes),
+  ];
 }
 
 /** The result of `backup verify`. */

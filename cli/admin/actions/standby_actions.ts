@@ -28,7 +28,7 @@ import { recordsOf } from "../../../lib/protocol/records/record.ts";
 import { exists } from "../../../lib/volume/disk/exists.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
-import { jsonPrinter } from "../../records/json_lines.ts";
+import { DIVERGED, jsonPrinter } from "../../records/json_lines.ts";
 import { parseInterval, parsePastTime } from "../../records/position.ts";
 import { timeText } from "../../text_table.ts";
 import { dataFolderOf, requireStopped, usedDataFolderOf } from "../../volume/data_folder.ts";
@@ -118,7 +118,7 @@ async function requireSiteStopped(dataFolder: string): Promise<void> {
   if (hasController) throw new CommandFailure("a controller is running: stop all controllers first");
 }
 
-type SwitchOptions = Options<"wait", "acceptDataLoss" | "yes"> & {
+type SwitchOptions = Options<"wait", "acceptDataLoss" | "verify" | "yes"> & {
   readonly config?: string[];
   readonly timeout?: number;
 };
@@ -138,10 +138,11 @@ export async function promoteStandby(
     const text = "No switch is under way any more. An old site that had stopped goes on, and so does the standby.\n";
     return printResult(context, options, { isCancelled: true }, () => text);
   }
-  await printReport(context, options, target, report);
-  if (options.cancel) {
-    throw new CommandFailure("it was too late to cancel: this folder is the cluster, so start its brokers");
+  if (options.cancel && !options.json) {
+    context.terminal.out("It was too late to cancel: the switch had been decided.\n");
   }
+  await printReport(context, options, target, report);
+  if (options.cancel) throw new CommandFailure("this folder is the cluster, so start its brokers");
 }
 
 export async function restoreCluster(
@@ -173,6 +174,7 @@ function withSwitch<T>(
     dataFolder,
     configs: configsOf(options),
     acceptsLosses: options.acceptDataLoss,
+    verifies: options.verify,
     waitMs: parseInterval("--wait", options.wait!),
     confirm: context.confirm,
     ...options.yes && { confirmed: "all" as const },
@@ -256,7 +258,7 @@ function writeDiverged(site: OldSite, file: number): Promise<Divergence[]> {
       throw new CommandFailure(`${topic}/${partition} has a batch that cannot be read`);
     }
     const lines = records.flatMap((record) =>
-      jsonPrinter({ topic, partition, ...record, ...uncommitted && { uncommitted } })
+      jsonPrinter({ ...DIVERGED, topic, partition, ...record, ...uncommitted && { uncommitted } })
     );
     writeFileSync(file, concatenate(lines));
   });

@@ -47,9 +47,11 @@ export interface Verification {
 export interface VerificationScope {
   /** So many bytes of objects are read. Beyond that, an object that the store lists counts as intact. */
   readonly readBytes: number;
+  /** So many further bytes are read of the segments that a restored cluster would download: not tiered, and not mirrored. */
+  readonly readDownloadBytes?: number | undefined;
   /** The keys of objects that are read in any case, since somebody has found them damaged. */
   readonly suspects?: readonly string[] | undefined;
-  /** Whether to take the mirror's segments for intact without reading them. */
+  /** Whether the mirror's segments count against `readDownloadBytes`, and are taken for intact beyond that. */
   readonly trustsMirror?: boolean | undefined;
   /** Default: all topics. */
   readonly topicId?: string | undefined;
@@ -60,6 +62,7 @@ export class Verifier {
   readonly #losses = new Map<string, Loss>();
   readonly #unread = new Set<string>();
   #unreadBytes = 0;
+  #downloadedBytes = 0;
 
   constructor(
     private readonly repository: Repository,
@@ -74,7 +77,7 @@ export class Verifier {
   }
 
   async #backup(id: string, listed: ReadonlySet<string>): Promise<Gap[]> {
-    const { repository, scope: { readBytes, topicId } } = this;
+    const { repository, scope: { readBytes, readDownloadBytes, topicId } } = this;
     const backup = await repository.backup(backupKey(id));
     const topics = (await readTopics(repository, backup)).filter((one) => one.topicId === (topicId ?? one.topicId));
     const coverage = await readCoverage(repository, backup);
@@ -87,7 +90,9 @@ export class Verifier {
     });
     const holes = await mapLimited(
       partitionsOf(topics),
-      readBytes === Infinity ? Math.ceil(repository.objectsAtOnce / SEGMENTS_AT_ONCE) : REQUESTS_AT_ONCE,
+      readBytes === Infinity || readDownloadBytes
+        ? Math.ceil(repository.objectsAtOnce / SEGMENTS_AT_ONCE)
+        : REQUESTS_AT_ONCE,
       ({ topic, index }) => this.#partition(backup, coverage, topic, index),
     );
     return holes.flat();
@@ -164,13 +169,15 @@ export class Verifier {
     const stub = node && await this.#noting(path, repository.stub(node));
     let cause: Gap["cause"] = stub ? "damaged" : "lost";
     const lost = stub?.extents.filter(({ key }) => this.#losses.has(key)) ?? [];
-    const isRead = (lost.length > 0 || isSuspect) && !scope.trustsMirror;
+    const isRead = (lost.length > 0 || isSuspect) && (!scope.trustsMirror || this.#mayDownload(segment.bytes));
     if (stub && await repository.mirror?.hasSegment(partition, segment, stub, isRead)) return { gaps: [], cause };
     // An upload checks the batches, except in version 0.1.0.
     const isUnchecked = scope.readBytes === Infinity && node?.records?.isAssumed;
     if (stub && lost.length === 0 && !isSuspect && !isUnchecked) {
-      this.#unreadBytes += lengthOf(stub.extents.filter(({ key }) => this.#unread.has(key)));
-      return { gaps: [], cause };
+      const unread = stub.extents.filter(({ key }) => this.#unread.has(key));
+      const isDownloaded = !stub.tiered && this.#mayDownload(lengthOf(unread));
+      if (!isDownloaded) this.#unreadBytes += lengthOf(unread);
+      if (!isDownloaded || await this.#areIntact(path, unread)) return { gaps: [], cause };
     }
     if (stub?.extents.every(({ key }) => this.#losses.get(key)?.problem === "missing")) {
       for (const { key } of lost) this.#lose(key, "missing", path);
@@ -189,6 +196,20 @@ export class Verifier {
     // A download also needs the bytes behind the last batch.
     for (const extent of unread) await load(extent);
     return { gaps, cause };
+  }
+
+  #mayDownload(bytes: number): boolean {
+    if (this.#downloadedBytes + bytes > (this.scope.readDownloadBytes ?? 0)) return false;
+    this.#downloadedBytes += bytes;
+    return true;
+  }
+
+  async #areIntact(path: string, extents: readonly Extent[]): Promise<boolean> {
+    for (const extent of extents) {
+      this.progress.advance(0);
+      if (!await this.#noting(path, readExtent(this.repository.store, extent))) return false;
+    }
+    return true;
   }
 
   async #file(node: TreeNode): Promise<void> {

@@ -21,7 +21,7 @@ import type { LogEnd, Promotion } from "../repository/promotions.ts";
 import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { readCoordinators } from "../snapshots/stored_coordinators.ts";
 import { type Stores, StoreWork } from "../store_work.ts";
-import { SAMPLE_BYTES } from "../verdict.ts";
+import { RESTORE_SAMPLE_BYTES, SAMPLE_BYTES } from "../verdict.ts";
 import type { StandbyVolume } from "./standby_state.ts";
 import { type DivergedSchemas, readDivergedSchemas } from "./stored_schemas.ts";
 
@@ -67,7 +67,8 @@ export class OldSite {
     if (!url || !isSuperseded(state, await stores.history(url))) {
       throw new CommandFailure(`${dataFolder} holds a cluster from which no other site has taken over`);
     }
-    const found = await stores.assess(url, { readBytes: SAMPLE_BYTES, readsIncrements: true }, new SharedProgress());
+    const query = { readBytes: SAMPLE_BYTES, readDownloadBytes: RESTORE_SAMPLE_BYTES, readsIncrements: true };
+    const found = await stores.assess(url, query, new SharedProgress());
     const kept = await findKept(volume, stores, state, found);
     return new OldSite(volume, url, kept, await DataFolders.known(disk, dataFolder, logger));
   }

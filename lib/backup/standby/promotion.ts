@@ -39,7 +39,7 @@ import { requireEmpty, restoreCluster, type RestoreOptions, type RestoreReport }
 import type { RestoreSource } from "../restore_source.ts";
 import { parseGiven } from "../restored_settings.ts";
 import { type Stores, StoreWork } from "../store_work.ts";
-import { isComplete, requirePoint, SAMPLE_BYTES } from "../verdict.ts";
+import { isComplete, requirePoint, RESTORE_SAMPLE_BYTES, SAMPLE_BYTES } from "../verdict.ts";
 import {
   fenceStandby,
   mirrorFolder,
@@ -52,10 +52,14 @@ import { calledOff, SwitchAttempt } from "./switch_attempt.ts";
 
 /** An old site that has answered gets at least this long for each further step. */
 const STEP_MS = 120_000;
+/** An old site that makes increments gets this long for its first answer. */
+const BUSY_SITE_MS = 10_000;
 
 export interface PromotionOptions
   extends StandbyVolume, Omit<PointChoice, "topic">, Pick<RestoreOptions, "configs" | "progress"> {
   readonly acceptsLosses?: boolean | undefined;
+  /** Whether to read every byte first. */
+  readonly verifies?: boolean | undefined;
   /** How long to wait for a sign of life from the old site. */
   readonly waitMs: number;
   /** The questions that a person has answered in advance. */
@@ -149,7 +153,7 @@ export async function cancelPromotion(volume: StandbyVolume): Promise<PromotionR
 async function readState(volume: StandbyVolume): Promise<StandbyState> {
   const { value } = await standbyStateFile(volume).read();
   if (value !== undefined && !value.isRewinding) return value;
-  throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby; see kaas standby --help`);
+  throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby`);
 }
 
 /** A person has to agree before the promotion goes on. */
@@ -188,11 +192,23 @@ class Sources {
     }
   }
 
+  /** Returns whether the owner has written an increment since an assessment that reached the end of its chain. */
+  async hasNewIncrement({ url, owner, best }: Assessment): Promise<boolean> {
+    const { id, timeMs } = this.options;
+    if (typeof best === "string" || best.lacks.lostChanges || id !== undefined || timeMs !== undefined) return false;
+    return Boolean(await this.stores.lastIncrement(url, owner.number, best.increment));
+  }
+
   async assess(given: Partial<AssessmentQuery> = {}): Promise<Assessment> {
-    const { options: { id, timeMs, acceptsLosses, progress }, state: { url, lost }, outage } = this;
+    const { options: { id, timeMs, acceptsLosses, verifies, progress }, state: { url, lost }, outage } = this;
     // Consumers pass only the holes that are known, and a standby has read all but the tiered records.
-    const readBytes = acceptsLosses && lost === undefined ? Infinity : SAMPLE_BYTES;
-    const query = { id, timeMs, readBytes, readsIncrements: true, suspects: lost, trustsMirror: outage !== undefined };
+    const readBytes = verifies || (acceptsLosses && lost === undefined) ? Infinity : SAMPLE_BYTES;
+    const scope = {
+      readBytes,
+      readDownloadBytes: RESTORE_SAMPLE_BYTES,
+      trustsMirror: outage !== undefined && !verifies,
+    };
+    const query = { id, timeMs, ...scope, readsIncrements: true, suspects: lost };
     const found = await this.stores.assess(url, { ...query, ...given }, progress);
     if (outage === undefined) return found;
     if (typeof found.best === "string") throw outage;
@@ -347,7 +363,21 @@ class Promoter {
       );
     };
     let [found, isAlive] = await settleAll([sources.assess(), attempt.isAnswered(waitMs)]);
+    if (!isAlive && await sources.hasNewIncrement(found)) {
+      // The old site has just died, or is slow to answer.
+      found = await sources.assess();
+      isAlive = await attempt.isAnswered(BUSY_SITE_MS);
+      if (!isAlive && await sources.hasNewIncrement(found)) {
+        this.#require(
+          new Question("The old site does not answer, but still uploads records, which will be lost.", true),
+        );
+      }
+    }
     if (isAlive) {
+      // While the old site serves, time costs nothing, and that site can replace what is damaged.
+      if (typeof found.best !== "string" && found.best.unreadBytes > 0) {
+        found = await sources.assess({ readDownloadBytes: Infinity });
+      }
       await ask("prepare", found.losses.map(({ key }) => key));
       if (found.losses.length > 0 || !isComplete(found.best)) found = await sources.assess();
     }

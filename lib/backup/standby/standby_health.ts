@@ -24,7 +24,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   const unready = () => status().pointMs === null && "the first copy is not complete";
   const silent = () => status().owner?.state === "silent" && status().owner!.text;
   // The lines after the first name topics.
-  const problem = () => status().problem?.split("\n")[0] ?? null;
+  const problem = () => status().problem?.split("\n")[0].replace(/:$/, "; the log has the details") ?? null;
   const exported = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
   exported.add(() => limitHits.metrics());

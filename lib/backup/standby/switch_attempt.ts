@@ -8,6 +8,8 @@ import { promotionKey, type SwitchAnswer, type SwitchRequest } from "../reposito
 import type { Stores } from "../store_work.ts";
 
 const POLL_MS = 100;
+/** The requests to the store that the old site needs for its first answer. */
+const ROUND_TRIPS_OF_ANSWER = 8;
 /** Several times within the time after which the old site cancels. */
 const RENEWAL_MS = 5000;
 
@@ -24,19 +26,24 @@ export class SwitchAttempt {
   readonly #writing = new Mutex();
   readonly #renewals: Timer;
 
-  private constructor(private readonly options: AttemptOptions, private request: SwitchRequest) {
+  private constructor(
+    private readonly options: AttemptOptions,
+    private request: SwitchRequest,
+    private readonly roundTripMs: number,
+  ) {
     this.#renewals = repeat(options.clock, RENEWAL_MS, () => this.#write({}).catch(ignoreDiskError));
   }
 
   /** Asks the old site for a sign of life. @throws {CommandFailure} if another site has just taken the number */
   static async begin(options: AttemptOptions): Promise<SwitchAttempt> {
-    const { stores, url, number, id } = options;
+    const { clock, stores, url, number, id } = options;
+    const startMs = clock.monotonicMs();
     const request: SwitchRequest = { id, step: "answer", lost: [], renewals: 0 };
     const create = () => stores.createJson(url, promotionKey(number, "request"), request);
     if (!await create() && (await stores.switchObject(url, number, "request"))?.id !== id) {
       throw new CommandFailure("another standby is being promoted at this moment");
     }
-    const attempt = new SwitchAttempt(options, request);
+    const attempt = new SwitchAttempt(options, request, clock.monotonicMs() - startMs);
     try {
       if (await create()) await attempt.#write({ renewals: null });
       return attempt;
@@ -51,11 +58,11 @@ export class SwitchAttempt {
     return this.request.renewals !== null;
   }
 
-  /** Resolves to whether a broker of the old site has answered within this time. */
-  isAnswered(timeoutMs: number): Promise<boolean> {
+  /** Resolves to whether a broker of the old site has answered within this time, which a slow store prolongs. */
+  isAnswered(waitMs: number): Promise<boolean> {
     return until(this.options.clock, async () => await this.#answer() !== undefined, {
       intervalMs: POLL_MS,
-      timeoutMs,
+      timeoutMs: waitMs && waitMs + ROUND_TRIPS_OF_ANSWER * this.roundTripMs,
     });
   }
 

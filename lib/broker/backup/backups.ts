@@ -22,7 +22,13 @@ import type { ClusterFileSource } from "../../backup/snapshots/cluster_files.ts"
 import { snapshotIdOf } from "../../backup/snapshots/snapshot_store.ts";
 import { readCoordinators } from "../../backup/snapshots/stored_coordinators.ts";
 import type { Stores } from "../../backup/store_work.ts";
-import { requirePoint, SAMPLE_BYTES, type VerifiedStore, verifiedStore } from "../../backup/verdict.ts";
+import {
+  requirePoint,
+  RESTORE_SAMPLE_BYTES,
+  SAMPLE_BYTES,
+  type VerifiedStore,
+  verifiedStore,
+} from "../../backup/verdict.ts";
 import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin, repeat } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -279,8 +285,10 @@ export class Backups {
   /** The next backup or sweep reports a failure. */
   async #checkOwnership(): Promise<void> {
     const hasSucceeded = await this.#keeper.checkOwnership().then(() => true, () => false);
-    const retryMs = this.#keeper.state!.replacedTimeline === undefined ? RETRY_MS : URGENT_MS;
-    const waitMs = hasSucceeded && this.#keeper.pinProblems.length === 0 ? PIN_RENEWAL_MS : retryMs;
+    const { replacedTimeline, leftUrl, uninformedUrl } = this.#keeper.state!;
+    const retryMs = replacedTimeline === undefined ? RETRY_MS : URGENT_MS;
+    const isDone = hasSucceeded && this.#keeper.pinProblems.length === 0 && !leftUrl && !uninformedUrl;
+    const waitMs = isDone ? PIN_RENEWAL_MS : retryMs;
     this.#ownershipCheckMs = this.options.clock.monotonicMs() + waitMs;
     if (hasSucceeded) await this.#writeHeartbeat().catch(() => {});
   }
@@ -448,7 +456,13 @@ export class Backups {
   /** Finds the last point that has the topic, or the point of the wanted time. */
   async #assessTopic(own: string | null, { url: given, backup, topic, timeMs, acceptsLosses }: RestoreOrder) {
     const choice = { topic, id: backup ?? undefined, timeMs: timeMs < 0 ? undefined : timeMs };
-    const query = { ...choice, readBytes: acceptsLosses ? Infinity : SAMPLE_BYTES, readsIncrements: true };
+    const readBytes = acceptsLosses ? Infinity : SAMPLE_BYTES;
+    const query = {
+      ...choice,
+      readBytes,
+      readDownloadBytes: RESTORE_SAMPLE_BYTES,
+      readsIncrements: true,
+    };
     let first: string | undefined;
     for (const url of await this.#findRepositories(own, given, choice.id)) {
       const found = await this.options.stores.assess(url, query, new SharedProgress());
@@ -501,7 +515,12 @@ export class Backups {
       ageMs: backups.length > 0 ? this.#lagMs : -1,
       running: Array.from(this.#running, ([progress, what]) => progressText(what, progress)),
       problems: [...new Set(problems)],
-      notes: checked?.notes ?? [],
+      notes: [
+        ...checked?.notes ?? [],
+        ...state.uninformedUrl
+          ? [`${state.uninformedUrl} does not know of this site's promotion: keep the old site down`]
+          : [],
+      ],
       neededUrls: neededRepositories(state, url),
       formerUrls: state.ancestors,
       pins: Object.keys(state.seenPins).map((key) => `${url}/${key}`),

@@ -6,6 +6,7 @@ import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
+import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import type { Partition } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
@@ -40,7 +41,7 @@ export class Healer {
   }
 
   async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
-    const { disk, clock, config, logger, suspects } = this.options;
+    const { disk, clock, config, logger, stores, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
     if (partition.state === "unopened" || partition.state === "opening") await partition.opened();
     suspects.delete(partition);
@@ -48,6 +49,7 @@ export class Healer {
       const files = await partition.heal({
         acceptsLosses,
         backups: () => backedUpLogs(this.options, partition.topicId!, partition.index),
+        storedExtent: (url, extent) => stores.extent(url, extent).catch(ignoreLost),
         hasFreeSpace: async (bytes) => await hasFreeSpace(disk, config, await partition.located(), bytes),
       });
       for (const file of files) logger.warn("segment healed from the backup", { ...named, file });

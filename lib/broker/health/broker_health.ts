@@ -119,7 +119,7 @@ export class BrokerHealth implements HealthSource {
 
   /** For the verdict on the cluster. Only the details name topics and clients. */
   summary(withDetails: boolean) {
-    const { membership, lostFiles, risks, topics, storage: { partitions, resources, wals } } = this.#node!;
+    const { membership, lostFiles, risks, topics, storage: { partitions, resources, wals, changes } } = this.#node!;
     const nowMs = this.clock.monotonicMs();
     const problems = brokerProblems({
       ...this.#healthState(),
@@ -133,6 +133,13 @@ export class BrokerHealth implements HealthSource {
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });
+    if (changes.barrier.isFrozen) {
+      problems.push({
+        check: "switch",
+        isOutage: true,
+        text: "another site is being promoted, so nothing is acknowledged",
+      });
+    }
     for (const text of risks) problems.push({ check: "settings", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
   }

@@ -59,6 +59,8 @@ export interface HealingOptions {
   backups(): AsyncIterable<BackedUpLog>;
   /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
   readonly acceptsLosses?: boolean;
+  /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
+  storedExtent(url: string, extent: Extent): Promise<Uint8Array | undefined>;
   /** Returns whether the volume can spare so many bytes. */
   hasFreeSpace(bytes: number): Promise<boolean>;
 }
@@ -129,7 +131,7 @@ async function planHealing(
     healing = await new Healing(parts, backup, cleaner).plan(suspects);
     if (healing.helps) return healing;
   }
-  if (options.acceptsLosses) return await new Healing(parts, undefined, cleaner).planSalvage(suspects);
+  if (options.acceptsLosses) return await new Healing(parts, undefined, cleaner).planSalvage(suspects, options);
   return healing ?? await new Healing(parts, undefined, cleaner).plan(suspects);
 }
 
@@ -173,17 +175,19 @@ class Healing {
   }
 
   /** Plans to close the gaps instead. Missing first segments are given up at once, by raising the log start offset. */
-  async planSalvage(suspects: ReadonlySet<Segment>): Promise<this> {
+  async planSalvage(suspects: ReadonlySet<Segment>, { storedExtent }: HealingOptions): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
     await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
     for (const segment of state.segments.all.filter((one) => suspects.has(one) && sync.isFinished(one))) {
-      const { gaps, file, fileBytes } = await this.#examine(segment);
+      const region = await this.#examine(segment);
+      const stub = segment.isRemote ? (await stubFile(state.disk, segment.stubPath).read()).value : undefined;
+      const load = async (extent: Extent) => await storedExtent(stub!.url, extent) ?? new Uint8Array(extent.length);
+      const source = stub ? concatenated(stub.extents, load) : pastBadSectors(region.file);
+      const sourceBytes = stub ? lengthOf(stub.extents) : region.fileBytes;
+      const { gaps } = stub ? await checkRecords(source, wholeSegment(segment, sourceBytes)) : region;
       if (gaps.length === 0) continue;
       for (const gap of gaps) state.logger.warn("giving up damaged records", { folder: state.folder, ...gap });
       await indexing.aborted(segment);
-      const isInStore = Boolean(segment.stub?.url);
-      const sourceBytes = isInStore ? segment.sizeBytes : fileBytes;
-      const source = isInStore ? segment.file : pastBadSectors(file);
       const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
       this.#replaced.push(segment);
       this.#healed.push({

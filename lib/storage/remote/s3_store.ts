@@ -14,8 +14,8 @@ type Environment = Readonly<Record<string, string>>;
 type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
 
 const ATTEMPTS = 4;
-/** The first attempt at a write may take this long, plus the part of the whole deadline that its size is of a large write. */
-const MIN_WRITE_MS = 3000;
+/** The answer to a first attempt may begin this late, plus the part of the whole deadline that its size is of a large write. */
+const MIN_ANSWER_MS = 3000;
 const LARGE_WRITE_BYTES = 1 << 20;
 const PRECONDITION_FAILED = 412;
 const NOT_IMPLEMENTED = 501;
@@ -41,28 +41,26 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     { target = escapedPath(prefix + key), headers = {}, body }: RequestParts = {},
   ) {
     const name = `${url}/${key}`;
+    // A small request that has got no answer should not hold up increments or a switch for as long as a large one may take.
+    let answerMs = MIN_ANSWER_MS + deadline.timeoutMs * (body?.length ?? 0) / LARGE_WRITE_BYTES;
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
       const signed = await signer.sign();
+      const silence = new AbortController();
+      const timer = deadline.clock.schedule(answerMs, () => silence.abort(new Error("the store does not answer")));
+      answerMs *= 2;
       const response = await fetch(signed.url, {
         ...signed,
         body: body && uncopiedBody(body),
-        signal,
+        signal: AbortSignal.any([signal, silence.signal]),
         redirect: "manual",
-      });
+      }).finally(() => timer.cancel());
       const bytes = await response.bytes();
       if (response.ok) return bytes;
       const { status } = response;
       throw Object.assign(errorOf(name, status, decoder.decode(bytes)), { status });
     };
-    // A small write that has got no answer should not hold up all increments for as long as a large one may take.
-    let timeoutMs = body ? MIN_WRITE_MS + deadline.timeoutMs * body.length / LARGE_WRITE_BYTES : Infinity;
-    const timed = () => {
-      const own = { clock: deadline.clock, timeoutMs: Math.ceil(Math.min(timeoutMs, deadline.timeoutMs)) };
-      timeoutMs *= 2;
-      return withDeadline(own, name, attempt);
-    };
-    return retry(deadline.clock, timed, {
+    return retry(deadline.clock, () => withDeadline(deadline, name, attempt), {
       backoff: { minMs: 200, maxMs: 2000 },
       timeoutMs: deadline.timeoutMs,
       isRetriable: (error, attempts) => attempts < ATTEMPTS && !(error instanceof RefusedError),

@@ -1,8 +1,11 @@
 /** Restores and promotions where the store, the old site or the person is not as planned. */
 
 import assert from "node:assert/strict";
+import { cp } from "node:fs/promises";
 import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { promote } from "../../../lib/backup/standby/promotion.ts";
 import { Standby } from "../../../lib/backup/standby/standby.ts";
+import { keepAlive } from "../../../lib/base/clock.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { OBJECT } from "../../support/backup/backup_case.ts";
@@ -170,8 +173,90 @@ Deno.test("A complete standby is promoted while the store is away, and stops the
   assert.deepEqual((await admin(`diverged --data ${old.data}`)).partitions.map(Object.values), [["t", 0, 3, 1, 0]]);
 });
 
+/** Writes 24 MB, of which no command reads the end by chance, and damages that end in the next backup. */
+async function damageLargeBackup(sites: Sites, site: Site): Promise<void> {
+  await write(site, "t", `${"b".repeat(23)}Z`, 1e6);
+  await archived(site);
+  const before = sites.objects(OBJECT);
+  await admin("backup run", site);
+  const isLast = (path: string) => !before.includes(path) && Deno.readTextFileSync(path).includes("Z".padEnd(99));
+  const path = sites.objects(OBJECT).find(isLast)!;
+  const bytes = Deno.readFileSync(path);
+  bytes[bytes.length >> 1] ^= 1;
+  Deno.writeFileSync(path, bytes);
+}
+
+Deno.test("A restore and a switch find damage behind the first megabytes, and use the good copy", async () => {
+  await using sites = new Sites();
+  const old = await siteWith(sites, "a");
+  const folder = await sites.standby();
+  await damageLargeBackup(sites, old);
+  const all = `a${"b".repeat(23)}Z`;
+  assert.equal(await textOf(await sites.restored()), all);
+  assert.equal((await admin(`promote --data ${folder} --yes --wait 1m`)).isLossless, true);
+  assert.equal(await textOf(await sites.start(folder)), all);
+});
+
+Deno.test("Tiered records that the store has lost can be given up", async () => {
+  await using sites = new Sites();
+  const site = await sites.serve(undefined, { "remote.log.manager.task.interval.ms": 50 });
+  await site.createTopic("t", tiered);
+  await write(site, "t", "XYz", 20);
+  await admin("backup run", site);
+  await untilLocalFrom(site, "t", 2);
+  for (const path of sites.objects(OBJECT).filter((one) => Deno.readTextFileSync(one).includes("X".padEnd(20)))) {
+    Deno.removeSync(path);
+  }
+  await assertRefused(/t\/0 lacks offsets 0/, "backup run", site);
+  await admin("backup run --accept-data-loss", site);
+  assert.match(await textOf(site), /^Y?z$/);
+});
+
+Deno.test("A site that was promoted without the store stops the old site, though it backs up elsewhere", async () => {
+  await using sites = new Sites();
+  const old = await siteWith(sites, "a");
+  const folder = await sites.standby();
+  const site = await withoutStore(sites, async () => {
+    await admin(`promote --data ${folder} --accept-data-loss`);
+    const site = await sites.serve(folder, { "backup.url": `file://${sites.folder()}` });
+    assert.match((await tryAdmin("health", site)).out, /does not know of this site's promotion/);
+    return site;
+  });
+  await admin("backup run", site);
+  await old.broker.superseded;
+});
+
+Deno.test("An old site that uploads but does not answer is not replaced unasked", async () => {
+  await using sites = new Sites();
+  const old = await siteWith(sites, "a");
+  const folder = await sites.standby();
+  const disk = {
+    ...realDisk,
+    async readFile(path: string) {
+      if (!path.endsWith(".answer")) return await realDisk.readFile(path);
+      await write(old, "t", "b");
+      await archived(old);
+      return await realDisk.readFile(`${path}.lost`);
+    },
+  };
+  const options = { ...promotionOptions(folder, disk), clock: fastClock(10), waitMs: 20_000 };
+  await assert.rejects(keepAlive(promote(options)), /still uploads/);
+});
+
+Deno.test("A copy of a folder does not call the repository of the running original moved", async () => {
+  await using sites = new Sites();
+  const site = await siteWith(sites, "a");
+  const folder = sites.folder();
+  await site.restart(() => cp(site.data, folder, { recursive: true }));
+  const { url } = await admin("backup status", site);
+  const state = async () => JSON.parse((await tryAdmin(`backup status ${url} --json`)).out).cluster.state;
+  await until(async () => await state() === "running", "a heartbeat");
+  await admin("backup run", await sites.serve(folder));
+  assert.equal(await state(), "running");
+});
+
 Deno.test("A timeline is found when both objects that announce it are lost, and its owner writes them again", async () => {
-  await using sites = new Sites(100);
+  await using sites = new Sites(10);
   await (await siteWith(sites, "a")).stop();
   const folder = await sites.standby();
   await admin(`promote --data ${folder} --wait 1ms`);
@@ -189,7 +274,7 @@ Deno.test("A timeline is found when both objects that announce it are lost, and 
 });
 
 Deno.test("An idle, a stopped, a dead and a departed cluster look different in the store", async () => {
-  await using sites = new Sites(100);
+  await using sites = new Sites(10);
   const site = await siteWith(sites, "a");
   const status = async () => JSON.parse((await tryAdmin(`backup status ${sites.store.url} --json`)).out);
   const sinceMs = Date.now();

@@ -153,7 +153,11 @@ export class BackupWorld {
     log ??= await this.log();
     log.applyConfig({ ...defaultLogConfig, tiering, localRetentionBytes: 1 });
     const copies = copiesOf?.(this.broker.topics.get("t")!.topicId, 0) ?? null;
-    await log.tier({ copies, hasFreeSpace: () => Promise.resolve(true), confirmSettings: () => Promise.resolve() });
+    await log.tier({
+      copies,
+      hasFreeSpace: () => Promise.resolve(true),
+      confirmSettings: () => Promise.resolve(),
+    });
   }
 
   /** Backs up three segments, and loses the first, the end of the second and the third. Resolves to the log end. */
@@ -182,7 +186,11 @@ export class BackupWorld {
     const backups = () => backedUpLogs({ disk, config, stores: this.stores, dataFolder: "data" }, topicId, 0);
     return async () => {
       for (const offset of log.segmentBaseOffsets()) log.suspect(offset);
-      await log.heal({ backups, hasFreeSpace: () => Promise.resolve(true) });
+      await log.heal({
+        backups,
+        storedExtent: () => Promise.resolve(undefined),
+        hasFreeSpace: () => Promise.resolve(true),
+      });
     };
   }
 
