@@ -8,8 +8,8 @@
 
 import { ignoreLost } from "../storage/remote/object_store.ts";
 import { Chain } from "./increments/chain.ts";
+import { type FoundTimeline, readHistory } from "./increments/history.ts";
 import { findPoint, type Point, type PointQuery } from "./increments/point.ts";
-import { type FoundTimeline, readHistory } from "./repository/history.ts";
 import { type Gap, readTopics } from "./repository/layout.ts";
 import type { SharedProgress } from "./repository/progress.ts";
 import { type Heartbeat, isInLineage, type Lineage, timelineOf } from "./repository/promotions.ts";

@@ -30,8 +30,8 @@ import {
   repositoryUrl,
 } from "./backup_state.ts";
 import { isOwnIncrement } from "./increments/attempts.ts";
+import type { History } from "./increments/history.ts";
 import { renewPins } from "./pins.ts";
-import type { History } from "./repository/history.ts";
 import { SharedProgress } from "./repository/progress.ts";
 import {
   type Heartbeat,

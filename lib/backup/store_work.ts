@@ -23,6 +23,7 @@ import { compactJson } from "../volume/disk/json_file.ts";
 import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
 import { Chain } from "./increments/chain.ts";
 import { type ChainEnd, readChainEnd } from "./increments/chain_end.ts";
+import { type History, readHistory } from "./increments/history.ts";
 import {
   type Changes,
   decodeIncrement,
@@ -34,7 +35,6 @@ import {
 } from "./increments/increment.ts";
 import { Replay, type Replayed, type ReplayOrder } from "./increments/replay.ts";
 import { downloadLog, downloadTree, type LogSelection } from "./repository/download.ts";
-import { type History, readHistory } from "./repository/history.ts";
 import { Inventory } from "./repository/inventory.ts";
 import { type Coverage, readCoverage, readLog, readTopics, type StoredLog } from "./repository/layout.ts";
 import { Mirror } from "./repository/mirror.ts";

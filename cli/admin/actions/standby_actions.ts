@@ -3,7 +3,6 @@
 import { closeSync, fsyncSync, openSync, writeFileSync } from "node:fs";
 import { resolve, sep } from "node:path";
 import { isControllerRunning } from "../../../lib/admin/operations/volume.ts";
-import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
 import { type Divergence, OldSite } from "../../../lib/backup/standby/old_site.ts";
 import {
   cancelPromotion,
@@ -13,6 +12,7 @@ import {
   type PromotionReport,
   restore,
 } from "../../../lib/backup/standby/promotion.ts";
+import { restoreAtStart } from "../../../lib/backup/standby/restore_at_start.ts";
 import { Standby } from "../../../lib/backup/standby/standby.ts";
 import { DivergedError, prepareStandby } from "../../../lib/backup/standby/standby_folder.ts";
 import { serveStandbyHealth, type StandbyStatus } from "../../../lib/backup/standby/standby_health.ts";

@@ -1,7 +1,7 @@
 /** A restore in front of the brokers' start never replaces data. */
 
 import assert from "node:assert/strict";
-import { restoreAtStart } from "../../../lib/backup/restore_at_start.ts";
+import { restoreAtStart } from "../../../lib/backup/standby/restore_at_start.ts";
 import { keepAlive } from "../../../lib/base/clock.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { promotionOptions, Sites, textOf } from "../../support/backup/sites.ts";

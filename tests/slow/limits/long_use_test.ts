@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
+import { ErrorCode } from "../../../lib/base/errors.ts";
 import { batchOf, WireClient } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { isFullSize } from "../../support/full_size.ts";
@@ -33,8 +34,14 @@ Deno.test("Topics and groups that come and go wear nothing out", { ignore: !awai
     const name = `passing-${round}`;
     await wire.createTopic(name, {}, PARTITIONS);
     for (let partition = 0; partition < PARTITIONS; partition++) {
-      await wire.opened(name, partition);
-      assert.equal((await wire.produce(name, batchOf(["a"]), { partition })).errorCode, 0, name);
+      await until(async () => {
+        const { errorCode } = await wire.produce(name, batchOf(["a"]), { partition });
+        assert.ok(
+          errorCode === ErrorCode.NONE || errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER,
+          `${name}: ${errorCode}`,
+        );
+        return errorCode === ErrorCode.NONE;
+      }, `${name} to open`);
     }
     await commit([broker], name, name, new Array(PARTITIONS).fill(1));
     // Every other group is left to vanish with its topic.

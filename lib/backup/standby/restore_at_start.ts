@@ -4,20 +4,20 @@
  * see the restore's marker, and are restarted.
  */
 
-import { sleep, until } from "../base/clock.ts";
-import { CommandFailure } from "../base/command_errors.ts";
-import { watchControllers } from "../cluster/controller/create_controller.ts";
-import { UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
-import { brokersFolder } from "../cluster/membership/membership.ts";
-import { ignoreDiskError } from "../volume/disk/disk.ts";
-import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
-import { exists } from "../volume/disk/exists.ts";
-import { listIfExists } from "../volume/disk/list_if_exists.ts";
-import { DELETED_FOLDER } from "../volume/state/change_lock.ts";
-import { findBackups } from "./catalog.ts";
-import { drill, type PromotionOptions, type PromotionReport, restore } from "./standby/promotion.ts";
-import { standbyStateFile } from "./standby/standby_state.ts";
-import { StoreWork } from "./store_work.ts";
+import { sleep, until } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
+import { watchControllers } from "../../cluster/controller/create_controller.ts";
+import { UNFINISHED_RESTORE } from "../../cluster/controller/startup_checks.ts";
+import { brokersFolder } from "../../cluster/membership/membership.ts";
+import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { exists } from "../../volume/disk/exists.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { findBackups } from "../catalog.ts";
+import { StoreWork } from "../store_work.ts";
+import { drill, type PromotionOptions, type PromotionReport, restore } from "./promotion.ts";
+import { standbyStateFile } from "./standby_state.ts";
 
 type DataFolder = Pick<PromotionOptions, "disk" | "clock" | "dataFolder">;
 

@@ -1,8 +1,7 @@
-/** Finds the timelines of a repository, and the attempts at a switch; see `promotions.ts`. No single object decides. */
+/** Finds the timelines of a repository, and the attempts at a switch; see `../repository/promotions.ts`. No single object decides. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
-import { decodeIncrement, INCREMENTS, numberOfIncrement } from "../increments/increment.ts";
 import {
   FIRST_TIMELINE,
   type Heartbeat,
@@ -12,8 +11,9 @@ import {
   timelineBegunBy,
   timelineOf,
   timelineText,
-} from "./promotions.ts";
-import { type Repository, REQUESTS_AT_ONCE } from "./repository.ts";
+} from "../repository/promotions.ts";
+import { type Repository, REQUESTS_AT_ONCE } from "../repository/repository.ts";
+import { decodeIncrement, INCREMENTS, numberOfIncrement } from "./increment.ts";
 
 export interface FoundTimeline extends Timeline {
   readonly heartbeat?: Heartbeat | undefined;
