@@ -1,10 +1,10 @@
 /**
  * DeleteRecords: advances the log start offset of partitions; -1 means the high watermark. Responds once the new log
- * start offset is durable. An offset at or below the current one has no effect.
+ * start offset is durable. An offset at or below the current one has no effect. `timeout_ms` is ignored: in Kafka it bounds
+ * only the wait for followers.
  */
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { within } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { isInternalTopic } from "../../../cluster/topics/topic_name.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../protocol/messages/delete_records.ts";
@@ -16,7 +16,7 @@ import type { Broker } from "../shared/served_broker.ts";
 type DeleteRecordsRequest = ValueOf<typeof deleteRecordsRequest>;
 type DeleteRecordsResponse = InputOf<typeof deleteRecordsResponse>;
 type PartitionResult = DeleteRecordsResponse["topics"][number]["partitions"][number];
-type TrimmingBroker = Pick<Broker, "clock" | "partitions" | "topics">;
+type TrimmingBroker = Pick<Broker, "partitions" | "topics">;
 
 export function deleteRecordsHandler(
   broker: TrimmingBroker,
@@ -29,17 +29,14 @@ export function deleteRecordsHandler(
       const asked = request.topics.filter(({ partitions }) => partitions.length > 0);
       const topics = await items.map(asked, async ({ name, partitions }) => ({
         name,
-        partitions: await items.map(partitions, ({ partitionIndex, offset }) => {
+        partitions: await items.map(partitions, async ({ partitionIndex, offset }) => {
           if (!access.allows("Delete", "topic", name)) {
             return refused(partitionIndex, ErrorCode.TOPIC_AUTHORIZATION_FAILED);
           }
-          const late = refused(partitionIndex, ErrorCode.REQUEST_TIMED_OUT);
-          const trimming = trim(broker, name, { partitionIndex, offset }).then((result) => {
-            const fields = { topic: name, partition: partitionIndex, before: result.lowWatermark };
-            if (result.errorCode === ErrorCode.NONE) access.changed("records deleted", fields);
-            return result;
-          });
-          return within(broker.clock, request.timeoutMs, trimming, late);
+          const result = await trim(broker, name, { partitionIndex, offset });
+          const fields = { topic: name, partition: partitionIndex, before: result.lowWatermark };
+          if (result.errorCode === ErrorCode.NONE) access.changed("records deleted", fields);
+          return result;
         }),
       }));
       return { throttleTimeMs: 0, topics };

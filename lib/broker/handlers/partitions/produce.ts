@@ -6,8 +6,9 @@
  * transaction are checked at the append itself. A typical request does all of this synchronously, and then waits for one
  * promise.
  *
- * `timeout_ms` bounds the waits before the append. An appended batch is answered when it is durable, however late: a
- * timeout would make the producer write it again. acks=0 has no response.
+ * `timeout_ms` bounds only the wait for room in a log, as in Kafka it bounds only the wait for followers. An appended
+ * batch is answered when it is durable, however late: a timeout would make the producer write it again. acks=0 has no
+ * response.
  *
  * Versions: 0–2 carry message sets of magic 0 and 1; 3 record batches; 7 zstd; 8 errors per record; 10 the current
  * leader; 12 adds the partition to the transaction; 13 topic ids.
@@ -244,14 +245,8 @@ class Production {
 
   async #waitForRoom(room: Promise<unknown>, write: Write): Promise<void> {
     const { waits } = this.context.connectionState;
-    await this.#waitFor(waits.until(room), write);
-    if (waits.isClosed) this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
-  }
-
-  /** Waits for `work`, and refuses the write if it takes longer than `timeout_ms`. */
-  async #waitFor(work: Promise<unknown>, write: Write): Promise<void> {
-    if (await finishesWithin(this.broker.clock, this.request.timeoutMs, work)) return;
-    this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
+    const isInTime = await finishesWithin(this.broker.clock, this.request.timeoutMs, waits.until(room));
+    if (!isInTime || waits.isClosed) this.#refuse(write, ErrorCode.REQUEST_TIMED_OUT);
   }
 
   /** Asks the coordinator whether the transaction includes the partitions. Returns null outside a transaction. */
@@ -317,8 +312,7 @@ class Production {
     const prepared = outcome instanceof Promise
       ? outcome.then((done) => this.#prepared(write, target, done))
       : this.#prepared(write, target, outcome);
-    if (!(prepared instanceof Promise)) return;
-    return this.#waitFor(unlessQueueFull(prepared, ({ code }) => this.#refuse(write, code)), write);
+    if (prepared instanceof Promise) return unlessQueueFull(prepared, ({ code }) => this.#refuse(write, code));
   }
 
   #prepared(

@@ -1,15 +1,22 @@
 import assert from "node:assert/strict";
+import { afterMicrotasks } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteRecordsHandler } from "../../../../../lib/broker/handlers/partitions/delete_records.ts";
-import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { createTopic, getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../../../lib/protocol/messages/delete_records.ts";
 import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 
 const messages = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
-async function trim(broker: AdminBroker, name: string, offset: number, { version = 2, partitionIndex = 0 } = {}) {
+async function trim(
+  broker: AdminBroker,
+  name: string,
+  offset: number,
+  { version = 2, partitionIndex = 0, timeoutMs = 30000 } = {},
+) {
   const topics = [{ name, partitions: [{ partitionIndex, offset }] }];
-  const reply = await ask(deleteRecordsHandler(broker), messages, version, { topics, timeoutMs: 30000 });
+  const reply = await ask(deleteRecordsHandler(broker), messages, version, { topics, timeoutMs });
   const [{ lowWatermark, errorCode }] = reply.topics[0].partitions;
   return [errorCode, lowWatermark];
 }
@@ -38,6 +45,22 @@ Deno.test("DeleteRecords raises the log start, in every version, and it stays ra
     assert.equal(log.logStartOffset, 4);
     assert.equal(log.highWatermark, 10);
   });
+});
+
+Deno.test("DeleteRecords waits for the volume whatever its timeout, which Kafka has only for followers", async () => {
+  const clock = new SimulatedClock();
+  await withAdminBroker(async (broker) => {
+    await getOrCreateTopic(broker, "t");
+    await appendRecords(broker, "t", 10);
+    for (const [offset, timeoutMs] of [[1, 0], [2, -1], [3, 1]]) {
+      let answer: number[] | undefined;
+      const trimming = trim(broker, "t", offset, { timeoutMs }).then((result) => answer = result);
+      await afterMicrotasks();
+      assert.equal(answer, undefined);
+      clock.advance(1);
+      assert.deepEqual(await trimming, [ErrorCode.NONE, offset]);
+    }
+  }, { clock });
 });
 
 Deno.test("DeleteRecords to -1 deletes up to the high watermark", async () => {
