@@ -9,6 +9,7 @@ import { isProviderSetting } from "../../lib/config/config_providers.ts";
 import { ListenerSecurity } from "../../lib/config/listener_security.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
 import { brokerSettings, editDistance, isBrokerSettingName } from "../../lib/config/settings.ts";
+import { unusedSettingOf } from "../../lib/config/unused_settings.ts";
 import type { GivenSetting, GivenSettings } from "../config_file.ts";
 import { explainUnknown, resolveSettingName } from "../setting_names.ts";
 
@@ -59,13 +60,7 @@ type Reasons = readonly (readonly [names: RegExp, reason: string])[];
 /** Settings for TLS and SASL that have no bearing on who is admitted. */
 const harmless: Reasons = [
   [/^(security\.protocol|sasl\.mechanism)$/, "it is a setting of clients, which Kafka's brokers ignore too"],
-  [
-    /\bsasl\.(login\.(refresh|retry)|oauthbearer\.(assertion|jwt\.retriever))\./,
-    "brokers log in with a secret on the volume",
-  ],
-  [/\bsasl\.kerberos\./, "no listener uses Kerberos"],
-  [/\bsasl\.oauthbearer\.jwks\.endpoint\.retry\./, "kaas has its own delays"],
-  [/\bssl\.(secure\.random\.implementation|keymanager\.algorithm)$/, "kaas does not run on a JVM"],
+  [/\bsasl\.oauthbearer\.jwt\.retriever\./, "brokers log in with a secret on the volume"],
 ];
 
 /** Values that name Kafka's default implementation, which kaas follows. */
@@ -96,7 +91,8 @@ const reasons: Reasons = [
 
 /** Says why a setting that kaas does not know is not used. */
 export function explainUnsupportedSetting(name: string): string {
-  return reasons.find(([names]) => names.test(name))?.[1] ?? explainUnknown(name);
+  return reasons.find(([names]) => names.test(name))?.[1] ??
+    unusedSettingOf(name)?.doc.replace(/^No effect: |\.$/g, "") ?? explainUnknown(name);
 }
 
 /** These protect a cluster whatever its listeners are: rights, limits on clients, and other vendors' security. */
@@ -126,6 +122,7 @@ export function mayRestrictAccess(
   given: ReadonlySet<string>,
 ): boolean {
   if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
+  if (unusedSettingOf(name)) return false;
   if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
   // Brokers have no such settings of topics, and their own defaults would delete the records.
   if (/^(log\.)?retention\.\w+$|^cleanup\.policy$/.test(name) || alwaysProtective.test(name)) return true;

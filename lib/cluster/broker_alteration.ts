@@ -8,7 +8,7 @@ import { cordonProblem } from "../config/data_folder_settings.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import { type Setting, unknownSetting } from "../config/setting.ts";
 import { brokerSetting, type BrokerSettingName, explainUnknownBrokerSetting } from "../config/settings.ts";
-import { missingFeatureOf } from "../config/unused_settings.ts";
+import { missingFeatureOf, unusedSettingOf } from "../config/unused_settings.ts";
 import type { AlteredLayer } from "./broker_config_store.ts";
 
 /** Returns a layer's values after the alteration, or a refusal. */
@@ -61,7 +61,7 @@ function alterable(name: string, layer: AlteredLayer): Setting | Refusal {
   const setting = brokerSetting(name) ?? scopedSetting(name)?.setting;
   if (setting === undefined) {
     // Kafka stores any name, for plug-ins. Refuse settings of missing features, or they would seem to be enabled.
-    return missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
+    return unusedSettingOf(name) || missingFeatureOf(name.replace(/^listener\.name\.[^.]+\./, "")) === null
       ? unknownSetting(name)
       : refuse(ErrorCode.INVALID_CONFIG, explainUnknownBrokerSetting(name));
   }

@@ -1,5 +1,6 @@
 /**
- * Broker settings for TLS and SASL. None can be altered at runtime, so that no client can point a broker at a file or URL.
+ * Broker settings for TLS and SASL. None that has an effect can be altered at runtime, so that no client can point a
+ * broker at a file or URL.
  */
 
 import {
@@ -20,6 +21,7 @@ import {
 } from "./setting.ts";
 
 const accepted = { effect: "accepted" } as const;
+const perBroker = { effect: "accepted", update: "per-broker" } as const;
 const byContent = "No effect: PEM, PKCS#12 and JKS are recognized by their content.";
 const bySecret = "No effect: brokers identify each other by a secret on the volume.";
 const anyRenewal = "No effect: a renewed certificate may have other names.";
@@ -176,7 +178,7 @@ export const authenticationSettings = {
         "Not a Kafka setting.",
     ),
     "sasl.mechanism.controller.protocol": string("GSSAPI", null, bySecret, accepted),
-    "sasl.mechanism.inter.broker.protocol": string("GSSAPI", null, bySecret, accepted),
+    "sasl.mechanism.inter.broker.protocol": string("GSSAPI", null, bySecret, perBroker),
     "sasl.users": password(
       'Additional users for SCRAM and PLAIN, as user_NAME="PASSWORD" options. A stored user of that name wins. Not a Kafka setting.',
     ),
@@ -187,8 +189,8 @@ export const authenticationSettings = {
     ),
     "ssl.allow.dn.changes": boolean(false, anyRenewal, accepted),
     "ssl.allow.san.changes": boolean(false, anyRenewal, accepted),
-    "ssl.endpoint.identification.algorithm": string("https", null, bySecret, accepted),
-    "ssl.protocol": string("TLSv1.3", null, "No effect: ssl.enabled.protocols lists the versions.", accepted),
+    "ssl.endpoint.identification.algorithm": string("https", null, bySecret, perBroker),
+    "ssl.protocol": string("TLSv1.3", null, "No effect: ssl.enabled.protocols lists the versions.", perBroker),
   }),
 };
 

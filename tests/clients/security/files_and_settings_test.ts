@@ -90,7 +90,6 @@ Deno.test("Settings that would leave a listener less protected than meant are re
     ["listeners=SASL://:1", /SASL.*needs an entry/],
     ["listeners=A://:1 listener.security.protocol.map=A:PLAINTEXT,A:SSL", /needs ssl.keystore.location/],
     ["sasl.enabled.mechanisms=PLAIN,GSSAPI", /Kerberos/],
-    ["sasl.kerberos.service.name=kafka", /Kerberos/],
     ["sasl.server.callback.handler.class=com.example.Ldap", /not accepted/],
     ["inter.broker.listener.name=NONE", /expected PLAINTEXT/],
   ] as const;

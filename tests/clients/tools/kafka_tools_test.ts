@@ -191,6 +191,7 @@ test("kafka-features describes the features that the cluster has agreed on", asy
   for (const line of lines) assert.match(line, form);
   assert.match(lines.join("\n"), /streams.version.*FinalizedVersionLevel: 1/);
   assert.match(await at("kafka-features", ["upgrade", "--feature", "streams.version=1"]), /upgraded to 1/);
+  assert.match(await at("kafka-features", ["upgrade", "--release-version", "4.4"]), /metadata.version was upgraded/);
   await assert.rejects(at("kafka-features", ["upgrade", "--feature", "streams.version=9"]), /Could not upgrade/);
 });
 

@@ -17,6 +17,9 @@ export const featureLevels: ReadonlyMap<string, number> = new Map([
   ["share.version", 2],
   // Streams groups (KIP-1071).
   ["streams.version", 1],
+  // These two change nothing in kaas, but `kafka-features upgrade --release-version` asks for all features at once.
+  ["kraft.version", 1],
+  ["eligible.leader.replicas.version", 1],
 ]);
 
 export function updateFeaturesHandler(): CheckingHandler<

@@ -88,11 +88,26 @@ Deno.test("The coordinator uses a group's own session timeout and heartbeat inte
   }, { clock });
 });
 
+Deno.test("Security settings without effect are altered for one broker and described, as in Kafka", () =>
+  withAdminBroker(async (broker) => {
+    const name = "sasl.kerberos.min.time.before.relogin";
+    assert.deepEqual(await valueAndSource(broker, BROKER, "0", name), ["60000", 5]);
+    const settings = {
+      [name]: "58000",
+      "sasl.login.refresh.window.factor": "0.7",
+      "listener.name.a.sasl.kerberos.service.name": "kafka",
+    };
+    assert.equal(await replace(broker, BROKER, "0", settings), ErrorCode.NONE);
+    assert.deepEqual(await valueAndSource(broker, BROKER, "0", name), ["58000", 2]);
+    assert.equal(await replace(broker, BROKER, "", { [name]: "58000" }), ErrorCode.INVALID_REQUEST);
+    assert.equal(await replace(broker, BROKER, "0", { [name]: "soon" }), ErrorCode.INVALID_REQUEST);
+  }));
+
 Deno.test("An unknown broker setting is stored and hidden, unless it is for a missing feature or too large", () =>
   withAdminBroker(async (broker) => {
     assert.equal(await replace(broker, BROKER, "", { "plugin.secret": "x" }), ErrorCode.NONE);
     assert.equal(
-      await replace(broker, BROKER, "", { "listener.name.a.sasl.kerberos.service.name": "x" }),
+      await replace(broker, BROKER, "", { "listener.name.a.sasl.login.class": "x" }),
       ErrorCode.INVALID_CONFIG,
     );
     const large = Object.fromEntries(Array.from({ length: 600 }, (_, at) => [`plugin.${at}`, "x".repeat(15_000)]));
