@@ -1,4 +1,7 @@
-/** DescribeProducers (KIP-664): the active producers of a partition, with their open transactions. */
+/**
+ * DescribeProducers (KIP-664): the active producers of a partition, with their open transactions. In Kafka every replica
+ * answers, which `kafka-transactions find-hanging --broker-id` relies on. So a replica that does not lead asks the leader.
+ */
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
@@ -14,29 +17,56 @@ import { type Broker, readablePartition } from "../shared/served_broker.ts";
 type DescribeProducersRequest = ValueOf<typeof describeProducersRequest>;
 type DescribeProducersResponse = InputOf<typeof describeProducersResponse>;
 type PartitionProducers = DescribeProducersResponse["topics"][number]["partitions"][number];
+type DescribingBroker = Pick<Broker, "cluster" | "groups" | "links" | "nodeId" | "partitions" | "topics">;
 
 export function describeProducersHandler(
-  broker: Pick<Broker, "groups" | "partitions" | "topics">,
+  broker: DescribingBroker,
 ): CheckingHandler<DescribeProducersRequest, DescribeProducersResponse> {
   return {
     request: describeProducersRequest,
     response: describeProducersResponse,
     largeReplies: true,
     isRepeatable: true,
-    async handle(request, _, access) {
+    async handle(request, { principal }, access) {
       const items = new YieldingItems();
       const answers = new RepeatedKeyResponses();
       const topics = await items.map(request.topics, async ({ name, partitionIndexes }) => ({
         name,
         partitions: await items.map(partitionIndexes, (index) => describe(broker, access, answers, name, index)),
       }));
+      // Two brokers that take each other for the leader must not ask in a circle.
+      if (!principal.isBroker) await askLeaders(broker, topics, answers);
       return { throttleTimeMs: 0, topics };
     },
   };
 }
 
+/** Replaces the refusals of the partitions that this broker follows. Each leader gets one request. */
+async function askLeaders(
+  { cluster, links, nodeId }: DescribingBroker,
+  topics: readonly { readonly name: string; readonly partitions: PartitionProducers[] }[],
+  answers: RepeatedKeyResponses,
+): Promise<void> {
+  const followed = topics.flatMap(({ name, partitions }) =>
+    partitions.flatMap(({ partitionIndex: index, errorCode }, at) => {
+      const leadership = errorCode === ErrorCode.NOT_LEADER_OR_FOLLOWER ? cluster.leadershipOf(name, index) : null;
+      if (!leadership?.replicas?.includes(nodeId) || leadership.nodeId === nodeId) return [];
+      return [{ name, index, leader: leadership.nodeId, partitions, at }];
+    })
+  );
+  for (const [leader, led] of Map.groupBy(followed, ({ leader }) => leader)) {
+    const asked = [...Map.groupBy(led, ({ name, index }) => `${name}/${index}`).values()];
+    const reply = await links.call(leader, describeProducersRequest, describeProducersResponse, 0, {
+      topics: asked.map(([{ name, index }]) => ({ name, partitionIndexes: [index] })),
+    });
+    reply?.topics.forEach(({ partitions: [answer] }, position) => {
+      for (const { partitions, at } of asked[position]) partitions[at] = answers.of(answer, () => answer);
+    });
+  }
+}
+
 async function describe(
-  broker: Pick<Broker, "groups" | "partitions" | "topics">,
+  broker: DescribingBroker,
   access: Access,
   answers: RepeatedKeyResponses,
   topic: string,

@@ -44,3 +44,28 @@ Deno.test("DescribeProducers refuses what is not here", async () => {
     assert.equal((await describe(broker, "a b", 0))[0].errorCode, ErrorCode.INVALID_TOPIC_EXCEPTION);
   });
 });
+
+Deno.test("A replica that does not lead gives the leader's answer, and another broker gives none", async () => {
+  await withAdminBroker(async (leader) => {
+    await getOrCreateTopic(leader, "t");
+    await appendRecords(leader, "t", 3, { producerId: 7, producerEpoch: 2, baseSequence: 0 });
+    const [answer] = await describe(leader, "t", 0);
+    const requests: unknown[] = [];
+    const other = (nodeId: number) =>
+      ({
+        ...leader,
+        nodeId,
+        partitions: new Map(),
+        cluster: { leadershipOf: () => ({ nodeId: 0, replicas: [0, 1] }) },
+        links: {
+          call(to: number, _request: unknown, _response: unknown, version: number, input: never) {
+            requests.push([to, input]);
+            return ask(describeProducersHandler(leader as Broker), messages, version, input);
+          },
+        },
+      }) as unknown as AdminBroker;
+    assert.deepEqual(await describe(other(1), "t", 0, 0), [answer, answer]);
+    assert.equal((await describe(other(2), "t", 0))[0].errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    assert.deepEqual(requests, [[0, { topics: [{ name: "t", partitionIndexes: [0] }] }]]);
+  });
+});
