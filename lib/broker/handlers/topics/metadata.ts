@@ -47,9 +47,9 @@ export function metadataHandler(broker: MetadataBroker): CheckingHandler<Metadat
       // Metadata has no quota error, so the topic is created and the client is throttled afterwards (KIP-599).
       const quota = broker.quotas.mutations(context, "permissive");
       const topics = asksForAll(request, context.apiVersion)
-        ? [...broker.topics.readable.all()].filter(({ name }) => access.sees("topic", name)).map((topic) =>
-          known(broker, topic)
-        )
+        ? [...broker.topics.readable.all()]
+          .filter((topic) => access.sees("topic", topic.name) && isAssigned(broker, topic))
+          .map((topic) => known(broker, topic))
         : await named(broker, request, { access, quota });
       for (const topic of request.includeTopicAuthorizedOperations ? topics : []) {
         if (topic.name === null || topic.errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED) continue;
@@ -134,7 +134,16 @@ function byName(
   );
 }
 
+/** Kafka never shows a new topic before it has leaders, and kafka-go would connect to broker -1. */
+function isAssigned({ cluster }: MetadataBroker, { name, partitionCount }: Topic): boolean {
+  for (let index = 0; index < partitionCount; index++) if (cluster.leadershipOf(name, index) !== null) return true;
+  return false;
+}
+
 function known(broker: MetadataBroker, topic: Topic): TopicMetadata {
+  if (!isAssigned(broker, topic)) {
+    return refused({ errorCode: ErrorCode.LEADER_NOT_AVAILABLE, name: topic.name, topicId: topic.topicId });
+  }
   return {
     errorCode: ErrorCode.NONE,
     name: topic.name,

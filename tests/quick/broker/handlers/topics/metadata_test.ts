@@ -166,3 +166,13 @@ Deno.test("One reply of a connection at a time is built, since all topics may be
     return Promise.resolve();
   });
 });
+
+Deno.test("A topic that the controller has not assigned yet is not listed, and has no partitions", async () => {
+  await withAdminBroker(async (broker) => {
+    await getOrCreateTopic(broker, "t");
+    broker.cluster.leadershipOf = () => null;
+    const [{ errorCode, partitions }] = (await metadata(broker, 12, { topics: named("t") })).topics;
+    assert.deepEqual([errorCode, partitions], [ErrorCode.LEADER_NOT_AVAILABLE, []]);
+    assert.deepEqual((await metadata(broker, 12, { topics: null })).topics, []);
+  });
+});
