@@ -2,7 +2,7 @@
 
 import { clientCommand } from "./toolchain.ts";
 
-const mainClasses = {
+export const mainClasses = {
   "kafka-acls": "org.apache.kafka.tools.AclCommand",
   "kafka-broker-api-versions": "org.apache.kafka.tools.BrokerApiVersionsCommand",
   "kafka-client-metrics": "org.apache.kafka.tools.ClientMetricsCommand",

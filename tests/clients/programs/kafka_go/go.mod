@@ -1,0 +1,5 @@
+module kaas.tests/kafka-go
+
+go 1.26.0
+
+require github.com/segmentio/kafka-go v0.4.50
