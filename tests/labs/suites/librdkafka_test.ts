@@ -6,7 +6,7 @@ import { mainClasses } from "../../support/clients/kafka_tools.ts";
 import { installedFolder } from "../../support/clients/toolchain.ts";
 import { chosenCases } from "../cases.ts";
 import { type Outcome, runForeignTests } from "./foreign_tests.ts";
-import { skippedOfLibrdkafka } from "./skipped.ts";
+import { classicOfLibrdkafka, skippedOfLibrdkafka } from "./skipped.ts";
 
 const sources = installedFolder("librdkafka-tests");
 
@@ -23,6 +23,7 @@ interface Setup {
   /** librdkafka's name for the kind of cluster. It chooses among the tests of a number. */
   readonly scenario: string;
   readonly numbers: readonly string[];
+  readonly groupProtocol?: "classic" | "consumer";
   readonly settings?: Readonly<Record<string, string>>;
   /** Lines for the clients' configuration. */
   readonly client?: readonly string[];
@@ -33,6 +34,11 @@ const withoutSasl = testNumbers().filter((number) => !withSasl.includes(number))
 
 const setups: Readonly<Record<string, Setup>> = {
   "that create topics on demand": { scenario: "default", numbers: withoutSasl },
+  "with the consumer protocol": {
+    scenario: "default",
+    numbers: withoutSasl.filter((number) => !(number in classicOfLibrdkafka)),
+    groupProtocol: "consumer",
+  },
   "that create no topics on demand": {
     scenario: "noautocreate",
     numbers: withoutSasl,
@@ -86,7 +92,7 @@ function testNumbers(): string[] {
 async function prepare(
   folder: string,
   cluster: TestCluster,
-  { scenario, client = [] }: Setup,
+  { scenario, groupProtocol = "classic", client = [] }: Setup,
 ): Promise<Record<string, string>> {
   const libs = `${installedFolder("kafka-tools")}/libs`;
   await Deno.mkdir(`${folder}/bin`);
@@ -103,6 +109,7 @@ async function prepare(
     RDKAFKA_TEST_CONF: `${folder}/test.conf`,
     TEST_KAFKA_VERSION: "4.4.0",
     TEST_SCENARIO: scenario,
+    TEST_CONSUMER_GROUP_PROTOCOL: groupProtocol,
     // With this, a step that is slower than expected is only a warning.
     CI: "true",
   };

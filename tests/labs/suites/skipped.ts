@@ -12,6 +12,12 @@ export const skippedOfLibrdkafka: Readonly<Record<string, string>> = {
   "0190": "it is for manual use, with a Java plug-in that writes client metrics to a topic",
 };
 
+/** These run only with the classic group protocol. */
+export const classicOfLibrdkafka: Readonly<Record<string, string>> = {
+  "0084": "it skips itself with the consumer protocol",
+  "0132": "it is about the client's own assignors",
+};
+
 const createdAgain =
   "its check creates the deleted topic again, and kaas shows that at once, but Kafka only the next time";
 const brokenHelper = "its helper getOffsets calls a nil function, whatever the broker does";
