@@ -15,6 +15,8 @@ import { type RecordPart, schemaHeaderOf, withSchemaId } from "../../lib/registr
 import { printable, type Terminal } from "../terminal.ts";
 import type { InputLayout } from "./format.ts";
 
+const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
+
 export interface EncodingOptions {
   /** `SUBJECT` or `SUBJECT:VERSION`. */
   readonly schema?: string | undefined;
@@ -57,7 +59,10 @@ async function encoding(
         return {
           ...record,
           headers,
-          [part]: withSchemaId(registered.id, schema.encode(Buffer.from(json).toString(), message)),
+          [part]: withSchemaId(
+            registered.id,
+            schema.encode(typeof json === "string" ? json : strictUtf8.decode(json), message),
+          ),
         };
       } catch (error) {
         throw new SyntaxError(`the ${part} does not fit ${subject}: ${(error as Error).message}`);

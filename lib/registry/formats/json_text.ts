@@ -32,6 +32,26 @@ export function parseJson(text: string): unknown {
   }
 }
 
+/** Like {@link parseJson}, for a record's data. @throws {SchemaError} also if a part of the text would be lost */
+export function parseData(text: string): unknown {
+  const stringsIn = (json: string) => json.match(STRING_COMMENT_OR_BRACKET)?.filter((one) => one[0] === '"') ?? [];
+  const value = parseJson(text);
+  const kept = stringsIn(JSON.stringify(value));
+  if (kept.length < stringsIn(text).length) throw new SchemaError("an object has the same key twice");
+  const broken = kept.find((one) => one.includes("\\ud") && !JSON.parse(one).isWellFormed());
+  if (broken) throw new SchemaError(`${broken.slice(0, 80)} has half of a surrogate pair, which UTF-8 cannot hold`);
+  return value;
+}
+
+/** Returns a text that is equal for equal values, whatever the order of their keys and the spelling of their numbers. */
+export function canonicalJson(text: string): string {
+  return JSON.stringify(withSortedKeys(parseJson(text)), (_, value) => {
+    const number = numberText(value);
+    // Clients keep the digits of an integer, and read any other number as a double.
+    return /[.e]/i.test(number) && Number.isFinite(Number(number)) ? Number(number) : value;
+  });
+}
+
 /** Returns a number as it was written, and "" for any other value. */
 export function numberText(value: unknown): string {
   return typeof value === "number" ? `${value}` : sourceJson.isRawJSON(value) ? value.rawJSON : "";

@@ -1,4 +1,15 @@
-import { type ParsedSchema, SchemaError, type SchemaSource, type SchemaType } from "./parsed_schema.ts";
+import { FULL_SIZES } from "../../config/memory_plan.ts";
+import {
+  BASE64,
+  type ParsedSchema,
+  SchemaError,
+  type SchemaSource,
+  type SchemaType,
+  workLimit,
+} from "./parsed_schema.ts";
+
+/** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
+const PROTOBUF_PARTS = 4;
 
 const formats = {
   AVRO: async () => (await import("./avro/avro_schema.ts")).AvroSchema,
@@ -12,7 +23,20 @@ export type SchemaParser = (source: SchemaSource) => ParsedSchema;
 export async function parserOf(type: SchemaType): Promise<SchemaParser> {
   if (!Object.hasOwn(formats, type)) throw new SchemaError(`unknown schema type ${type}`);
   const Format = await formats[type]();
-  return (source) => new Format(source);
+  return (source) => {
+    // An import stores any text, however large.
+    requireFewParts(source, FULL_SIZES.schemas.maxParts);
+    return new Format(source);
+  };
+}
+
+/** A part takes up to 1 KiB once it is parsed, however short its text is. @throws {SchemaError} */
+export function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number): void {
+  const spend = workLimit("parts, with those of its references", maxParts);
+  for (const one of [text, ...imports.map(({ text }) => text)]) {
+    if (type === "PROTOBUF" && BASE64.test(one)) spend(one.length / PROTOBUF_PARTS);
+    for (const _ of one.matchAll(/[{[<,;]/g)) spend(type === "PROTOBUF" ? PROTOBUF_PARTS : 1);
+  }
 }
 
 /** @throws {Error} that says what is invalid */

@@ -13,9 +13,10 @@ export interface SchemaSource {
 
 /**
  * `plain` evens out white space, and `normalized` also order and spelling. `resolved` includes the referenced types of
- * Avro, and has the full names of Protobuf. `serialized` is Protobuf's FileDescriptorProto in base64.
+ * Avro, and has the full names of Protobuf. `serialized` is Protobuf's FileDescriptorProto in base64, and
+ * `padded` is that for clients which skip the entries of maps; see `protobuf/positions.ts`.
  */
-export type TextForm = "plain" | "normalized" | "resolved" | "serialized";
+export type TextForm = "plain" | "normalized" | "resolved" | "serialized" | "padded";
 
 /** Tells a serialized descriptor from the text of a Protobuf schema. */
 export const BASE64 = /^[A-Za-z\d+/]+=*$/;
@@ -26,13 +27,17 @@ export interface ParsedSchema {
   readonly recordNames: readonly string[];
   /** A form that the format lacks is printed as `plain`. */
   print(form: TextForm): string;
+  /** Returns a text that is equal for all spellings of this schema. Only Protobuf has custom options. */
+  meaning(withCustomOptions?: boolean): string;
+  /** If the entry of a Protobuf map comes before a nested message, returns the schema in which no entry has a position. */
+  withImpliedEntries?(): ParsedSchema | undefined;
   /** Makes the checks that a new schema must pass, and an imported schema need not. */
   checkAsNew?(): void;
   /** Returns why this schema cannot read all data of `writer`, each as `FIELD: REASON`. */
   problemsReading(writer: this): readonly string[];
   /** Converts the bytes after a record's schema ID to JSON. */
   decode(data: Uint8Array): string;
-  /** The reverse of {@link decode}. `message` selects a Protobuf message other than the first. */
+  /** The reverse of {@link decode}. Refuses a value that it cannot keep exactly. `message` selects a Protobuf message other than the first. */
   encode(json: string, message?: string): Uint8Array;
 }
 

@@ -99,7 +99,12 @@ export function jsonSchema(pick: Pick, place = ""): object {
       () => ({ items: [child("s")], additionalItems: child("z") }),
       () => ({ [choose("list", "anyOf", "oneOf", "allOf")]: [...choose("count", "x", "xy", "yxw")].map(inner) }),
       () => ({ oneOf: [...choose("count", "x", "xy", "yxw")].map(inner) }),
-      () => choose<() => object>("logic", () => ({ not: inner("n") }), () => ({ if: inner("n"), then: inner("t") }))(),
+      () =>
+        choose<() => object>(
+          "logic",
+          () => ({ not: inner("n") }),
+          () => ({ if: inner("n"), then: inner("t"), else: inner("e") }),
+        )(),
       () => ({ dependencies: { a: choose<unknown>("dependency", ["b"], inner("d")) } }),
     ];
     return choose<() => object>("keyword", ...leaves, ...place.length < 4 ? applicators : [])();

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { parseSchema } from "../../../lib/registry/formats/parse_schema.ts";
-import { MAX_DEPTH, type SchemaType } from "../../../lib/registry/formats/parsed_schema.ts";
+import { MAX_DEPTH, type SchemaSource, type SchemaType } from "../../../lib/registry/formats/parsed_schema.ts";
 import { record, submitted } from "../../support/schemas/rest.ts";
 
-async function parsed(type: SchemaType, given: unknown) {
-  const schema = await parseSchema({ type, text: submitted(given).schema, imports: [] });
+async function parsed(type: SchemaType, given: unknown, imports: SchemaSource["imports"] = []) {
+  const schema = await parseSchema({ type, text: submitted(given).schema, imports });
   schema.checkAsNew?.();
   return schema;
 }
@@ -28,6 +28,12 @@ Deno.test("A JSON Schema is compatible if it accepts all that the writer accepts
   const event = (kind: string, more = {}) => closed({ kind: { const: kind }, ...more }, { required: ["kind"] });
   const tree = (type: string) => open({ value: { type }, children: { type: "array", items: { $ref: "#" } } });
   const nullable = (schema: object) => ({ oneOf: [{ type: "null" }, schema] });
+  const conditional = (then: object, otherwise = {}) => ({
+    type: "object",
+    if: { maxProperties: 1 },
+    then,
+    else: otherwise,
+  });
   return assertVerdicts("JSON", [
     [closed({}), closed({ a: STRING })],
     [open({}), open({ a: STRING }), /^#\/a: .*additionalProperties/],
@@ -50,6 +56,21 @@ Deno.test("A JSON Schema is compatible if it accepts all that the writer accepts
     [{ $schema: "http://json-schema.org/draft-04/schema#", minimum: 1, exclusiveMinimum: true }, {
       exclusiveMinimum: 1,
     }],
+    [{ pattern: "^[A-Z]{2}\\-\\d$", enum: ["AB-1"] }, { pattern: "^[A-Z]{2}\\-\\d$", enum: ["AB-1", "AB-2"] }],
+    [open({ "a:b": STRING }), open({}, { patternProperties: { "^a\\:": STRING } }), /^#\/\^a:/],
+    [conditional(closed({})), conditional(closed({ a: STRING }))],
+    [conditional(closed({ a: STRING })), conditional(closed({})), /^#\/a/],
+    [conditional({}, closed({})), conditional({}, closed({ a: STRING }))],
+    [conditional({}, open({})), conditional({}, closed({})), /^#\/\*/],
+    [conditional(closed({})), { ...conditional(closed({})), if: { maxProperties: 2 } }, /^#\/\*/],
+    [{ not: { type: ["string", "array"] } }, { not: STRING }],
+    [{ not: STRING }, { not: { type: ["string", "array"] } }, /not/],
+    [{ multipleOf: 0.3 }, { multipleOf: 0.1 }],
+    [{ multipleOf: 0.1 }, { multipleOf: 0.3 }, /multipleOf/],
+    ['{"enum":[9007199254740993]}', '{"enum":[9007199254740992]}', /refuses/],
+    ['{"enum":[9007199254740993]}', '{"enum":[9007199254740992,9007199254740993]}'],
+    ['{"minimum":-9223372036854775808}', '{"minimum":-9223372036854775807}', /minimum/],
+    ['{"minimum":-9223372036854775807}', '{"minimum":-9223372036854775808}'],
     [{ items: [STRING] }, {
       $schema: "https://json-schema.org/draft/2020-12/schema",
       prefixItems: [{ $ref: "#s" }],
@@ -71,10 +92,129 @@ Deno.test("Protobuf evolves by Confluent's rules", () =>
     [proto3("A a = 1; A b = 2;"), proto3("oneof o { A a = 1; A b = 2; }"), /both a and b/],
     [proto3("oneof o { A a = 1; } A b = 2;"), proto3("oneof o { A a = 1; A b = 2; }"), /both o and b/],
     [proto3("oneof o { A a = 1; A b = 2; }"), proto3("oneof o { A a = 1; }"), /^A\.b/],
+    [proto3("oneof o { A a = 1; A b = 2; } A c = 3;"), proto3("A c = 3;")],
     ["message A {}", "message A { required A a = 1; }", /requires/],
     ["message A { required A a = 1; }", "message A {}", /required/],
     ["package a;", "package b;", /^package/],
   ]));
+
+Deno.test("An imported message is compared by its fields, whatever its package", async () => {
+  const imports = Object.entries({ geo: "int32", maps: "int32", art: "string" })
+    .map(([name, type]) => ({ name, text: `syntax = "proto3"; package ${name}; message Point { ${type} x = 1; }` }));
+  const using = (first: string, second: string) =>
+    parsed(
+      "PROTOBUF",
+      `${proto3(`${first}.Point a = 1; ${second}.Point b = 2;`)} import "geo"; import "maps"; import "art";`,
+      imports,
+    );
+  const writer = await using("geo", "geo");
+  assert.deepEqual((await using("maps", "geo")).problemsReading(writer), []);
+  assert.match((await using("art", "geo")).problemsReading(writer).join(), /^art\.Point\.x/);
+});
+
+Deno.test("Protobuf needs only the imports and options that its fields need", async () => {
+  const text = `syntax = "proto3"; import "validate/validate.proto"; import public "google/protobuf/any.proto";
+    option php_generic_services = true; message A { string a = 1 [(validate.rules).string.min_len = 1]; }
+    enum E { UNKNOWN = 0; } enum F { UNKNOWN = 0; }`;
+  const schema = await parsed("PROTOBUF", text);
+  assert.match(
+    schema.print("plain"),
+    /public "google[^]*validate\.proto[^]*php_generic_services = true[^]*min_len = 1/,
+  );
+  assert.doesNotMatch(atob(schema.print("serialized")), /validate/);
+  assert.equal((await parsed("PROTOBUF", schema.print("plain"))).meaning(), schema.meaning());
+});
+
+Deno.test("A JSON Schema may refer to meta-schemas, and have slips whose meaning is clear", async () => {
+  const drafts = [
+    "draft-04/schema#",
+    "draft-06/schema#",
+    "draft-07/schema#",
+    "draft/2019-09/schema",
+    "draft/2020-12/schema",
+  ];
+  for (const draft of drafts) {
+    const schema = await parsed("JSON", { $ref: `http://json-schema.org/${draft}` });
+    schema.encode('{"type":"string"}');
+    assert.throws(() => schema.encode('{"type":7}'), /type/);
+  }
+  const moved = await parsed("JSON", { $ref: "#/$defs/a", definitions: { a: STRING } });
+  assert.throws(() => moved.encode("1"), /string/);
+  const $schema = "https://json-schema.org/draft/2020-12/schema";
+  await parsed("JSON", { enum: ["a", "b", "a"], examples: "x", required: ["a", "a"], description: null });
+  await parsed("JSON", open({ a: { $id: "#/properties/a" } }, { $schema }));
+  for (const unclear of [{ required: true }, { minimum: "1" }, { multipleOf: 0 }, { enum: "a" }, { anyOf: {} }]) {
+    await assert.rejects(parsed("JSON", { items: unclear }), /#\/items\/\w+: .* no meaning/);
+  }
+});
+
+Deno.test("Patterns mean what they do in Java and Python", async () => {
+  const cases = [
+    [String.raw`^a\-b\_\ \@$`, "a-b_ @", "ab"],
+    [String.raw`^[\w-.\:]+$`, "a-.:", ","],
+    [String.raw`^[a\-z]$`, "-", "b"],
+    [String.raw`^{\d{2}}]$`, "{12}]", "{1}]"],
+    [String.raw`(?i)\Aab\Z`, "AB", "abc"],
+    [String.raw`^\p{Lu}[\p{Ll}-]$`, "É-", "é-"],
+  ];
+  for (const [pattern, good, bad] of cases) {
+    const schema = await parsed("JSON", { pattern });
+    schema.encode(JSON.stringify(good));
+    assert.throws(() => schema.encode(JSON.stringify(bad)), /does not match/, pattern);
+  }
+});
+
+Deno.test("A value is written exactly, or refused", async () => {
+  const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more });
+  const message = `${
+    proto3(`int64 i = 1; repeated uint64 list = 2; map<string, sint64> map = 3; float f = 4; string s = 5; int32 n = 6;
+    google.protobuf.Int64Value w = 7; google.protobuf.Value v = 8; google.protobuf.Timestamp t = 9; google.protobuf.Any any = 10;`)
+  }
+    ${["wrappers", "struct", "timestamp", "any"].map((name) => `import "google/protobuf/${name}.proto";`).join("")}`;
+  const ODD = "9007199254740993";
+  // Each case has a schema, the values that it keeps, and those that it refuses.
+  const cases: [SchemaType, unknown, string[], string[]][] = [
+    ["AVRO", logical("bytes", "decimal", { precision: 4, scale: 2 }), ['"-99.99"', '"0.01"'], [
+      '"100.00"',
+      "123456789.12",
+    ]],
+    ["AVRO", logical("string", "uuid"), ['"123e4567-e89b-12d3-a456-426614174000"'], ['"nope"']],
+    ["AVRO", logical("int", "time-millis"), ["86399999"], ["86400000", "-1"]],
+    ["AVRO", '"float"', ["0.1", "16777216", '"NaN"'], ["1e300", "1e-300", "16777217", '"0x10"']],
+    ["AVRO", '"double"', ["0.1", "1e+300", "5e-324"], ["1e999", ODD]],
+    ["AVRO", { type: "map", values: "string" }, ['{"a":"😀"}'], ['{"a":"\\ud800"}', '{"a":"","a":"b"}']],
+    ["JSON", `{"const":${ODD}}`, [ODD], ["9007199254740992"]],
+    [
+      "PROTOBUF",
+      message,
+      [
+        `{"i":${ODD}}`,
+        '{"list":[18446744073709551615]}',
+        `{"map":{"a":-${ODD}}}`,
+        `{"w":${ODD}}`,
+        '{"f":0.1}',
+        `{"any":{"@type":"a/A","i":${ODD}}}`,
+      ],
+      [
+        `{"v":[${ODD}]}`,
+        '{"f":16777217}',
+        '{"i":""}',
+        '{"n":1.00000000000000000001}',
+        `{"s":${ODD}}`,
+        '{"map":1.0}',
+        '{"t":"2026-02-30T00:00:00Z"}',
+      ],
+    ],
+  ];
+  for (const [type, text, kept, refused] of cases) {
+    const schema = await parsed(type, text);
+    for (const json of kept) {
+      const value = /[^"{}[\]:]+(?=["}\]]*$)/.exec(json)![0];
+      assert.ok(schema.decode(schema.encode(json)).includes(value), json);
+    }
+    for (const json of refused) assert.throws(() => schema.encode(json), Error, json);
+  }
+});
 
 Deno.test("Deep, cyclic, explosive and foreign schemas are refused", async () => {
   const nested = {
@@ -99,7 +239,10 @@ Deno.test("Deep, cyclic, explosive and foreign schemas are refused", async () =>
   await assert.rejects(parsed("JSON", { allOf: [{ $ref: "#" }] }), /back to itself/);
   await assert.rejects(parsed("JSON", { $ref: "http://127.0.0.1:1/a" }), /among its references/);
   await assert.rejects(parsed("JSON", open({ a: { type: "text" } })), /#\/properties\/a\/type/);
-  await assert.rejects(parsed("PROTOBUF", 'import "/etc/passwd";'), /among the references/);
+  await assert.rejects(
+    parsed("PROTOBUF", 'import "/etc/passwd"; message A { optional B b = 1; }'),
+    /among the references/,
+  );
   await assert.rejects(parsed("PROTOBUF", 'import "default";'), /imports itself/);
   const choices = await parsed("JSON", { allOf: Array(30).fill({ anyOf: [{}, {}] }) });
   const reader = await parsed("JSON", { minLength: 0 });

@@ -75,6 +75,7 @@ const packages: Record<string, readonly string[]> = {
   "ajv": ["lib/registry/formats/json"],
   "ajv/dist/2019.js": ["lib/registry/formats/json"],
   "ajv/dist/2020.js": ["lib/registry/formats/json"],
+  "ajv/dist/refs/json-schema-draft-06.json": ["lib/registry/formats/json"],
   "ajv-draft-04": ["lib/registry/formats/json"],
   "diff": ["lib/admin/schemas"],
   "jks-js": ["lib/security/tls"],

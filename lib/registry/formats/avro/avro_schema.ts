@@ -1,7 +1,7 @@
 import { problemTexts } from "../comparison.ts";
-import { parseJson } from "../json_text.ts";
+import { canonicalJson, parseData } from "../json_text.ts";
 import { type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
-import { decodeAvro } from "./decoder.ts";
+import { bytesText, decodeAvro, scaleOf } from "./decoder.ts";
 import { AvroEncoder } from "./encoder.ts";
 import { printAvro } from "./printer.ts";
 import { resolutionProblems } from "./resolution.ts";
@@ -27,6 +27,11 @@ export class AvroSchema implements ParsedSchema {
     return printAvro(this.#root, form === "resolved" ? [] : this.#imported, form === "normalized");
   }
 
+  /** Java's generated classes have the referenced types written out. */
+  meaning(): string {
+    return canonicalJson(printAvro(this.#root, [], true));
+  }
+
   checkAsNew(): void {
     if (this.#parser.nameProblem) throw new SchemaError(this.#parser.nameProblem);
     const encoder = new AvroEncoder(true);
@@ -45,12 +50,13 @@ export class AvroSchema implements ParsedSchema {
   }
 
   decode(data: Uint8Array): string {
-    return this.#root.kind === "bytes" ? `"${data.toBase64()}"` : decodeAvro(this.#root, data);
+    return this.#root.kind === "bytes" ? `"${bytesText(data, scaleOf(this.#root))}"` : decodeAvro(this.#root, data);
   }
 
   encode(json: string): Uint8Array {
-    if (this.#root.kind === "bytes") return Uint8Array.fromBase64(JSON.parse(json));
-    const datum = { value: parseJson(json), isDefault: false, path: nameOf(this.#root) };
-    return new AvroEncoder().add(this.#root, datum).bytes();
+    const datum = { value: parseData(json), isDefault: false, path: nameOf(this.#root) };
+    const bytes = new AvroEncoder().add(this.#root, datum).bytes();
+    // The last byte of a length is the first below 0x80.
+    return this.#root.kind === "bytes" ? bytes.subarray(bytes.findIndex((byte) => byte < 0x80) + 1) : bytes;
   }
 }

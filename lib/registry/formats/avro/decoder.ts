@@ -108,9 +108,10 @@ export function decodeAvro(root: AvroType, bytes: Uint8Array): string {
   return json;
 }
 
-function bytesText(bytes: Buffer, scale: number | null): string {
-  if (scale === null || bytes.length > MAX_DECIMAL_BYTES) return bytes.toString("base64");
-  const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toString("hex")}`));
+/** Returns a decimal as its digits, and other bytes in base64. */
+export function bytesText(bytes: Uint8Array, scale: number | null): string {
+  if (scale === null || bytes.length > MAX_DECIMAL_BYTES) return bytes.toBase64();
+  const units = BigInt.asIntN(8 * bytes.length, BigInt(`0x0${bytes.toHex()}`));
   const digits = `${units}`.replace(/\d+/, (all) => all.padStart(scale + 1, "0"));
   return scale === 0 ? digits : `${digits.slice(0, -scale)}.${digits.slice(-scale)}`;
 }

@@ -2,9 +2,13 @@
 
 import { Buffer } from "node:buffer";
 import { excerpt, isObject, numberText } from "../json_text.ts";
+import { isExactAs } from "../numbers.ts";
 import { SchemaError, workLimit } from "../parsed_schema.ts";
 import { isAmbiguous, scaleOf } from "./decoder.ts";
 import { type AvroType, nameOf } from "./types.ts";
+
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+const UNITS_PER_DAY = new Map<unknown, number>([["time-millis", 864e5], ["time-micros", 864e8]]);
 
 /** A value from `parseJson`, and where it is. In a field's default, bytes are Latin-1 and no branch is named. */
 interface Datum {
@@ -67,9 +71,10 @@ export class AvroEncoder {
     }
     if (this.checksOnly && typeof value === "string" && ["bytes", "fixed", "enum"].includes(type.kind)) return;
     const pieces = scalarPieces(type, datum);
-    return pieces
-      ? void this.#pieces.push(...pieces)
-      : () => `${path}: expected ${nameOf(type)}, found ${excerpt(value)}`;
+    if (!pieces) return () => `${path}: expected ${nameOf(type)}, found ${excerpt(value)}`;
+    // Java does not hold defaults to these rules.
+    const flaw = isDefault ? null : flawOf(type, value);
+    return flaw ? () => `${path}: ${excerpt(value)} ${flaw}` : void this.#pieces.push(...pieces);
   }
 
   #union(branches: readonly AvroType[], datum: Datum): Mismatch | undefined {
@@ -121,6 +126,21 @@ function scalarPieces(type: AvroType, datum: Datum): (Uint8Array | bigint | stri
     default:
       return false;
   }
+}
+
+/** Returns why readers would get another value than this one, which fits the encoding of its type. Otherwise null. */
+function flawOf(type: AvroType, value: unknown): string | null {
+  const { kind, json: { logicalType, precision } } = type;
+  const text = typeof value === "string" ? value : numberText(value);
+  const scale = scaleOf(type);
+  if (kind === "float" || kind === "double") return isExactAs(kind, text) ? null : `would change as a ${kind}`;
+  if (kind === "string") return logicalType === "uuid" && !UUID.test(text) ? "is not a UUID" : null;
+  if ((kind === "bytes" || kind === "fixed") && scale !== null) {
+    const isTooLong = /^-?0*(\d*)/.exec(text)![1].length + scale > Number(precision);
+    return isTooLong ? `has too many digits for decimal(${precision},${scale})` : null;
+  }
+  const unitsPerDay = UNITS_PER_DAY.get(logicalType);
+  return unitsPerDay && (Number(text) < 0 || Number(text) >= unitsPerDay) ? "is not a time of day" : null;
 }
 
 function bytesOf(type: AvroType, { value, isDefault }: Datum): Uint8Array | false {

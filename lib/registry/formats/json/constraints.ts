@@ -1,11 +1,14 @@
 /**
  * A JSON Schema of any draft as a graph in the keywords of draft 2020-12, without annotations. A reference becomes a
- * member of `allOf`. It leads into the schema or one of its registered references; nothing is fetched.
+ * member of `allOf`. It leads into the schema, one of its registered references, or a meta-schema;
+ * nothing is fetched.
  */
 
 import { type Schema, validate } from "@cfworker/json-schema";
 import { excerpt, isObject, type JsonObject } from "../json_text.ts";
 import { nameLimit, SchemaError, workLimit } from "../parsed_schema.ts";
+import { metaSchemaAt } from "./meta_schemas.ts";
+import { strictPattern } from "./patterns.ts";
 
 const NUMBERS = [
   ...["minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minLength", "maxLength"],
@@ -19,6 +22,27 @@ const LISTS = ["allOf", "anyOf", "oneOf", "prefixItems"] as const;
 const MAPS = ["properties", "patternProperties", "dependentSchemas"] as const;
 /** Earlier drafts ignore these keywords. */
 const SINCE_2019 = /^(m..Contains|unevaluated.*|dependent.*|prefixItems)$/;
+
+export const TYPES = ["null", "boolean", "integer", "number", "string", "array", "object"];
+/** A pointer that finds nothing in one of these tries the other. */
+const DEFINITIONS = new Map([["$defs", "definitions"], ["definitions", "$defs"]]);
+const DEFAULT_DRAFT = 7;
+
+const isText = (value: unknown) => typeof value === "string";
+const isNames = (value: unknown) => Array.isArray(value) && value.every(isText);
+/** Which values of a keyword have a clear meaning. A meta-schema would also refuse harmless slips. */
+const CLEAR = Object.entries<(value: unknown) => boolean>({
+  ...Object.fromEntries(NUMBERS.map((key) => [key, (value: unknown) => typeof value === "number"])),
+  ...Object.fromEntries([...LISTS, "enum"].map((key) => [key, Array.isArray])),
+  ...Object.fromEntries(MAPS.map((key) => [key, (value: unknown) => typeof value === "object"])),
+  multipleOf: (value) => typeof value === "number" && value > 0,
+  type: (value) => [value].flat().every((one) => TYPES.includes(one as string)),
+  required: isNames,
+  dependentRequired: (value) => isObject(value) && Object.values(value).every(isNames),
+  uniqueItems: (value) => typeof value === "boolean",
+  pattern: isText,
+  $ref: isText,
+});
 
 export type Constraints = Partial<
   & Record<(typeof NUMBERS)[number], number>
@@ -42,11 +66,18 @@ const ERROR_BYTES = 256;
 const MAX_PATTERN_LENGTH = 500;
 const ROOT_URI = "schema://registry/";
 
-/** A schema file. `draft` is 4, 6, 7, 2019 or 2020. */
-export interface JsonDocument {
+/** A schema file. */
+interface JsonDocument {
   readonly name: string;
   readonly json: unknown;
+}
+
+/** Where a subschema is. `draft` is 4, 6, 7, 2019 or 2020, and `path` is for messages about the root document. */
+interface Place {
+  readonly base: string;
   readonly draft: number;
+  readonly resource: unknown;
+  readonly path: string | null;
 }
 
 /** Returns why a value is not valid, or null. */
@@ -92,30 +123,33 @@ function countErrorBytes(node: Constraints, value: unknown, spend: (bytes: numbe
   }
 }
 
-/** @throws {SchemaError} for a reference that leads nowhere, or in a circle */
-export function constraintsOf(root: JsonDocument, imports: readonly JsonDocument[]): Constraints {
+/**
+ * `unclear` names the first keyword of `root` that has no clear meaning.
+ * @throws {SchemaError} for a reference that leads nowhere, or in a circle
+ */
+export function constraintsOf(
+  root: JsonDocument,
+  imports: readonly JsonDocument[],
+): { constraints: Constraints; unclear: string | null } {
   const graph = new Graph([...imports, root]);
   const constraints = graph.nodeOf(root.json);
   const counts = new Map<Constraints, number>();
   // The map grows during the loop.
   for (const [json, node] of graph.nodes) graph.fill(node, json);
   for (const node of graph.nodes.values()) countApplied(node, counts);
-  return constraints;
+  return { constraints, unclear: graph.unclear };
 }
 
 class Graph {
   readonly nodes = new Map<JsonObject, Constraints>();
+  unclear: string | null = null;
   /** By URI, and by the name of a reference. */
   readonly #targets = new Map<string, unknown>();
   readonly #limited = nameLimit();
-  readonly #places = new Map<object, { readonly base: string; readonly draft: number; readonly resource: unknown }>();
+  readonly #places = new Map<object, Place>();
 
   constructor(documents: readonly JsonDocument[]) {
-    for (const { name, json, draft } of documents) {
-      const base = this.#resolved(name, ROOT_URI);
-      this.#targets.set(name, json).set(base, json);
-      this.#index(json, { base, draft, resource: json });
-    }
+    for (const one of documents) this.#add(one);
   }
 
   nodeOf(json: unknown): Constraints {
@@ -125,19 +159,28 @@ class Graph {
   }
 
   fill(node: Constraints, given: JsonObject): void {
-    const { draft } = this.#places.get(given)!;
+    const { draft, path } = this.#places.get(given)!;
     const json = inLatestDraft(given, draft);
+    const [unclear] = CLEAR.find(([key, isClear]) => json[key] !== undefined && !isClear(json[key])) ?? [];
+    if (unclear && path !== null) {
+      this.unclear ??= `${path}/${unclear}: ${excerpt(json[unclear])} has no meaning here`;
+    }
     const child = (one: unknown) => Array.isArray(one) ? { required: one } : this.nodeOf(one);
     for (const key of NUMBERS) if (typeof json[key] === "number") node[key] = json[key];
     for (const key of SINGLES) if (json[key] !== undefined) node[key] = this.nodeOf(json[key]);
     for (const key of LISTS) if (Array.isArray(json[key])) node[key] = json[key].map((one) => this.nodeOf(one));
     for (const key of MAPS) {
-      for (const [name, one] of entriesOf(json[key])) (node[key] ??= Object.create(null))[name] = child(one);
+      for (const [written, one] of entriesOf(json[key])) {
+        const children = node[key] ??= Object.create(null);
+        const name = key === "patternProperties" ? strictPattern(written) : written;
+        // Two patterns may differ only in their escapes.
+        children[name] = children[name] ? { allOf: [children[name], child(one)] } : child(one);
+      }
     }
     if (json.type) node.type = [json.type].flat().map(String).sort();
     if (Array.isArray(json.enum)) node.enum = json.enum;
     if (Array.isArray(json.required)) node.required = json.required.toSorted();
-    if (typeof json.pattern === "string") node.pattern = json.pattern;
+    if (typeof json.pattern === "string") node.pattern = strictPattern(json.pattern);
     if (json.uniqueItems) node.uniqueItems = true;
     if (json.const !== undefined) (node.allOf ??= []).push({ enum: [json.const] });
     for (const [name, names] of entriesOf(json.dependentRequired)) {
@@ -152,7 +195,14 @@ class Graph {
     }
   }
 
-  #index(json: unknown, outer: { base: string; draft: number; resource: unknown }): void {
+  #add({ name, json }: JsonDocument): void {
+    const base = this.#resolved(name, ROOT_URI);
+    const draft = Number(/draft[-/](0[467]|2019|2020)/.exec(Object(json).$schema)?.[1] ?? DEFAULT_DRAFT);
+    this.#targets.set(name, json).set(base, json);
+    this.#index(json, { base, draft, resource: json, path: name === "" ? "#" : null });
+  }
+
+  #index(json: unknown, outer: Place): void {
     if (typeof json !== "object" || json === null) return;
     const { [outer.draft === 4 ? "id" : "$id"]: id, $anchor, $dynamicAnchor } = json as JsonObject;
     const [address, fragment] = typeof id === "string" ? id.split("#") : [];
@@ -162,23 +212,33 @@ class Graph {
       if (typeof anchor === "string") this.#targets.set(this.#limited(`${place.base}#${anchor}`), json);
     }
     this.#places.set(json, place);
-    for (const child of Object.values(json)) this.#index(child, place);
+    for (const [key, child] of Object.entries(json)) {
+      this.#index(child, { ...place, path: place.path && `${place.path}/${key}` });
+    }
   }
 
   #resolved(address: string, base: string): string {
     return this.#limited(URL.parse(address, base)?.href ?? address);
   }
 
+  #documentAt(address: string, base: string): unknown {
+    const uri = this.#resolved(address, base);
+    const known = this.#targets.get(uri) ?? this.#targets.get(address);
+    if (known !== undefined) return known;
+    const json = metaSchemaAt(uri);
+    if (json) this.#add({ name: uri, json });
+    return json;
+  }
+
   #targetOf(reference: string, from: JsonObject): unknown {
     const { base, resource } = this.#places.get(from)!;
     const [address, fragment = ""] = reference.split("#");
-    const document = address === ""
-      ? resource
-      : this.#targets.get(this.#resolved(address, base)) ?? this.#targets.get(address);
+    const document = address === "" ? resource : this.#documentAt(address, base);
     const [anchor, ...steps] = fragment.replace(/(%[\da-f]{2})+/gi, decodeURIComponent).split("/");
     let target = anchor === "" ? document : this.#targets.get(`${this.#places.get(Object(document))?.base}#${anchor}`);
     for (const step of steps) {
-      target = Object.getOwnPropertyDescriptor(Object(target), step.replaceAll("~1", "/").replaceAll("~0", "~"))?.value;
+      const own = (key = step) => Object.getOwnPropertyDescriptor(Object(target), key)?.value;
+      target = own(step.replaceAll("~1", "/").replaceAll("~0", "~")) ?? own(DEFINITIONS.get(step));
     }
     if (target !== undefined) return target;
     throw new SchemaError(`$ref ${excerpt(reference)} is neither in the schema nor among its references`);
@@ -194,8 +254,12 @@ function inLatestDraft(given: JsonObject, draft: number): JsonObject {
   if (draft < 2019 && typeof given.$ref === "string") return { $ref: given.$ref };
   const json = Object.fromEntries(Object.entries(given).filter(([key]) => draft >= 2019 || !SINCE_2019.test(key)));
   if (Array.isArray(json.items)) Object.assign(json, { prefixItems: json.items, items: json.additionalItems });
-  if (json.exclusiveMinimum === true) json.exclusiveMinimum = json.minimum;
-  if (json.exclusiveMaximum === true) json.exclusiveMaximum = json.maximum;
+  if (typeof json.exclusiveMinimum === "boolean") {
+    json.exclusiveMinimum = json.exclusiveMinimum ? json.minimum : undefined;
+  }
+  if (typeof json.exclusiveMaximum === "boolean") {
+    json.exclusiveMaximum = json.exclusiveMaximum ? json.maximum : undefined;
+  }
   json.dependentSchemas ??= json.dependencies;
   return json;
 }

@@ -8,21 +8,23 @@
 
 import { below, Comparison, type Problem, problem } from "../comparison.ts";
 import { excerpt } from "../json_text.ts";
-import { accepts, ANYTHING, type Constraints, NOTHING, runnable } from "./constraints.ts";
+import { accepts, ANYTHING, type Constraints, NOTHING, runnable, TYPES } from "./constraints.ts";
 
 type Writer = readonly Constraints[];
 
 const ONLY: Readonly<Record<string, Constraints>> = Object.fromEntries(
-  ["null", "boolean", "integer", "number", "string", "array", "object"].map((type) => [type, { type: [type] }]),
+  TYPES.map((type) => [type, { type: [type] }]),
 );
 const SIZES = [["string", "Length"], ["array", "Items"], ["object", "Properties"]] as const;
-/** A reader may have one of these groups only if the writer has the same. */
-const UNCHANGED = [["if", "then", "else"], ["contains", "minContains", "maxContains"]] as const;
+/** A reader may have these only if the writer has the same. */
+const CONTAINS = ["contains", "minContains", "maxContains"] as const;
 
 /** One comparison. Methods throw `SchemaError` after too many steps. */
 export class Inclusion {
   readonly #inclusions = new Comparison();
   readonly #equalities = new Comparison();
+  /** Verdicts are remembered by the identity of the constraints, so each has one negation. */
+  readonly #negations = new Map<Constraints, Constraints>();
 
   problems(reader: Constraints, given: Writer): readonly Problem[] {
     const writer = flattened(given);
@@ -73,13 +75,24 @@ export class Inclusion {
       }
     }
     if (reader.not && !this.#excludes(writer, reader.not)) yield stricter("not");
-    for (const group of UNCHANGED) {
-      const isKept = (one: Constraints) => group.every((key) => this.#isSame(reader[key], one[key]));
-      if (reader[group[0]] && !writer.some(isKept)) yield problem(`the reader's ${group[0]} is new or has changed`);
-    }
+    if (reader.if) yield* this.#conditional(reader, reader.if, writer);
+    const keepsContains = (one: Constraints) => CONTAINS.every((key) => this.#isSame(reader[key], one[key]));
+    if (reader.contains && !writer.some(keepsContains)) yield problem("the reader's contains is new or has changed");
     for (const keyword of ["unevaluatedProperties", "unevaluatedItems"] as const) {
       if (!this.#isSame(reader[keyword] ?? ANYTHING, ANYTHING)) yield problem(`a schema with ${keyword} has changed`);
     }
+  }
+
+  /** Splits the writer by the reader's `if`. Where the writer has the same `if`, its own `then` or `else` holds too. */
+  *#conditional(reader: Constraints, condition: Constraints, writer: Writer): Iterable<Problem> {
+    const alike = writer.filter((one) => this.#isSame(one.if, condition));
+    const known = (keyword: "then" | "else") => alike.flatMap((one) => one[keyword] ?? []);
+    const negation = this.#negations.get(condition) ?? { not: condition };
+    this.#negations.set(condition, negation);
+    if (reader.then && !this.#excludes(writer, condition)) {
+      yield* this.problems(reader.then, [...writer, condition, ...known("then")]);
+    }
+    if (reader.else) yield* this.problems(reader.else, [...writer, negation, ...known("else")]);
   }
 
   *#items(reader: Constraints, writer: Writer): Iterable<Problem> {
@@ -129,11 +142,12 @@ export class Inclusion {
 
   /** Returns true only if no value of the writer matches `other`. */
   #excludes(writer: Writer, other: Constraints): boolean {
-    const ruledOut = writer.flatMap(({ not, oneOf = [] }) => {
+    const ruledOut = writer.flatMap(({ oneOf = [] }) => {
       const chosen = oneOf.findIndex((branch) => writer.includes(branch));
-      return oneOf.filter((_, at) => at !== chosen).concat(not ?? []);
+      return oneOf.filter((_, at) => at !== chosen);
     });
     if (ruledOut.some((one) => this.#isSame(one, other))) return true;
+    if (writer.some(({ not }) => not && this.#includes(not, [other]))) return true;
     const both = flattened([...writer, other]);
     const isImpossible = (name: string) => isEmpty(flattened(propertyOf(both, name)));
     return isEmpty(both) ||
@@ -173,7 +187,8 @@ function* stricterKeywords(reader: Constraints, writer: Writer, types: readonly 
   yield* unless("exclusiveMinimum", (one, bound) => one.minimum > bound || one.exclusiveMinimum >= bound);
   yield* unless("exclusiveMaximum", (one, bound) => one.maximum < bound || one.exclusiveMaximum <= bound);
   const step = types.includes("integer") ? 1 : NaN;
-  yield* unless("multipleOf", ({ multipleOf = step }, bound) => Number.isInteger(multipleOf / bound));
+  // The validator divides in decimal, where 0.3 is a multiple of 0.1.
+  yield* unless("multipleOf", ({ multipleOf = step }, bound) => accepts({ multipleOf: bound }, multipleOf));
 }
 
 /** Adds the members of each `allOf`. */

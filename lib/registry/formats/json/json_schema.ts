@@ -1,52 +1,48 @@
-/** JSON Schema, drafts 4 to 2020-12. Ajv checks a schema against its meta-schema, and never compiles the schema itself. */
+/** JSON Schema, drafts 4 to 2020-12. */
 
 import { Buffer } from "node:buffer";
-import { Ajv } from "ajv";
-import draft04 from "ajv-draft-04";
-import { Ajv2019 } from "ajv/dist/2019.js";
-import { Ajv2020 } from "ajv/dist/2020.js";
 import { problemTexts } from "../comparison.ts";
-import { parseJson, withSortedKeys } from "../json_text.ts";
+import { canonicalJson, numberText, parseData, parseJson, withSortedKeys } from "../json_text.ts";
+import { mayHaveLongNumbers, orderKeepingDoubles } from "../numbers.ts";
 import { type ParsedSchema, SchemaError, type SchemaSource, type TextForm } from "../parsed_schema.ts";
-import { type Constraints, constraintsOf, type JsonDocument, violationOf } from "./constraints.ts";
+import { type Constraints, constraintsOf, violationOf } from "./constraints.ts";
 import { Inclusion } from "./inclusion.ts";
 
-const CHECKERS = { 4: draft04.default, 6: Ajv, 7: Ajv, 2019: Ajv2019, 2020: Ajv2020 };
-const DEFAULT_DRAFT = 7;
-const checkers = new Map<number, Pick<Ajv, "validate" | "defaultMeta" | "errors">>();
+type ToDouble = (number: string) => number;
 
 export class JsonSchema implements ParsedSchema {
-  readonly #text: string;
-  readonly #document: JsonDocument;
-  readonly #constraints: Constraints;
+  readonly #texts: readonly string[];
+  readonly #hasLongNumbers: boolean;
+  readonly #parsed: ReturnType<typeof constraintsOf>;
 
-  constructor({ text, imports }: SchemaSource) {
-    this.#text = text;
-    this.#document = documentOf({ name: "", text });
-    this.#constraints = constraintsOf(this.#document, imports.map(documentOf));
+  constructor(private readonly source: SchemaSource) {
+    this.#texts = [source, ...source.imports].map(({ text }) => text);
+    this.#hasLongNumbers = this.#texts.some(mayHaveLongNumbers);
+    this.#parsed = parsed(source, Number);
   }
 
   get recordNames(): string[] {
-    const { title } = Object(this.#document.json);
+    const { title } = Object(parseJson(this.source.text));
     return typeof title === "string" ? [title] : [];
   }
 
   print(form: TextForm): string {
-    const json = parseJson(this.#text);
+    const json = parseJson(this.source.text);
     return JSON.stringify(form === "normalized" ? withSortedKeys(json) : json);
   }
 
+  meaning(): string {
+    return canonicalJson(this.source.text);
+  }
+
   checkAsNew(): void {
-    const { json, draft } = this.#document;
-    const checker = checkers.get(draft) ?? new CHECKERS[draft as keyof typeof CHECKERS]({ validateFormats: false });
-    checkers.set(draft, checker);
-    if (checker.validate(checker.defaultMeta()!, json)) return;
-    const [{ instancePath, message }] = checker.errors!;
-    throw new SchemaError(`#${instancePath}: ${message}`);
+    if (this.#parsed.unclear !== null) throw new SchemaError(this.#parsed.unclear);
   }
 
   problemsReading(writer: this): string[] {
-    return problemTexts("#", new Inclusion().problems(this.#constraints, [writer.#constraints]));
+    const toDouble = this.#toDoubleWith(writer.#texts);
+    const problems = new Inclusion().problems(this.#constraints(toDouble), [writer.#constraints(toDouble)]);
+    return problemTexts("#", problems);
   }
 
   decode(data: Uint8Array): string {
@@ -54,14 +50,35 @@ export class JsonSchema implements ParsedSchema {
   }
 
   encode(json: string): Uint8Array {
-    const violation = violationOf(this.#constraints, JSON.parse(json));
+    // Readers allow no comments.
+    JSON.parse(json);
+    const toDouble = this.#toDoubleWith([json]);
+    const violation = violationOf(this.#constraints(toDouble), withDoubles(parseData(json), toDouble));
     if (violation !== null) throw new SchemaError(violation);
     return Buffer.from(json);
   }
+
+  /** Returns a conversion after which the numbers of this schema compare correctly with those of `others`. */
+  #toDoubleWith(others: readonly string[]): ToDouble {
+    const mayCollide = this.#hasLongNumbers && others.some(mayHaveLongNumbers);
+    return mayCollide ? orderKeepingDoubles([...this.#texts, ...others]) : Number;
+  }
+
+  #constraints(toDouble: ToDouble): Constraints {
+    return (toDouble === Number ? this.#parsed : parsed(this.source, toDouble)).constraints;
+  }
 }
 
-function documentOf({ name, text }: SchemaSource["imports"][number]): JsonDocument {
-  // The second pass makes ordinary numbers.
-  const json = JSON.parse(JSON.stringify(parseJson(text)));
-  return { name, json, draft: Number(/draft[-/](0[467]|2019|2020)/.exec(json?.$schema)?.[1] ?? DEFAULT_DRAFT) };
+function parsed({ text, imports }: SchemaSource, toDouble: ToDouble) {
+  const documentOf = (name: string, text: string) => ({ name, json: withDoubles(parseJson(text), toDouble) });
+  return constraintsOf(documentOf("", text), imports.map(({ name, text }) => documentOf(name, text)));
+}
+
+/** Replaces the numbers in a result of `parseJson` by ordinary numbers. */
+function withDoubles(json: unknown, toDouble: ToDouble): unknown {
+  const number = numberText(json);
+  if (number !== "") return toDouble(number);
+  if (typeof json !== "object" || json === null) return json;
+  if (Array.isArray(json)) return json.map((item) => withDoubles(item, toDouble));
+  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, withDoubles(value, toDouble)]));
 }

@@ -14,7 +14,10 @@ export type Part =
   | wkt.ServiceDescriptorProto
   | wkt.MethodDescriptorProto;
 
-/** A full name begins with a dot. That of a file is its package. */
+/**
+ * A full name begins with a dot. That of a file is its package. As in Confluent's registry, and unlike in protoc, a
+ * value is inside its enum, so two enums may have values of the same name.
+ */
 export interface Declaration {
   readonly fullName: string;
   readonly part: Part;
@@ -25,9 +28,7 @@ export function declarationsOf(file: wkt.FileDescriptorProto, limited = nameLimi
   const all: Declaration[] = [{ fullName: file.package && `.${file.package}`, part: file }];
   for (const { fullName, part } of all) {
     limited(fullName);
-    // As in C++, the values of an enum are its siblings.
-    const scope = "value" in part ? parentOf(fullName) : fullName;
-    for (const child of childrenOf(part)) all.push({ fullName: `${scope}.${child.name}`, part: child });
+    for (const child of childrenOf(part)) all.push({ fullName: `${fullName}.${child.name}`, part: child });
   }
   return all;
 }

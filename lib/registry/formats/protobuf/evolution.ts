@@ -3,6 +3,7 @@
 import type { DescField, DescFile, DescMessage } from "@bufbuild/protobuf";
 import { nestedTypes } from "@bufbuild/protobuf/reflect";
 import { FeatureSet_FieldPresence } from "@bufbuild/protobuf/wkt";
+import { MAX_EXPANDED_LENGTH, workLimit } from "../parsed_schema.ts";
 import { FieldLabel, FieldType } from "./parser.ts";
 
 /** The types within a group read each other's values. */
@@ -14,8 +15,11 @@ export function* evolutionProblems(reader: DescFile, writer: DescFile): Generato
     return yield `package: the writer has "${writer.proto.package}", and the reader "${reader.proto.package}"`;
   }
   const readable = new Map(messagesOf(reader).map((message) => [message.typeName, message]));
-  const pairs = new Map(messagesOf(writer).map((message) => [message, readable.get(message.typeName)]));
-  // The imported messages that fields use join the map during the loop.
+  const pairs = messagesOf(writer).map((message) => [message, readable.get(message.typeName)] as const);
+  const keyOf = (written: DescMessage, read?: DescMessage) => `${written.typeName} ${read?.typeName}`;
+  const listed = new Set(pairs.map((pair) => keyOf(...pair)));
+  const spend = workLimit("characters in the names of compared messages", MAX_EXPANDED_LENGTH);
+  // The imported messages that fields use join the list during the loop.
   for (const [written, read] of pairs) {
     if (!read) {
       yield `${written.typeName}: the reader lacks this message`;
@@ -27,9 +31,14 @@ export function* evolutionProblems(reader: DescFile, writer: DescFile): Generato
     for (const [number, { name }] of new Map([...writtenFields, ...readFields])) {
       const from = writtenFields.get(number);
       const to = readFields.get(number);
-      const reason = fieldProblem(to, from);
+      const reason = fieldProblem(to, from, read);
       if (reason) yield `${read.typeName}.${name}: ${reason}`;
-      else if (from?.message && to?.message) pairs.set(from.message, to.message);
+      if (reason || !from?.message || !to?.message) continue;
+      const key = keyOf(from.message, to.message);
+      if (listed.has(key)) continue;
+      spend(key.length);
+      listed.add(key);
+      pairs.push([from.message, to.message]);
     }
     for (const { name, fields } of read.oneofs) {
       const sources = fields.flatMap(({ number }) => writtenFields.get(number) ?? []);
@@ -46,11 +55,18 @@ export function messagesOf(file: DescFile): DescMessage[] {
   return [...nestedTypes(file)].filter((type) => type.kind === "message");
 }
 
-function fieldProblem(reader: DescField | undefined, writer: DescField | undefined): string | null {
+/** @param parent the reader's message */
+function fieldProblem(
+  reader: DescField | undefined,
+  writer: DescField | undefined,
+  parent: DescMessage,
+): string | null {
   const isRequired = (field?: DescField) => field?.presence === FeatureSet_FieldPresence.LEGACY_REQUIRED;
   if (isRequired(reader) && !isRequired(writer)) return "the reader requires this field, and the writer does not";
   if (!reader && isRequired(writer)) return "the reader lacks this required field";
-  if (!reader && writer?.oneof) return `the reader lacks this member of the oneof ${writer.oneof.name}`;
+  if (!reader && writer?.oneof && parent.oneofs.some(({ name }) => name === writer.oneof!.name)) {
+    return `the reader lacks this member of the oneof ${writer.oneof.name}`;
+  }
   if (!reader || !writer) return null;
   const [read, written] = [reader, writer].map(typesOf);
   const groupsOf = (types: string[]) =>
@@ -65,11 +81,11 @@ function fieldProblem(reader: DescField | undefined, writer: DescField | undefin
     : null;
 }
 
-/** Returns the words for a field's type. Scalar types have the same numbers as field types. */
+/** Returns the words for a field's type, without its package. Scalar types have the same numbers as field types. */
 function typesOf(field: DescField): string[] {
   const kind = "delimitedEncoding" in field && field.delimitedEncoding ? "group" : "message";
   const value = field.message
-    ? `${kind} ${field.message.typeName}`
+    ? `${kind} ${field.message.typeName.slice(field.message.file.proto.package.length).replace(/^\./, "")}`
     : FieldType[field.scalar ?? FieldType.ENUM].toLowerCase();
   return field.fieldKind === "map" ? ["map from", FieldType[field.mapKey].toLowerCase(), "to", value] : [value];
 }

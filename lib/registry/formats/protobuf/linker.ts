@@ -1,4 +1,7 @@
-/** Resolves the imports, type names and options of `.proto` files. An import is a registered reference, or built in. */
+/**
+ * Resolves the imports, type names and options of `.proto` files. An import is a registered reference, or built in.
+ * As in Confluent's registry, a missing import matters only if a type is missing with it.
+ */
 
 import { Buffer } from "node:buffer";
 import {
@@ -14,7 +17,7 @@ import * as wkt from "@bufbuild/protobuf/wkt";
 import { BASE64, nameLimit, SchemaError, type SchemaSource, workLimit } from "../parsed_schema.ts";
 import { checkPart, defaultValueOf } from "./checks.ts";
 import { type Declaration, declarationsOf, optionsSchemaOf, parentOf, type Part } from "./declarations.ts";
-import { FieldType, parseProto, type ProtoFile, type WrittenOption } from "./parser.ts";
+import { FieldType, parseProto, type ProtoFile, protoFileOf, type WrittenOption } from "./parser.ts";
 import { printProto } from "./printer.ts";
 import { standardImport } from "./standard_imports.ts";
 import { unquoted } from "./tokens.ts";
@@ -31,7 +34,7 @@ export class Linker {
 
   constructor(private readonly imports: SchemaSource["imports"]) {}
 
-  /** Links the schema itself. A custom option without a definition stays as it was written. */
+  /** Links the schema itself. An option that cannot be interpreted stays as it was written. */
   linkRoot(name: string, text: string): { file: ProtoFile; registry: FileRegistry } {
     const file = this.#link(name, text);
     const registry = this.#registry();
@@ -43,17 +46,33 @@ export class Linker {
     return createFileRegistry(create(wkt.FileDescriptorSetSchema, { file: [...this.#files.values(), ...further] }));
   }
 
-  #import(name: string): void {
-    if (this.#files.has(name)) return;
+  /** Returns false if there is no such file. */
+  #import(name: string): boolean {
+    if (this.#files.has(name)) return true;
     if (this.#begun.has(name)) throw new SchemaError(`${name} imports itself`);
     const source = this.imports.findLast((one) => one.name === name)?.text ?? standardImport(name);
-    if (source === undefined) throw new SchemaError(`the import ${name} is not among the references`);
+    if (source === undefined) return false;
     if (typeof source === "string") this.#link(name, source);
-    else this.#add(source);
+    else this.#add(protoFileOf(source));
+    return true;
   }
 
-  #add(proto: wkt.FileDescriptorProto): void {
-    for (const name of proto.dependency) this.#import(name);
+  /** No client could load a descriptor with a missing import, so those move to `missingImports`. */
+  #importAll({ proto, missingImports }: ProtoFile): void {
+    const missing = new Set(proto.dependency.filter((name) => !this.#import(name)));
+    if (missing.size === 0) return;
+    const found = proto.dependency.filter((name) => !missing.has(name));
+    const renumbered = (indexes: number[]) =>
+      indexes.map((at) => found.indexOf(proto.dependency[at])).filter((at) => at >= 0);
+    proto.publicDependency = renumbered(proto.publicDependency);
+    proto.weakDependency = renumbered(proto.weakDependency);
+    proto.dependency = found;
+    missingImports.push(...missing);
+  }
+
+  #add(file: ProtoFile): void {
+    const { proto } = file;
+    this.#importAll(file);
     const [own, ...declarations] = declarationsOf(proto, this.#limited);
     for (let fullName = own.fullName; fullName !== ""; fullName = parentOf(fullName)) {
       declarations.push({ fullName, part: proto });
@@ -73,7 +92,7 @@ export class Linker {
     const file = parseProto(BASE64.test(text) ? this.#textOfDescriptor(name, text) : text);
     const { proto } = file;
     proto.name = name;
-    this.#add(proto);
+    this.#add(file);
     const visible = new Set([name, ...proto.dependency]);
     for (const one of visible) {
       const { dependency, publicDependency } = this.#files.get(one)!;
@@ -92,15 +111,21 @@ export class Linker {
     const proto = Object.assign(fromBinary(wkt.FileDescriptorProtoSchema, Buffer.from(base64, "base64")), { name });
     // This bounds the names before the library builds them.
     declarationsOf(proto);
-    for (const one of proto.dependency) this.#import(one);
-    return printProto({ proto, options: new Map(), spellings: new Map() }, this.#registry(proto), "plain");
+    const file = protoFileOf(proto);
+    this.#importAll(file);
+    return printProto(file, this.#registry(proto), "plain");
   }
 
-  #resolveTypes({ spellings }: ProtoFile, { fullName, part }: Declaration, visible: ReadonlySet<string>): void {
+  #resolveTypes(
+    { spellings, missingImports: [missing] }: ProtoFile,
+    { fullName, part }: Declaration,
+    visible: ReadonlySet<string>,
+  ): void {
     const typeOf = (name: string, isWanted = (one: Part) => "field" in one || "value" in one) => {
       const symbol = this.#lookUp(name, fullName, isWanted);
-      if (!symbol || !visible.has(symbol.file)) throw new SchemaError(`the type ${name} is not defined or imported`);
-      return symbol;
+      if (symbol && visible.has(symbol.file)) return symbol;
+      const hint = missing === undefined ? "" : `; the import ${missing} is not among the references`;
+      throw new SchemaError(`the type ${name} is not defined or imported${hint}`);
     };
     const messageOf = (name: string) => typeOf(name, (one) => "field" in one).fullName;
     if ("inputType" in part) {
@@ -140,17 +165,25 @@ export class Linker {
         if (proto.syntax === "proto3") throw new SchemaError("proto3 has no defaults");
         part.defaultValue = defaultValueOf(part, this.#symbols.get(part.typeName)?.part, value);
       } else {
-        const schema = optionsSchemaOf(part);
         const text = `${keys.join(" { ")}: ${value}${" }".repeat(keys.length - 1)}`;
         // The library gives even an empty message all its fields.
         workLimit("fields in an option")(text.split(/[{<]/).length * this.#mostFields);
-        const option = fromText(schema, text, { registry });
-        Object.assign(part, {
-          options: mergeFromBinary(schema, part.options ?? create(schema), toBinary(schema, option)),
-        });
+        if (!setOption(part, text, registry)) left.push({ path, value });
       }
     }
     if (options.has(part)) options.set(part, left);
+  }
+}
+
+/** Merges an option in the text format into a part. Returns false if this version of Protobuf does not understand it. */
+function setOption(part: Part, text: string, registry?: FileRegistry): boolean {
+  const schema = optionsSchemaOf(part);
+  try {
+    const option = toBinary(schema, fromText(schema, text, { registry }));
+    Object.assign(part, { options: mergeFromBinary(schema, part.options ?? create(schema), option) });
+    return true;
+  } catch {
+    return false;
   }
 }
 

@@ -24,6 +24,14 @@ export interface ProtoFile {
   readonly options: Map<object, WrittenOption[]>;
   /** The types of fields as they were written. */
   readonly spellings: Map<object, string>;
+  /** The entries that `map<…>` implies, as opposed to those that the file declares. */
+  readonly impliedEntries: Set<wkt.DescriptorProto>;
+  /** The imports that the linker has not found, and has taken out of the descriptor. */
+  readonly missingImports: string[];
+}
+
+export function protoFileOf(proto: wkt.FileDescriptorProto): ProtoFile {
+  return { proto, options: new Map(), spellings: new Map(), impliedEntries: new Set(), missingImports: [] };
 }
 
 /** Returns a field's default name in JSON. */
@@ -38,7 +46,7 @@ export function parseProto(text: string): ProtoFile {
 
 class Parser {
   readonly #proto = create(wkt.FileDescriptorProtoSchema);
-  readonly #options: ProtoFile["options"] = new Map();
+  readonly #file = protoFileOf(this.#proto);
 
   constructor(private readonly tokens: Tokens) {}
 
@@ -60,7 +68,7 @@ class Parser {
         tokens.expect(";");
       }
     }
-    return { proto, options: this.#options, spellings: new Map() };
+    return this.#file;
   }
 
   #syntax(): void {
@@ -102,8 +110,9 @@ class Parser {
       if (isCustom) tokens.expect(")");
     } while (tokens.accept("."));
     tokens.expect("=");
-    if (!this.#options.has(owner)) this.#options.set(owner, []);
-    this.#options.get(owner)!.push({ path, value: tokens.value() });
+    const { options } = this.#file;
+    if (!options.has(owner)) options.set(owner, []);
+    options.get(owner)!.push({ path, value: tokens.value() });
   }
 
   #inlineOptions(owner: object): void {
@@ -176,9 +185,13 @@ class Parser {
     tokens.expect(";");
     if (!entryFields) return field;
     const typeName = `${jsonNameOf(`_${name}`)}Entry`;
-    messages.push(
-      create(wkt.DescriptorProtoSchema, { name: typeName, field: entryFields, options: { mapEntry: true } }),
-    );
+    const entry = create(wkt.DescriptorProtoSchema, {
+      name: typeName,
+      field: entryFields,
+      options: { mapEntry: true },
+    });
+    messages.push(entry);
+    this.#file.impliedEntries.add(entry);
     return Object.assign(field, { label: FieldLabel.REPEATED, typeName });
   }
 

@@ -1,6 +1,6 @@
 /**
  * Prints a descriptor as a `.proto` file. Records name their message by its position, so no form changes the order of
- * messages, including those that maps and groups imply.
+ * messages, including those that maps and groups imply, and an entry that has a position is printed as a message.
  */
 
 import { create, type Registry, toBinary } from "@bufbuild/protobuf";
@@ -10,7 +10,8 @@ import * as wkt from "@bufbuild/protobuf/wkt";
 import { MAX_EXPANDED_LENGTH, type TextForm, workLimit } from "../parsed_schema.ts";
 import { optionsSchemaOf, type Part } from "./declarations.ts";
 import { countFields } from "./field_count.ts";
-import { FieldLabel, FieldType, jsonNameOf, MAX_FIELD_NUMBER, type ProtoFile } from "./parser.ts";
+import { FieldLabel, FieldType, jsonNameOf, MAX_FIELD_NUMBER, type ProtoFile, type WrittenOption } from "./parser.ts";
+import { positionedIn } from "./positions.ts";
 
 type Field = wkt.FieldDescriptorProto;
 
@@ -28,7 +29,11 @@ class Scope {
   printed = 0;
   readonly #indexes: ReadonlyMap<string, number>;
 
-  constructor(readonly fullName: string, readonly messages: readonly wkt.DescriptorProto[]) {
+  constructor(
+    readonly fullName: string,
+    readonly messages: readonly wkt.DescriptorProto[],
+    private readonly positioned = new Set<wkt.DescriptorProto>(),
+  ) {
     this.#indexes = new Map(messages.map(({ name }, index) => [`${fullName}.${name}`, index]));
   }
 
@@ -36,7 +41,7 @@ class Scope {
   impliedBy({ name, typeName, type, label }: Field): number {
     const index = this.#indexes.get(typeName) ?? -1;
     const message = this.messages[index];
-    const isMap = message?.options?.mapEntry && label === FieldLabel.REPEATED &&
+    const isMap = message?.options?.mapEntry && !this.positioned.has(message) && label === FieldLabel.REPEATED &&
       message.name === `${jsonNameOf(`_${name}`)}Entry`;
     return index >= this.printed && (isMap || type === FieldType.GROUP) ? index : -1;
   }
@@ -59,7 +64,9 @@ class Printer {
     this.#gap();
     const kindOf = (at: number) =>
       publicDependency.includes(at) ? "public " : weakDependency.includes(at) ? "weak " : "";
-    const imports = dependency.map((name, at) => `import ${kindOf(at)}${quoted(name)};`);
+    const imports = [...dependency, ...this.file.missingImports].map((name, at) =>
+      `import ${kindOf(at)}${quoted(name)};`
+    );
     for (const line of this.#ordered([...new Set(imports)], String)) this.#line(line);
     this.#gap();
     this.#optionLines(proto);
@@ -118,7 +125,11 @@ class Printer {
 
   #nextMessage(head: string, outer: Scope): void {
     const message = outer.messages[outer.printed++];
-    const scope = new Scope(`${outer.fullName}.${message.name}`, message.nestedType);
+    const scope = new Scope(
+      `${outer.fullName}.${message.name}`,
+      message.nestedType,
+      new Set(positionedIn(message, this.file)),
+    );
     const implying = message.field.filter((field) => scope.impliedBy(field) >= 0).values();
     const hasGroups = message.field.some(({ type }) => type === FieldType.GROUP);
     const fields = this.#ordered(message.field, ({ number }) => hasGroups ? 0 : number)
@@ -191,30 +202,34 @@ class Printer {
     this.#gap();
   }
 
-  #optionsText(part: Part): string {
-    if (!part.options) return "";
-    const { registry } = this;
-    const schema = optionsSchemaOf(part);
-    const bytes = toBinary(schema, part.options);
-    workLimit(`bytes in the options of ${part.name}`, MAX_OPTION_BYTES)(bytes.length);
-    countFields(schema, new BinaryReader(bytes), registry, workLimit("fields in an option"));
-    return toText(schema, part.options, { registry }).trim();
-  }
-
-  /** Returns each option as `NAME = VALUE`. The text format has a line for each value, and indents those inside messages. */
+  /** Returns each option as `NAME = VALUE`. */
   #options(part: Part): string[] {
-    const interpreted = this.#optionsText(part).split(/\n(?=[\w[])/).filter(Boolean).map((option) =>
-      option.replace(/^\[(.*?)\]/, "($1)").replace(":", " =").replace(/(?<=\{)\n *|\n *(?=\})/g, " ").replace(
-        /\n */g,
-        ", ",
-      )
-    );
     const written = this.#ordered(this.file.options.get(part) ?? [], ({ path }) => `${path}`);
-    return [...interpreted, ...written.map(({ path, value }) => `${path.join(".")} = ${value}`)];
+    return [...interpretedOptions(part, this.registry), ...written.map(writtenOption)];
   }
 }
 
-function isInOneof(field: Field): boolean {
+/** Returns each option in a descriptor as `NAME = VALUE`. The name of a custom option is in parentheses. */
+export function interpretedOptions(part: Part, registry: Registry): string[] {
+  if (!part.options) return [];
+  const schema = optionsSchemaOf(part);
+  const bytes = toBinary(schema, part.options);
+  workLimit(`bytes in the options of ${part.name}`, MAX_OPTION_BYTES)(bytes.length);
+  countFields(schema, new BinaryReader(bytes), registry, workLimit("fields in an option"));
+  // The text format has a line for each value, and indents those inside messages.
+  return toText(schema, part.options, { registry }).trim().split(/\n(?=[\w[])/).filter(Boolean).map((option) =>
+    option.replace(/^\[(.*?)\]/, "($1)").replace(":", " =").replace(/(?<=\{)\n *|\n *(?=\})/g, " ").replace(
+      /\n */g,
+      ", ",
+    )
+  );
+}
+
+export function writtenOption({ path, value }: WrittenOption): string {
+  return `${path.join(".")} = ${value}`;
+}
+
+export function isInOneof(field: Field): boolean {
   return Object.hasOwn(field, "oneofIndex") && !field.proto3Optional;
 }
 

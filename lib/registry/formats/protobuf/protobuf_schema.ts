@@ -8,7 +8,7 @@ import {
   type DescMessage,
   type FileRegistry,
   fromBinary,
-  fromJsonString,
+  fromJson,
   toBinary,
   toJsonString,
 } from "@bufbuild/protobuf";
@@ -22,10 +22,14 @@ import {
   type TextForm,
   workLimit,
 } from "../parsed_schema.ts";
+import { declarationsOf } from "./declarations.ts";
 import { evolutionProblems, messagesOf } from "./evolution.ts";
+import { exactJson } from "./exact_json.ts";
 import { countFields } from "./field_count.ts";
 import { Linker } from "./linker.ts";
+import { meaningOf } from "./meaning.ts";
 import type { ProtoFile } from "./parser.ts";
+import { isEntry, positionedDescriptor, positionedIn } from "./positions.ts";
 import { printProto } from "./printer.ts";
 
 /** What Confluent's clients call the file of a schema. */
@@ -36,8 +40,8 @@ export class ProtobufSchema implements ParsedSchema {
   readonly #registry: FileRegistry;
   readonly #root: DescFile;
 
-  constructor({ text, imports }: SchemaSource) {
-    const { file, registry } = new Linker(imports).linkRoot(ROOT_NAME, text);
+  constructor(private readonly source: SchemaSource) {
+    const { file, registry } = new Linker(source.imports).linkRoot(ROOT_NAME, source.text);
     this.#file = file;
     this.#registry = registry;
     this.#root = registry.getFile(ROOT_NAME)!;
@@ -48,8 +52,20 @@ export class ProtobufSchema implements ParsedSchema {
   }
 
   print(form: TextForm): string {
-    if (form === "serialized") return toBinary(FileDescriptorProtoSchema, this.#file.proto).toBase64();
-    return printProto(this.#file, this.#registry, form);
+    if (form !== "serialized" && form !== "padded") return printProto(this.#file, this.#registry, form);
+    return toBinary(FileDescriptorProtoSchema, positionedDescriptor(this.#file, form === "padded")).toBase64();
+  }
+
+  meaning(withCustomOptions = true): string {
+    return meaningOf(this.#file, this.#registry, withCustomOptions);
+  }
+
+  withImpliedEntries(): ProtobufSchema | undefined {
+    const messages = declarationsOf(this.#file.proto).flatMap(({ part }) => "field" in part ? [part] : []);
+    if (!messages.some((one) => positionedIn(one, { impliedEntries: new Set() }).some(isEntry))) return undefined;
+    if (!messages.some((one) => positionedIn(one, this.#file).some(isEntry))) return this;
+    const file = { ...this.#file, impliedEntries: new Set(messages.filter(isEntry)) };
+    return new ProtobufSchema({ ...this.source, text: printProto(file, this.#registry, "plain") });
   }
 
   problemsReading(writer: this): string[] {
@@ -60,7 +76,7 @@ export class ProtobufSchema implements ParsedSchema {
     const registry = this.#registry;
     const reader = new BinaryReader(data);
     // The serializer of KafkaJS writes no position. Its data starts with a field's tag, which is at least 8.
-    const indexed = indexedMessage(this.#root, reader);
+    const indexed = this.#indexedMessage(reader);
     const type = indexed ?? (data[0] < 8 ? undefined : this.#root.messages[0]);
     if (!type) throw new SchemaError("the schema has no such message type");
     const bytes = data.subarray(indexed ? reader.pos : 0);
@@ -73,23 +89,23 @@ export class ProtobufSchema implements ParsedSchema {
     if (!type) throw new SchemaError(`the schema has no message ${message ?? "type"}`);
     const indexes: number[] = [];
     for (let one: DescMessage | undefined = type; one; one = one.parent) {
-      indexes.unshift((one.parent?.proto.nestedType ?? one.file.proto.messageType).indexOf(one.proto));
+      const siblings = one.parent ? positionedIn(one.parent.proto, this.#file) : one.file.proto.messageType;
+      indexes.unshift(siblings.indexOf(one.proto));
     }
     const writer = new BinaryWriter();
     for (const number of `${indexes}` === "0" ? [0] : [indexes.length, ...indexes]) writer.sint32(number);
-    return writer.raw(toBinary(type, fromJsonString(type, json, { registry: this.#registry }))).finish();
+    const registry = this.#registry;
+    return writer.raw(toBinary(type, fromJson(type, exactJson(type, json, registry), { registry }))).finish();
   }
-}
 
-function indexedMessage(file: DescFile, reader: BinaryReader): DescMessage | undefined {
-  const next = () => reader.pos < reader.len ? reader.sint32() : -1;
-  const depth = next();
-  let type: DescMessage | undefined = file.messages[depth > 0 ? next() : depth];
-  for (let level = 1; type && level < depth; level++) {
-    const index = next();
-    const { proto, nestedMessages }: DescMessage = type;
-    // Some serializers count the entries of maps, and others do not.
-    type = nestedMessages.find((one) => one.proto === proto.nestedType[index]) ?? nestedMessages[index];
+  #indexedMessage(reader: BinaryReader): DescMessage | undefined {
+    const next = () => reader.pos < reader.len ? reader.sint32() : -1;
+    const depth = next();
+    let type: DescMessage | undefined = this.#root.messages[depth > 0 ? next() : depth];
+    for (let level = 1; type && level < depth; level++) {
+      const wanted: unknown = positionedIn(type.proto, this.#file)[next()];
+      type = type.nestedMessages.find(({ proto }) => proto === wanted);
+    }
+    return type;
   }
-  return type;
 }
