@@ -22,6 +22,8 @@ const VERSIONS = 100_000;
 const STARTS = 9;
 const LOOKUPS = 20_000;
 const CLIENTS = 8;
+/** The IDs that the consumers of a cluster use at a time. */
+const KNOWN_IDS = 1000;
 
 /** Much faster than registering, since the subjects share their syncs. */
 async function fill(dataFolder: string): Promise<void> {
@@ -85,8 +87,8 @@ async function measureStarts(cases: readonly (readonly [name: string, command: s
   }
 }
 
-async function lookUp(port: number): Promise<string> {
-  const response = await fetch(`http://127.0.0.1:${port}/schemas/ids/${1 + Math.floor(Math.random() * VERSIONS)}`);
+async function lookUp(port: number, ids = VERSIONS): Promise<string> {
+  const response = await fetch(`http://127.0.0.1:${port}/schemas/ids/${1 + Math.floor(Math.random() * ids)}`);
   if (!response.ok) throw new Error(await response.text());
   return await response.text();
 }
@@ -95,12 +97,12 @@ function served(port: number): Promise<void> {
   return until(() => lookUp(port).then(Boolean, () => false), "a lookup");
 }
 
-async function measureLookups(name: string, port: number, pids: readonly number[]): Promise<void> {
+async function measureLookups(name: string, port: number, pids: readonly number[], ids = VERSIONS): Promise<void> {
   const timed = async (count: number) => {
     const times: number[] = [];
     while (times.length < count) {
       const beginMs = performance.now();
-      await lookUp(port);
+      await lookUp(port, ids);
       times.push(performance.now() - beginMs);
     }
     return times;
@@ -158,13 +160,26 @@ async function measure(baseline: string | undefined): Promise<void> {
     return new Response(body, { headers: { "content-type": "application/json", "x-content-type-options": "nosniff" } });
   }`,
   };
-  for (const [name, handler] of Object.entries(handlers)) {
+  const programs = Object.entries(handlers).map((
+    [name, handler],
+  ) => [name, `Deno.serve({ hostname, port, onListen() {} }, ${handler})`]);
+  const imported = (path: string) => `(await import("${import.meta.resolve(`../../lib/base/${path}`)}"))`;
+  // The least that any answer costs behind the bound on connections.
+  programs.push([
+    "kaas's HTTP server, with a fixed answer",
+    `${imported("observability/http_server.ts")}.serveHttp({
+      hostname, port, clock: ${imported("clock.ts")}.systemClock, maxConnections: () => 100, maxWaitMs: 5000,
+      answer: async () => ({ status: 200, headers: { "content-type": "application/json" }, text: body }),
+    })`,
+  ]);
+  for (const [name, program] of programs) {
     const port = freePort();
-    const server =
-      `const [body] = Deno.args; Deno.serve({ hostname: "127.0.0.1", port: ${port}, onListen() {} }, ${handler})`;
+    const server = `const [body] = Deno.args, hostname = "127.0.0.1", port = ${port}; ${program}`;
     await using bare = new Deno.Command(Deno.execPath(), { args: ["eval", server, body] }).spawn();
     await measureLookups(name, port, [bare.pid]);
   }
-  await measureLookups("the owner", ports[owner], [pids[owner]]);
-  await measureLookups("another broker", ports[1 - owner], pids);
+  for (const [kind, ids] of [["a known ID", KNOWN_IDS], ["mostly new IDs", VERSIONS]] as const) {
+    await measureLookups(`the owner, ${kind}`, ports[owner], [pids[owner]], ids);
+    await measureLookups(`another broker, ${kind}`, ports[1 - owner], pids, ids);
+  }
 }

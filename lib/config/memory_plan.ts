@@ -113,6 +113,8 @@ function sizesAt(scale: number) {
       /** The most brackets and separators in a new schema, which bounds the memory of all later tasks. */
       maxParts: Math.floor(schemaScale * 100_000),
       maxGarbageBytes: schemaScale * 64 * MIB,
+      /** The replies to lookups by ID that a broker repeats by itself. */
+      lookupBytes: schemaScale * 8 * MIB,
       /** The thread ends when it has been idle this long, since it takes memory that clients may need. */
       idleMs: Math.ceil(scale * 60_000),
     },

@@ -22,6 +22,14 @@ export interface RegistryCall {
 export interface RegistryReply {
   readonly status: number;
   readonly body: string;
+  /** Only if a broker may repeat this reply by itself. */
+  readonly lasts?: Lasting | undefined;
+}
+
+/** A reply stays true until the registry's revision changes, for callers who may describe all these subjects. */
+export interface Lasting {
+  readonly revision: string;
+  readonly subjects: readonly string[];
 }
 
 export interface Reference {
@@ -37,7 +45,9 @@ export interface Metadata {
 }
 
 /** Rules by phase. The registry only stores them; clients run them. */
-export type RuleSet = Partial<Record<"migrationRules" | "domainRules" | "encodingRules", { name?: string }[]>>;
+export type RuleSet = Partial<
+  Record<"migrationRules" | "domainRules" | "encodingRules", { name?: string; mode?: unknown }[]>
+>;
 
 /** What Confluent calls a data contract, without the schema. */
 export interface Contract {
@@ -91,6 +101,7 @@ export const RegistryCode = {
   NOT_PERMITTED: 42205,
   REFERENCED: 42206,
   INVALID_SUBJECT: 42208,
+  INVALID_RULES: 42210,
   BUSY: 429,
   INTERNAL: 500,
   STORAGE: 50001,
@@ -120,6 +131,11 @@ export function refuseCall(code: keyof typeof RegistryCode, message: string): ne
 export function refuseAtBound(what: string, code: keyof typeof RegistryCode, message: string): never {
   limitReached(`the bound on ${what}`);
   refuseCall(code, message);
+}
+
+/** A `catch` handler for what a registry does not have. */
+export function ignoreMissing(error: unknown): undefined {
+  if (!(error instanceof RegistryError && error.status === 404)) throw error;
 }
 
 /** A `catch` handler that turns a {@link RegistryError} into a reply. Rethrows other errors. */

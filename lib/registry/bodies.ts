@@ -1,4 +1,4 @@
-/** The bodies of requests. Null means the same as an absent field. */
+/** The bodies of requests. Null means the same as an absent field, except that it clears a field of a config. */
 
 import * as z from "zod";
 import { MAX_IMPORTS, refuseAtBound, refuseCall, type RegistryCode } from "./api.ts";
@@ -20,6 +20,9 @@ const rules = z.object({ name: name.optional() }).catchall(z.union([z.string(), 
   .array();
 const ruleSet = z.object({ migrationRules: rules, domainRules: rules, encodingRules: rules, enableAt: name }).partial();
 
+const NO_TAGS = "kaas changes no tags; write them into the schema, or into metadata.tags";
+
+/** Other fields are ignored, since clients send back the versions that they have read. */
 const schemaBody = z.object({
   schema: z.string(),
   schemaType: z.enum([...schemaTypes, ""]),
@@ -29,25 +32,47 @@ const schemaBody = z.object({
   id: z.int32(),
   version: z.int32(),
   guid: z.guid().or(z.literal("")),
+  /** An import leaves a soft-deleted version as it is if this is set. */
+  deleted: z.boolean(),
+  schemaTagsToAdd: z.unknown().array().max(0, NO_TAGS),
+  schemaTagsToRemove: z.unknown().array().max(0, NO_TAGS),
+  propagateSchemaTags: z.literal(false, NO_TAGS),
 }).partial();
 export type SchemaBody = z.infer<typeof schemaBody>;
 
-const configBody = z.object({
+const configBody = z.strictObject({
   compatibility: word(LEVELS),
+  /** The name in responses, which some clients send back. */
+  compatibilityLevel: word(LEVELS),
+  compatibilityPolicy: z.literal("STRICT", "kaas has only STRICT"),
   compatibilityGroup: name,
   alias: name,
   normalize: z.boolean(),
+  validateNewSchemas: z.boolean(),
+  validateRules: z.boolean(),
+  validateFields: z.literal(false, "kaas does not check for reserved fields"),
   defaultMetadata: metadata,
   overrideMetadata: metadata,
   defaultRuleSet: ruleSet,
   overrideRuleSet: ruleSet,
 }).partial();
-export type Config = z.infer<typeof configBody>;
+export type Config = Omit<z.infer<typeof configBody>, "compatibilityLevel">;
 
 /** Each throws `RegistryError`. */
 export const parseBody = {
   schema: parser(schemaBody, "INVALID_SCHEMA"),
-  config: parser(configBody, "INVALID_LEVEL"),
+  /** A field to clear is present, and undefined. */
+  config(body: string): Config {
+    const { compatibilityLevel, ...given } = parser(configBody, "INVALID_LEVEL")(body);
+    const cleared = Object.entries(JSON.parse(body)).filter(([key, value]) =>
+      value === null && key in configBody.shape
+    );
+    return {
+      ...Object.fromEntries(cleared.map(([key]) => [key, undefined])),
+      ...compatibilityLevel && { compatibility: compatibilityLevel },
+      ...given,
+    };
+  },
   mode: parser(z.object({ mode: word(MODES) }), "INVALID_MODE"),
 };
 

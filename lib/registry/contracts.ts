@@ -2,11 +2,29 @@
 
 import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
-import type { Contract, Metadata, RuleSet, SchemaContent } from "./api.ts";
+import { type Contract, type Metadata, refuseCall, type RuleSet, type SchemaContent } from "./api.ts";
 import type { Config } from "./bodies.ts";
 import { withSortedKeys } from "./formats/json_text.ts";
 
 const VERSION_PROPERTY = "confluent:version";
+const PHASES = ["migrationRules", "domainRules", "encodingRules"] as const;
+const MIGRATION_MODES: unknown[] = ["UPGRADE", "DOWNGRADE", "UPDOWN"];
+const OTHER_MODES: unknown[] = ["WRITE", "READ", "WRITEREAD"];
+
+/** Refuses rules that no client would run, or that would replace each other. @throws {RegistryError} */
+export function checkRules(ruleSet: RuleSet | undefined): void {
+  for (const phase of PHASES) {
+    const modes = phase === "migrationRules" ? MIGRATION_MODES : OTHER_MODES;
+    const names = new Set<string | undefined>();
+    for (const { name, mode = "WRITEREAD" } of ruleSet?.[phase] ?? []) {
+      if (names.has(name)) refuseCall("INVALID_RULES", `${phase}: two rules have the name ${name}`);
+      if (!modes.includes(mode)) {
+        refuseCall("INVALID_RULES", `${phase}: the mode of ${name} must be one of ${modes.join(", ")}`);
+      }
+      names.add(name);
+    }
+  }
+}
 
 /** Merges the config's defaults, the given values or else those of the previous version, and the config's overrides. */
 export function mergedContract(given: Contract, previous: Contract | undefined, config: Config): Contract {
@@ -57,7 +75,7 @@ function mergedMetadata(first: Metadata | undefined, second: Metadata | undefine
 function mergedRules(first: RuleSet | undefined, second: RuleSet | undefined): RuleSet | undefined {
   if (!first || !second) return first ?? second;
   const merged = { ...first, ...second };
-  for (const phase of ["migrationRules", "domainRules", "encodingRules"] as const) {
+  for (const phase of PHASES) {
     const later = second[phase] ?? [];
     const names = new Set(later.map(({ name }) => name));
     merged[phase] &&= [...first[phase]?.filter(({ name }) => !names.has(name)) ?? [], ...later];

@@ -14,12 +14,15 @@ import {
   type Reference,
   refuseAtBound,
   refuseCall,
+  RegistryCode,
+  RegistryError,
   type SchemaContent,
 } from "./api.ts";
 import type { Config, SchemaBody } from "./bodies.ts";
-import { contractHashOf, guidOf, hashOf, mergedContract, withVersion } from "./contracts.ts";
+import { checkRules, contractHashOf, guidOf, hashOf, mergedContract, withVersion } from "./contracts.ts";
 import type { SchemaSource, TextForm } from "./formats/parsed_schema.ts";
 import type { SchemaThread } from "./schema_thread.ts";
+import type { ExamineOptions, SchemaWork } from "./schema_work.ts";
 import {
   isSameSchema,
   type SchemaStore,
@@ -32,7 +35,7 @@ import { GLOBAL_SCOPE, referencedSubject, splitSubject } from "./subjects.ts";
 
 export const LATEST = -1;
 const MAX_INT32 = 2 ** 31 - 1;
-/** Bounds the comparisons with all earlier versions. */
+/** Bounds the search among all earlier versions, and the comparisons with them. */
 const COMPARISONS_MS = 30_000;
 
 /** Throws unless the caller may read a subject. References lead to subjects that the call does not name. */
@@ -43,25 +46,49 @@ export interface Submission {
   readonly subject: string;
   readonly body: SchemaBody;
   readonly normalizes: boolean;
+  readonly countsEntries: ExamineOptions["countsEntries"];
   readonly requireVisible: RequireVisible;
 }
 
-/** A submission that has been parsed. */
+/** A submission that has been examined. */
 interface Candidate {
   readonly content: SchemaContent;
   readonly source: SchemaSource;
   readonly referenced: readonly StoredVersion[];
   /** The hash to store comes first. A stored schema with any of these is the same. */
   readonly textHashes: readonly string[];
+  /** Those that kaas 0.2.0 would have stored, if they differ. */
+  readonly formerHashes: readonly string[];
+  readonly meanings: Partial<ReturnType<SchemaWork["examine"]>["meanings"]>;
   readonly recordNames: readonly string[];
+  /** Why the text cannot be parsed. Only an import stores such a text, and only the same text finds it. */
+  readonly refusal?: RegistryError;
 }
+
+/** Tells whether a version has the schema of a candidate. */
+type Test = (version: StoredVersion) => boolean;
 
 /** Methods throw `RegistryError`. Changes are durable when they resolve, and throw `KafkaError` if the journal fails. */
 export class Registry {
   readonly #scopes = new KeyedMutex();
   readonly #commits = new Mutex();
+  /** Found when first needed, and not stored, so that a later kaas may know more spellings. Null if a text cannot be parsed. */
+  readonly #meanings = new WeakMap<StoredSchema, string | null>();
+  readonly #name: string;
 
-  constructor(readonly store: SchemaStore, private readonly thread: SchemaThread, private readonly clock: Clock) {}
+  constructor(
+    readonly store: SchemaStore,
+    private readonly thread: SchemaThread,
+    private readonly clock: Clock,
+    readonly owner: { readonly clusterId: string; readonly nodeId: number },
+  ) {
+    this.#name = `${owner.nodeId}-${clock.wallMs()}`;
+  }
+
+  /** Changes with that of the store, and with each loading of the journal. */
+  get revision(): string {
+    return `${this.#name}-${this.store.revision}`;
+  }
 
   /** Returns the config in effect. */
   configOf(scope: string): Config & { compatibility: string } {
@@ -96,13 +123,23 @@ export class Registry {
     return (await this.thread.run(source.type, "print", source, form)).value;
   }
 
-  /** Returns the latest version that has the submitted schema. */
+  /** Returns the version that has the submitted schema. */
   async lookUp(submission: Submission, withDeleted: boolean): Promise<StoredVersion> {
-    const { subject, body } = submission;
+    const { subject } = submission;
     this.versions(subject, withDeleted);
     const candidate = await this.#examine(submission);
-    return matching(this.versions(subject, withDeleted), candidate, [body, this.#contractOf(submission)]) ??
-      refuseCall("NO_SCHEMA", "Schema not found");
+    const { formerHashes, meanings, refusal } = candidate;
+    const isShifted: Test = (one) => this.#means(one, meanings.shifted, candidate);
+    // Confluent and kaas 0.2.0 find these. Their positions may not be the client's, so a registration does not take them.
+    const lastResort: Test = (one) =>
+      formerHashes.includes(one.schema.textHash) || (this.#normalizes(submission) && isShifted(one)) ||
+      (one.isImported === true && this.#means(one, meanings.bareAndShifted, candidate));
+    const versions = this.versions(subject, withDeleted);
+    const found = await this.#find(versions, submission, candidate, lastResort);
+    if (found) return found;
+    if (refusal) throw refusal;
+    const hint = "; this client gives the messages after a map other positions than the registered text does";
+    return refuseCall("NO_SCHEMA", `Schema not found${versions.some(isShifted) ? hint : ""}`);
   }
 
   /** Returns why a schema is incompatible with one version, or else with those that a registration would look at. */
@@ -125,9 +162,10 @@ export class Registry {
       const contract = this.#contractOf(submission);
       const candidate = await this.#examine(submission);
       const eligible = wanted === 0 ? live : [pick(live, wanted) ?? []].flat();
-      const known = matching(eligible, candidate, [body, contract]);
+      const known = await this.#find(eligible, submission, candidate);
       if (known) return { version: known, isNew: false };
       this.#requireMode(subject, "READWRITE");
+      if (this.configOf(subject).validateRules !== false) checkRules(body.ruleSet);
       const number = this.#nextVersion(subject);
       if (wanted > 0 && wanted !== number) refuseCall("INVALID_SCHEMA", `version: the next version is ${number}`);
       const problems = await this.#problems(submission, candidate, contract, live);
@@ -166,18 +204,28 @@ export class Registry {
           refuseCall("REFERENCED", `Schema ${referrer.schema.id} has a reference to ${versionKey(version)}.`);
         }
       }
-      await (isPermanent ? store.remove([...doomed]) : store.softDelete([...doomed]));
-      if (!isPermanent && this.liveVersions(subject).length === 0) await store.setSettings(subject, {});
+      await (isPermanent ? store.remove([...doomed]) : store.update([...doomed], { isDeleted: true }));
+      if (store.versionsOf(subject).length === 0) await store.setSettings(subject, {});
       return Array.from(doomed, ({ version }) => version);
     });
   }
 
-  /** Sets the given fields of a scope's config. Without `changes`, removes the config. */
+  /** Sets the given fields of a scope's config, and clears those that are undefined. Without `changes`, removes the config. */
   configure(scope: string, changes: Config | undefined): Promise<void> {
     return this.#change(scope, () => {
       this.#requireWritable(scope);
       const { config, mode } = this.store.settingsOf(scope);
-      return this.store.setSettings(scope, { mode, config: changes && { ...config, ...changes } });
+      const fields = Object.entries(changes ? { ...config, ...changes } : {}).filter(([, value]) =>
+        value !== undefined
+      );
+      if ({ ...this.configOf(scope), ...changes }.validateRules !== false) {
+        checkRules(changes?.defaultRuleSet);
+        checkRules(changes?.overrideRuleSet);
+      }
+      return this.store.setSettings(scope, {
+        mode,
+        config: fields.length > 0 ? Object.fromEntries(fields) : undefined,
+      });
     });
   }
 
@@ -192,6 +240,14 @@ export class Registry {
       }
       return this.store.setSettings(scope, { ...this.store.settingsOf(scope), mode });
     });
+  }
+
+  /** Keeps new schemas of a context from getting this ID, or a lower one. */
+  reserve(context: string, id: number): Promise<void> {
+    if (!(Number.isInteger(id) && id > 0 && id <= MAX_INT32)) {
+      refuseCall("BAD_REQUEST", "expected an ID from 1 to 2^31-1");
+    }
+    return this.#commits.run(() => this.store.reserve(context, id));
   }
 
   #change<T>(scope: string, change: () => Promise<T>): Promise<T> {
@@ -226,20 +282,77 @@ export class Registry {
     return latest && this.store.contentOf(latest.schema);
   }
 
+  #normalizes({ subject, normalizes }: Submission): boolean {
+    return normalizes || this.configOf(subject).normalize === true;
+  }
+
   #contractOf({ subject, body }: Submission): Contract {
     return mergedContract(body, this.#latestContent(subject), this.configOf(subject));
   }
 
-  /** An import keeps the text byte for byte, and can be repeated. */
+  /** Prefers the same text to the same meaning, and that to a text which Confluent has changed. */
+  async #find(
+    versions: readonly StoredVersion[],
+    submission: Submission,
+    candidate: Candidate,
+    lastResort: Test = () => false,
+  ) {
+    const { textHashes, meanings, refusal } = candidate;
+    const contracts = [submission.body, this.#contractOf(submission)];
+    const exact = matching(versions.filter(({ schema }) => textHashes.includes(schema.textHash)), contracts);
+    if (exact || refusal) return exact;
+    const spend = timeLimit();
+    for (const version of versions.filter(({ schema }) => !this.#meanings.has(schema))) {
+      spend(await this.#learnMeaning(version));
+    }
+    const tests: Test[] = [
+      (one) => this.#means(one, meanings.own, candidate),
+      (one) => one.isImported === true && this.#means(one, meanings.bare, candidate),
+      lastResort,
+    ];
+    // A permanent deletion may have come in between.
+    const left = versions.filter((one) => one.schema.versions.length > 0);
+    return tests.values().map((test) => matching(left.filter(test), contracts)).find(Boolean);
+  }
+
+  /** A candidate without references also means a schema that has them: Java's classes write out the types that they use. */
+  #means({ schema }: StoredVersion, meaning: string | undefined, { referenced }: Candidate): boolean {
+    if (meaning === undefined || this.#meanings.get(schema) !== meaning) return false;
+    return referenced.length === 0 ||
+      new Set(referenced.map(versionKey)).symmetricDifference(new Set(schema.uses)).size === 0;
+  }
+
+  /** Resolves to the time that it took. */
+  async #learnMeaning({ subject, schema }: StoredVersion): Promise<number> {
+    if (this.#meanings.has(schema) || schema.versions.length === 0) return 0;
+    const content = this.store.contentOf(schema);
+    // Only a caller who has the whole schema learns anything from its hash.
+    const source = this.#sourceOf(subject, content, () => {});
+    const learned = await this.thread.run(source.type, "meaning", source).catch(invalidity);
+    const isParsed = !(learned instanceof RegistryError);
+    this.#meanings.set(schema, isParsed ? learned.value : null);
+    return isParsed ? learned.spentMs : 0;
+  }
+
+  /** An import keeps the text byte for byte, even if it cannot be parsed, and can be repeated. */
   async #import(submission: Submission, id: number) {
-    const { subject, body: { schema, metadata, ruleSet, guid, version: wanted = 0 } } = submission;
+    const { subject, body: { schema, metadata, ruleSet, guid, deleted, version: wanted = 0 } } = submission;
     const candidate = await this.#examine(submission, true);
     const present = this.store.versionsOf(subject)
       .findLast((one) => wanted > 0 ? one.version === wanted : one.schema.id === id && !one.isDeleted);
-    if (present?.schema.id === id && matching([present], candidate, [submission.body])) {
+    const isPresent = present?.schema.id === id && hasText(present.schema, candidate) &&
+      matching([present], [submission.body]);
+    const revives = present?.isDeleted && !deleted;
+    if (isPresent && !revives && (present.isImported || this.modeOf(subject) !== "IMPORT")) {
       return { version: present, isNew: false };
     }
     this.#requireMode(subject, "IMPORT");
+    if (isPresent) {
+      await this.#commits.run(() =>
+        this.store.update([present], { isDeleted: present.isDeleted && !revives, isImported: true })
+      );
+      return { version: present, isNew: revives === true };
+    }
     if (present) refuseCall("NOT_PERMITTED", `${versionKey(present)} already has another schema or ID`);
     const content = { ...candidate.content, ...schema && { schema }, metadata, ruleSet };
     const version = wanted > 0 ? wanted : this.#nextVersion(subject);
@@ -262,7 +375,7 @@ export class Registry {
       if (Math.max(schema.id, place.version) > MAX_INT32) {
         refuseCall("NOT_PERMITTED", "the IDs or versions are used up");
       }
-      const version = { ...place, schema, createdMs: clock.wallMs(), isDeleted: false };
+      const version = { ...place, schema, createdMs: clock.wallMs(), isDeleted: false, isImported: imported !== null };
       await store.add(version, candidate.content, candidate.recordNames);
       return { version, isNew: true };
     });
@@ -271,13 +384,14 @@ export class Registry {
   /** Returns the stored schema that a candidate equals, or else a schema with an unused ID. */
   #schemaFor(
     context: string,
-    { content, textHashes, referenced }: Candidate,
+    candidate: Candidate,
     given: Pick<SchemaBody, "id" | "guid">,
   ): StoredSchema {
     const { store } = this;
+    const { content, textHashes, referenced } = candidate;
     const identity = { textHash: textHashes[0], contractHash: contractHashOf(content) };
     const known = given.id === undefined ? store.schemaLike(context, identity) : store.schemaAt(context, given.id);
-    if (known && !isSameSchema(known, identity)) {
+    if (known && !(hasText(known, candidate) && known.contractHash === identity.contractHash)) {
       refuseCall("NOT_PERMITTED", `ID ${known.id} belongs to another schema`);
     }
     const uses = referenced.map(versionKey);
@@ -298,12 +412,10 @@ export class Registry {
     };
   }
 
-  async #examine(
-    { subject, body, normalizes: isAsked, requireVisible }: Submission,
-    isImport = false,
-  ): Promise<Candidate> {
+  async #examine(submission: Submission, isImport = false): Promise<Candidate> {
+    const { subject, body, countsEntries, requireVisible } = submission;
     // An imported text stays as it is, so its identity must not depend on the config of a subject.
-    const normalizes = !isImport && (isAsked || this.configOf(subject).normalize === true);
+    const normalizes = !isImport && this.#normalizes(submission);
     // New metadata or rules may come without the schema.
     const given = body.schema?.trim() ? body : (body.metadata ?? body.ruleSet) && this.#latestContent(subject);
     if (!given?.schema) refuseCall("INVALID_SCHEMA", "Invalid schema: the schema is empty");
@@ -315,17 +427,41 @@ export class Registry {
     const referenced = sorted.map((one) => this.#referenced(one, subject));
     const schemaType = given.schemaType || "AVRO";
     const source = this.#sourceOf(subject, { schemaType, schema: given.schema, references }, requireVisible);
-    const { value: { text, hashes, recordNames } } = await this.thread.run(schemaType, "examine", source, {
+    const examined = await this.thread.run(schemaType, "examine", source, {
       normalizes,
+      countsEntries: isImport ? { text: true, descriptor: true } : countsEntries,
       maxParts: this.thread.sizes.maxParts,
-    });
-    const content = { schemaType, ...references.length > 0 && { references }, schema: text };
+    }).then(({ value }) => value, invalidity);
+    const contentOf = (schema: string) => ({ schemaType, ...references.length > 0 && { references }, schema });
+    const withReferences = (hash: string) =>
+      hashOf([schemaType, hash, sorted, referenced.map((one) => one.schema.textHash)]);
+    if (examined instanceof RegistryError) {
+      const textHashes = [withReferences(hashOf({ unparsed: source.text }))];
+      return {
+        content: contentOf(source.text),
+        source,
+        referenced,
+        textHashes,
+        formerHashes: [],
+        meanings: {},
+        recordNames: [],
+        refusal: examined,
+      };
+    }
+    const { text, hashes, formerHashes, meanings, recordNames } = examined;
+    const content = contentOf(text);
     // The reprinted text must be within the limits too.
     this.#sourceOf(subject, content, requireVisible);
-    const textHashes = hashes.map((hash) =>
-      hashOf([schemaType, hash, sorted, referenced.map((one) => one.schema.textHash)])
-    );
-    return { content, source, referenced, textHashes, recordNames };
+    const textHashes = hashes.map(withReferences);
+    return {
+      content,
+      source,
+      referenced,
+      textHashes,
+      formerHashes: formerHashes.map(withReferences),
+      meanings,
+      recordNames,
+    };
   }
 
   #referenced({ name, subject: given, version }: Reference, referrer: string): StoredVersion {
@@ -369,28 +505,30 @@ export class Registry {
   /** Returns the problems with the latest of `versions` that has any, as far back as the subject's level looks. */
   async #problems(
     { subject, requireVisible }: Submission,
-    { source }: Candidate,
+    { source, refusal }: Candidate,
     contract: Contract,
     versions: readonly StoredVersion[],
   ): Promise<string[]> {
-    await this.thread.run(source.type, "checkAsNew", source);
-    const { compatibility: level, compatibilityGroup } = this.configOf(subject);
+    if (refusal) throw refusal;
+    const { compatibility: level, compatibilityGroup, validateNewSchemas = true } = this.configOf(subject);
+    if (validateNewSchemas) await this.thread.run(source.type, "checkAsNew", source);
     const groupOf = ({ metadata }: Contract) => compatibilityGroup && metadata?.properties?.[compatibilityGroup];
-    let spentMs = 0;
-    for (const { version, schema } of level === "NONE" ? [] : versions.toReversed()) {
-      if (spentMs > COMPARISONS_MS) {
-        const message = `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`;
-        refuseAtBound("the time for a schema", "INVALID_SCHEMA", message);
-      }
+    const spend = timeLimit();
+    for (const earlier of level === "NONE" ? [] : versions.toReversed()) {
+      const { version, schema } = earlier;
       const content = this.store.contentOf(schema);
       if (groupOf(content) !== groupOf(contract)) {
         await nextTurn();
         continue;
       }
       const old = this.#sourceOf(subject, content, requireVisible);
+      spend(await this.#learnMeaning(earlier));
+      if (this.#meanings.get(schema) === null) {
+        return [`kaas cannot parse version ${version}, so it cannot compare with it; set the level NONE`];
+      }
       const compare = async (reader: SchemaSource, writer: SchemaSource, roles: string) => {
         const compared = await this.thread.run(source.type, "problems", { reader, writer });
-        spentMs += compared.spentMs;
+        spend(compared.spentMs);
         return compared.value.map((one) => `${one} (${level}: ${roles})`);
       };
       const problems = [
@@ -412,11 +550,36 @@ function pick(versions: readonly StoredVersion[], number: number): StoredVersion
   return versions.findLast(({ version }) => number === LATEST || version === number);
 }
 
-/** Serializers know nothing of a version's metadata and rules, so a first contract that has neither matches any. */
-function matching(versions: readonly StoredVersion[], { textHashes }: Candidate, contracts: readonly Contract[]) {
+function hasText({ textHash }: StoredSchema, { textHashes, formerHashes }: Candidate): boolean {
+  return textHashes.includes(textHash) || formerHashes.includes(textHash);
+}
+
+/**
+ * Returns the latest version with the first of the contracts, or else with the next. Serializers know nothing of a
+ * version's metadata and rules, so if the first contract has neither, any version will do in the end.
+ */
+function matching(versions: readonly StoredVersion[], contracts: readonly Contract[]): StoredVersion | undefined {
   const isAny = !contracts[0].metadata && !contracts[0].ruleSet;
-  const hashes = contracts.map(contractHashOf);
-  return versions.findLast(({ schema }) =>
-    textHashes.includes(schema.textHash) && (isAny || hashes.includes(schema.contractHash))
+  const exact = contracts.map(contractHashOf).map((hash) =>
+    versions.findLast(({ schema }) => schema.contractHash === hash)
   );
+  return exact.find(Boolean) ?? (isAny ? versions.at(-1) : undefined);
+}
+
+/** A `catch` handler that returns the refusal of a schema, and rethrows other errors. */
+function invalidity(error: unknown): RegistryError {
+  if (error instanceof RegistryError && error.code === RegistryCode.INVALID_SCHEMA) return error;
+  throw error;
+}
+
+/** Returns a function that counts time, and throws `RegistryError` if more is added once {@link COMPARISONS_MS} is used up. */
+function timeLimit(): (spentMs: number) => void {
+  let totalMs = 0;
+  return (spentMs) => {
+    if (totalMs > COMPARISONS_MS) {
+      const message = `Invalid schema: comparing it takes more than ${COMPARISONS_MS / 1000} s`;
+      refuseAtBound("the time for a schema", "INVALID_SCHEMA", message);
+    }
+    totalMs += spentMs;
+  };
 }

@@ -3,7 +3,7 @@
 import { nextTurn } from "../base/clock.ts";
 import type { AclOperation } from "../security/authorization/acl.ts";
 import type { Access } from "../security/authorization/authorizer.ts";
-import { refuseAtBound, refuseCall } from "./api.ts";
+import { ignoreMissing, refuseAtBound, refuseCall, type SchemaContent } from "./api.ts";
 import { parseBody } from "./bodies.ts";
 import { MAX_NAME_LENGTH } from "./formats/parsed_schema.ts";
 import { LATEST, type Registry, type Submission } from "./registry.ts";
@@ -25,14 +25,17 @@ const ITEMS_PER_TURN = 500;
 export interface RestRequest {
   /** The variable segments of the path, decoded. */
   readonly segments: readonly string[];
-  /** From the path's prefix `/contexts/NAME`. */
-  readonly context: string;
+  /** From the path's prefix `/contexts/NAME`, if it has one. */
+  readonly context: string | undefined;
   readonly query: URLSearchParams;
   readonly body: string;
 }
 
 /** Methods throw `RegistryError`. */
 export class RestCall {
+  /** The subjects that the answer reveals. */
+  readonly revealed = new Set<string>();
+
   constructor(readonly registry: Registry, readonly access: Access, readonly request: RestRequest) {}
 
   flag(name: string): boolean {
@@ -87,8 +90,13 @@ export class RestCall {
   }
 
   /** Returns the version that the path names. */
-  version(withDeleted = this.flag("deleted")): StoredVersion {
-    return this.registry.version(this.subject("Describe"), this.versionNumber!, withDeleted);
+  version(): Promise<StoredVersion> {
+    return this.#inAnyContext((subject) => this.registry.version(subject, this.versionNumber!, this.flag("deleted")));
+  }
+
+  /** Returns the version of the path's subject that has the schema in the body. */
+  lookUp(): Promise<StoredVersion> {
+    return this.#inAnyContext((subject) => this.registry.lookUp(this.submission(subject), this.flag("deleted")));
   }
 
   /** Returns the visible versions of the schema with an ID, at least one. Those of the parameter `subject` come first. */
@@ -116,34 +124,65 @@ export class RestCall {
     return refuseCall("DENIED", `This needs the right Describe on a subject of schema ${id}`);
   }
 
-  submission(operation: AclOperation): Submission {
-    const subject = this.subject(operation);
+  submission(subject: string): Submission {
     const body = parseBody.schema(this.request.body);
     const requireVisible = (one: string) => this.require("Describe", one);
     for (const reference of body.references ?? []) requireVisible(referencedSubject(reference.subject, subject));
-    return { subject, body, normalizes: this.flag("normalize"), requireVisible };
+    const normalizes = this.flag("normalize");
+    // Java sends a text, and counts in its normalized form if it asks for that.
+    const countsEntries = { text: !normalizes, descriptor: !this.flag("skipsMapEntries") };
+    return { subject, body, normalizes, countsEntries, requireVisible };
   }
 
   /** Returns a test for the parameter `subjectPrefix` and the caller's rights. */
   subjectFilter(defaultPrefix: string): (subject: string) => boolean {
     const { query, context: outer } = this.request;
-    const prefix = splitSubject(query.get("subjectPrefix") ?? (outer === DEFAULT_CONTEXT ? defaultPrefix : ""), outer);
+    const prefix = splitSubject(query.get("subjectPrefix") ?? (outer === undefined ? defaultPrefix : ""), outer);
     return (subject) => {
       const { context, name } = splitSubject(subject);
       return [EVERY_CONTEXT, context].includes(prefix.context) && name.startsWith(prefix.name) && this.sees(subject);
     };
   }
 
-  /** Returns a `RegisteredSchema` as JSON, with its text in the requested `format`. */
-  describe(version: StoredVersion): string | Promise<string> {
-    const { registry } = this;
-    const form = this.request.query.get("format");
-    if (form !== "serialized" && form !== "resolved") {
-      return versionJson(version, registry.store.contentText(version.schema));
+  /**
+   * Returns a `RegisteredSchema` as JSON, with its text in the requested `format`. A client that did not ask for the
+   * version's context would look for the references in its own, so they then name theirs.
+   */
+  async describe(version: StoredVersion, more?: object): Promise<string> {
+    const { query, segments, context } = this.request;
+    const isElsewhere = splitSubject(query.get("subject") ?? segments[0], context).context !== version.schema.context;
+    const format = query.get("format");
+    const form = format === "serialized" && this.flag("skipsMapEntries") ? "padded" : format;
+    const reveal = (subject: string) => {
+      this.require("Describe", subject);
+      this.revealed.add(subject);
+    };
+    this.revealed.add(version.subject);
+    const isPrinted = form === "serialized" || form === "padded" || form === "resolved";
+    return this.versionJson(
+      version,
+      isPrinted ? { ...more, schema: await this.registry.print(version, form, reveal) } : more,
+      isElsewhere,
+    );
+  }
+
+  /** Returns a `RegisteredSchema` as JSON. The stored content is parsed only if it has to change. */
+  versionJson(
+    { subject, version, schema, createdMs, isDeleted }: StoredVersion,
+    changes?: object,
+    qualifies = false,
+  ): string {
+    let content = this.registry.store.contentText(schema);
+    qualifies ||= this.request.query.get("referenceFormat") === "qualified";
+    if (changes || qualifies) {
+      const stored: SchemaContent = JSON.parse(content);
+      const references = stored.references?.map((one) =>
+        qualifies && !one.subject.startsWith(":.") ? { ...one, subject: referencedSubject(one.subject, subject) } : one
+      );
+      content = JSON.stringify({ ...stored, references, ...changes });
     }
-    const content = registry.store.contentOf(version.schema);
-    return registry.print(version, form, (one) => this.require("Describe", one))
-      .then((schema) => versionJson(version, JSON.stringify({ ...content, schema })));
+    return `{"subject":${JSON.stringify(subject)},"version":${version},"id":${schema.id},"guid":"${schema.guid}",` +
+      `"ts":${createdMs},"deleted":${isDeleted},${content.slice(1)}`;
   }
 
   /** Returns as JSON the page that `offset` and `limit` select from the items of all sources. Lets other work run. */
@@ -172,18 +211,29 @@ export class RestCall {
     return `[${texts.join()}]`;
   }
 
+  /** As in Confluent's registry, what a subject without a context lacks is looked for in the other contexts. */
+  async #inAnyContext(find: (subject: string) => StoredVersion | Promise<StoredVersion>): Promise<StoredVersion> {
+    const { registry: { store }, request: { segments, context } } = this;
+    const subject = this.subject("Describe");
+    try {
+      return await find(subject);
+    } catch (error) {
+      ignoreMissing(error);
+      const namesContext = context !== undefined || segments[0].startsWith(":.");
+      for (const other of namesContext ? [] : store.namesakesOf(subject).filter((one) => this.sees(one))) {
+        const found = await Promise.try(find, other).catch(ignoreMissing);
+        // Consumers would take an ID that the subject itself has for that schema.
+        const rival = found && store.schemaAt(DEFAULT_CONTEXT, found.schema.id);
+        if (found && !rival?.versions.some((one) => one.subject === subject)) return found;
+        await nextTurn();
+      }
+      throw error;
+    }
+  }
+
   #namedScope(): string {
     return checkedScope(qualifiedSubject(this.request.segments[0] ?? "", this.request.context));
   }
-}
-
-/** Joins a version and the JSON of its content, which need not be parsed for that. */
-export function versionJson(
-  { subject, version, schema, createdMs, isDeleted }: StoredVersion,
-  content: string,
-): string {
-  return `{"subject":${JSON.stringify(subject)},"version":${version},"id":${schema.id},"guid":"${schema.guid}",` +
-    `"ts":${createdMs},"deleted":${isDeleted},${content.slice(1)}`;
 }
 
 function checkedScope(scope: string): string {

@@ -1,14 +1,16 @@
 /** Confluent's REST API, as a table from paths to answers. It knows nothing of HTTP servers. */
 
 import { nextTurn } from "../base/clock.ts";
+import { version as kaasVersion } from "../base/version.ts";
 import type { Access } from "../security/authorization/authorizer.ts";
-import { refuseCall, type RegistryCall } from "./api.ts";
+import { refuseCall, type RegistryCall, type RegistryReply } from "./api.ts";
 import { type Config, parseBody } from "./bodies.ts";
 import { schemaTypes } from "./formats/parsed_schema.ts";
+import { parseQuery } from "./parameters.ts";
 import type { Registry } from "./registry.ts";
-import { RestCall, versionJson } from "./rest_call.ts";
+import { RestCall } from "./rest_call.ts";
 import type { ScopeSettings, StoredVersion } from "./store.ts";
-import { contextNamed, DEFAULT_CONTEXT, splitSubject } from "./subjects.ts";
+import { contextNamed, DEFAULT_CONTEXT, GLOBAL_SCOPE, referencedSubject, splitSubject } from "./subjects.ts";
 
 /** Returns the body: a string as it is, and any other value as JSON. */
 type Answer = (call: RestCall) => unknown;
@@ -19,9 +21,11 @@ const config: Resource = {
   async PUT(call) {
     const scope = call.scope("AlterConfigs");
     const changes = parseBody.config(call.request.body);
+    // An alias directs the registrations of others to its target.
+    if (changes.alias) call.require("Write", referencedSubject(changes.alias, scope));
     await call.registry.configure(scope, changes);
     call.access.changed("schema config changed", { subject: scope, settings: Object.keys(changes).join() });
-    return changes;
+    return call.registry.store.settingsOf(scope).config ?? {};
   },
   async DELETE(call) {
     const scope = call.scope("AlterConfigs");
@@ -43,17 +47,28 @@ const mode: Resource = {
   },
   async DELETE(call) {
     const scope = call.scope("AlterConfigs");
-    const mode = settingOf(call, scope, "mode", "NO_SUBJECT");
-    await call.registry.setMode(scope, undefined, false);
-    call.access.changed("schema mode deleted", { subject: scope });
+    const { registry } = call;
+    const isRecursive = call.flag("recursive") && splitSubject(scope).name === "";
+    const mode = isRecursive ? registry.modeOf(scope) : settingOf(call, scope, "mode", "NO_SUBJECT");
+    const isInside = (one: string) => referencedSubject("", one) === scope && registry.store.settingsOf(one).mode;
+    for (const one of isRecursive ? registry.store.scopes.filter(isInside) : [scope]) {
+      await registry.setMode(one, undefined, false);
+      call.access.changed("schema mode deleted", { subject: one });
+    }
     return { mode };
   },
 };
 
+/** The answers to these change only with the registry's revision. */
+const lookups: Readonly<Record<string, Resource>> = {
+  "schemas/ids/*": { GET: describeId },
+  "schemas/ids/*/schema": { GET: (call) => schemaText(call, call.versionsOfId()[0]) },
+  "schemas/guids/*": { GET: (call) => call.describe(versionsOfGuid(call)[0]) },
+};
+
 /** `*` stands for any segment. */
 const resources: Readonly<Record<string, Resource>> = {
-  "schemas/ids/*": { GET: (call) => call.describe(call.versionsOfId()[0]) },
-  "schemas/ids/*/schema": { GET: (call) => schemaText(call, call.versionsOfId()[0]) },
+  ...lookups,
   "schemas/ids/*/subjects": {
     GET: (call) => distinct(call, call.versionsOfId().filter((one) => call.lists(one)).map(({ subject }) => subject)),
   },
@@ -61,7 +76,6 @@ const resources: Readonly<Record<string, Resource>> = {
     GET: (call) =>
       call.page(call.versionsOfId(), (one) => call.lists(one) ? [{ subject: one.subject, version: one.version }] : []),
   },
-  "schemas/guids/*": { GET: (call) => call.describe(versionsOfGuid(call)[0]) },
   "schemas/guids/*/ids": {
     GET: (call) =>
       call.page([...new Set(versionsOfGuid(call).map(({ schema }) => schema))], ({ context, id }) => [{ context, id }]),
@@ -70,19 +84,20 @@ const resources: Readonly<Record<string, Resource>> = {
   "schemas": { GET: listSchemas },
   "subjects": { GET: listSubjects },
   "subjects/*": {
-    POST: async (call) => call.describe(await call.registry.lookUp(call.submission("Describe"), call.flag("deleted"))),
+    POST: async (call) => call.describe(await call.lookUp()),
     DELETE: deleteVersions,
   },
   "subjects/*/metadata": { GET: latestWithMetadata },
   "subjects/*/versions": { GET: listVersions, POST: register },
   "subjects/*/versions/*": {
-    GET: (call) => call.describe(call.version()),
+    GET: async (call) => call.describe(await call.version()),
     DELETE: async (call) => (await deleteVersions(call))[0],
   },
-  "subjects/*/versions/*/schema": { GET: (call) => schemaText(call, call.version()) },
+  "subjects/*/versions/*/schema": { GET: async (call) => schemaText(call, await call.version()) },
   "subjects/*/versions/*/referencedby": {
     GET(call) {
-      const referrers = call.registry.store.referrersOf(call.version(true))
+      const version = call.registry.version(call.subject("Describe"), call.versionNumber!, true);
+      const referrers = call.registry.store.referrersOf(version)
         .filter((one) => call.lists(one) && call.sees(one.subject));
       return distinct(call, referrers.map(({ schema }) => schema.id));
     },
@@ -95,34 +110,57 @@ const resources: Readonly<Record<string, Resource>> = {
   "mode/*": mode,
   "contexts": { GET: listContexts },
   "": { GET: () => ({}), POST: () => ({}) },
+  "v1/metadata/id": {
+    GET({ registry: { owner } }) {
+      const clusters = { "kafka-cluster": owner.clusterId, "schema-registry-cluster": "schema-registry" };
+      return { id: "", scope: { path: [], clusters } };
+    },
+  },
+  "v1/metadata/version": { GET: () => ({ version: kaasVersion, commitId: "kaas" }) },
   "kaas/subjects/*/has/*": { GET: subjectHasSchema },
+  "kaas/revision": { GET: (call) => call.registry.revision },
+  "kaas/scopes": {
+    GET: (call) =>
+      call.page(
+        call.registry.store.scopes.sort(),
+        (one) => splitSubject(one).name === "" || call.sees(one) ? [one] : [],
+      ),
+  },
+  "kaas/highest-id/*": { PUT: reserveIds },
 };
 const routes = Object.entries(resources).map(([path, resource]) => ({
   pattern: path.split("/").filter(Boolean),
   resource,
+  isLookup: path in lookups,
 }));
-const NO_QUERY = new URLSearchParams();
 
-/** Resolves to the body of the answer. @throws {RegistryError} @throws {KafkaError} if the journal fails */
+/** @throws {RegistryError} @throws {KafkaError} if the journal fails */
 export async function answerCall(
   registry: Registry,
   access: Access,
   { method, path, body }: RegistryCall,
-): Promise<string> {
+): Promise<RegistryReply> {
   const [pathname] = path.split("?", 1);
   // A subject may contain an encoded slash.
   const all = pathname.split("/").filter(Boolean).map(decoded);
-  const context = all[0] === "contexts" && all.length > 2 ? contextNamed(all.splice(0, 2)[1]) : DEFAULT_CONTEXT;
-  const { pattern, resource } =
+  const context = all[0] === "contexts" && all.length > 2 ? contextNamed(all.splice(0, 2)[1]) : undefined;
+  const { pattern, resource, isLookup } =
     routes.find(({ pattern }) =>
       pattern.length === all.length && pattern.every((one, at) => one === "*" || one === all[at])
     ) ??
       refuseCall("NO_ROUTE", "HTTP 404 Not Found");
   if (!Object.hasOwn(resource, method)) refuseCall("WRONG_METHOD", "HTTP 405 Method Not Allowed");
   const segments = all.filter((_, at) => pattern[at] === "*");
-  const query = pathname === path ? NO_QUERY : new URLSearchParams(path.slice(pathname.length));
-  const answer = await resource[method](new RestCall(registry, access, { segments, context, query, body }));
-  return typeof answer === "string" ? answer : JSON.stringify(answer);
+  const call = new RestCall(registry, access, {
+    segments,
+    context,
+    query: parseQuery(path.slice(pathname.length)),
+    body,
+  });
+  const { revision } = registry;
+  const answer = await resource[method](call);
+  const lasts = isLookup && !call.flag("fetchMaxId") ? { revision, subjects: [...call.revealed] } : undefined;
+  return { status: 200, body: typeof answer === "string" ? answer : JSON.stringify(answer), lasts };
 }
 
 function decoded(segment: string): string {
@@ -135,6 +173,20 @@ function decoded(segment: string): string {
 
 function distinct(call: RestCall, items: readonly unknown[]): Promise<string> {
   return call.page([...new Set(items)], (item) => [item]);
+}
+
+function describeId(call: RestCall): Promise<string> {
+  const [version] = call.versionsOfId();
+  const maxId = () => call.registry.store.nextId(version.schema.context) - 1;
+  return call.describe(version, call.flag("fetchMaxId") ? { maxId: maxId() } : undefined);
+}
+
+async function reserveIds(call: RestCall): Promise<object> {
+  const { segments: [id], context = DEFAULT_CONTEXT } = call.request;
+  call.require("AlterConfigs");
+  await call.registry.reserve(context, Number(id));
+  call.access.changed("schema IDs reserved", { context, id });
+  return {};
 }
 
 async function schemaText(call: RestCall, version: StoredVersion): Promise<string> {
@@ -158,11 +210,24 @@ function listSubjects(call: RestCall): Promise<string> {
 function listSchemas(call: RestCall): Promise<string> {
   const { store } = call.registry;
   const isWanted = call.subjectFilter("");
+  const aliasOf = (scope: string) => store.settingsOf(scope).config?.alias;
+  const aliases = Map.groupBy(
+    call.flag("aliases") ? store.scopes.filter((one) => aliasOf(one) && call.sees(one)).sort() : [],
+    (one) => referencedSubject(aliasOf(one)!, one),
+  );
   const versionsOf = (subject: string) =>
-    isWanted(subject)
+    isWanted(subject) || (aliases.get(subject)?.some(isWanted) && call.sees(subject))
       ? store.versionsOf(subject).filter((one) => call.lists(one)).slice(call.flag("latestOnly") ? -1 : 0)
       : [];
-  return call.page(store.subjects, versionsOf, (one) => versionJson(one, store.contentText(one.schema)));
+  const jsonOf = (one: StoredVersion) =>
+    call.versionJson(one, aliases.has(one.subject) ? { aliases: aliases.get(one.subject) } : undefined);
+  const ruleType = call.request.query.get("ruleType");
+  if (!ruleType) return call.page(store.subjects, versionsOf, jsonOf);
+  const hasRule = ({ schema }: StoredVersion) =>
+    schema.contractHash !== "" && schema.versions.length > 0 &&
+    Object.values(store.contentOf(schema).ruleSet ?? {}).flat().some((rule) => Object(rule).type === ruleType);
+  // Each version may have to be parsed, so each counts towards a turn.
+  return call.page(store.subjects.flatMap(versionsOf), (one) => hasRule(one) ? [one] : [], jsonOf);
 }
 
 function listVersions(call: RestCall): Promise<string> {
@@ -172,9 +237,10 @@ function listVersions(call: RestCall): Promise<string> {
 
 function listContexts(call: RestCall): Promise<string> {
   const listed = new Set<string>();
+  const prefix = contextNamed(call.request.query.get("contextPrefix") ?? "");
   return call.page(["", ...call.registry.store.subjects], (subject) => {
     const { context } = splitSubject(subject);
-    if (listed.has(context) || (subject !== "" && !call.sees(subject))) return [];
+    if (listed.has(context) || !context.startsWith(prefix) || (subject !== "" && !call.sees(subject))) return [];
     listed.add(context);
     return [context];
   });
@@ -194,7 +260,10 @@ async function latestWithMetadata(call: RestCall): Promise<string> {
 }
 
 async function register(call: RestCall): Promise<string> {
-  const submission = call.submission("Write");
+  const submission = call.submission(call.subject("Write"));
+  if (call.flag("force")) {
+    refuseCall("BAD_REQUEST", "kaas forces no registration; set the level NONE, or the mode IMPORT");
+  }
   // A chosen ID can use up the IDs of all subjects.
   if ((submission.body.id ?? 0) > 0) call.require("AlterConfigs");
   const { version, isNew } = await call.registry.register(submission);
@@ -217,14 +286,14 @@ async function deleteVersions(call: RestCall): Promise<number[]> {
 }
 
 async function checkCompatibility(call: RestCall) {
-  const messages = await call.registry.check(call.submission("Describe"), call.versionNumber);
+  const messages = await call.registry.check(call.submission(call.subject("Describe")), call.versionNumber);
   return { is_compatible: messages.length === 0, ...call.flag("verbose") && { messages } };
 }
 
-/** Returns the setting in effect for a context or with `defaultToGlobal`, and otherwise the subject's own. */
+/** Returns the setting in effect for the whole registry or with `defaultToGlobal`, and otherwise the scope's own. */
 function settingOf<Kind extends keyof ScopeSettings>(call: RestCall, scope: string, kind: Kind, code?: "NO_SUBJECT") {
   const { registry } = call;
-  const settings: ScopeSettings = splitSubject(scope).name === "" || call.flag("defaultToGlobal")
+  const settings: ScopeSettings = scope === "" || scope === GLOBAL_SCOPE || call.flag("defaultToGlobal")
     ? { config: registry.configOf(scope), mode: registry.modeOf(scope) }
     : registry.store.settingsOf(scope);
   return settings[kind] ??

@@ -5,34 +5,65 @@ import { serveCalls } from "../base/async/thread.ts";
 import { nextTurn } from "../base/clock.ts";
 import { collectGarbageIfGrown } from "../base/observability/garbage.ts";
 import { hashOf } from "./contracts.ts";
-import { parserOf, type SchemaParser } from "./formats/parse_schema.ts";
+import { parserOf, requireFewParts, type SchemaParser } from "./formats/parse_schema.ts";
 import {
   BASE64,
   MAX_NAME_LENGTH,
+  type ParsedSchema,
   SchemaLimitError,
   type SchemaSource,
   type TextForm,
-  workLimit,
 } from "./formats/parsed_schema.ts";
 
 export const TASK_MS = 6000;
 /** The names are stored with the schema. */
 const MAX_RECORD_NAMES = 1000;
-/** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
-const PROTOBUF_PARTS = 4;
+
+export interface ExamineOptions {
+  readonly normalizes: boolean;
+  /** Whether the client counts the entries of Protobuf maps in the text that it sends, and in a descriptor. */
+  readonly countsEntries: Readonly<Record<"text" | "descriptor", boolean>>;
+  readonly maxParts: number;
+}
 
 const schemaWork = (parse: SchemaParser) => ({
-  /** Returns the text to store, and its hash. With `normalizes`, the hash of the plain text follows. */
-  examine(source: SchemaSource, { normalizes, maxParts }: { normalizes: boolean; maxParts: number }) {
+  /** Returns the text to store, and the hashes by which stored schemas are found. */
+  examine(source: SchemaSource, { normalizes, countsEntries, maxParts }: ExamineOptions) {
     requireFewParts(source, maxParts);
-    const schema = parse(source);
+    const isDescriptor = source.type === "PROTOBUF" && BASE64.test(source.text);
+    const given = parse(source);
+    const implied = given.withImpliedEntries?.();
+    const schema = implied && !countsEntries[isDescriptor ? "descriptor" : "text"] ? implied : given;
     const text = schema.print(normalizes ? "normalized" : "plain");
     requireFewParts({ ...source, text }, maxParts);
     // People write the names of Protobuf types short, and serializers in full.
-    const plain = schema.print(source.type === "PROTOBUF" ? "resolved" : "plain");
-    const recordNames = schema.recordNames.filter(({ length }) => length <= MAX_NAME_LENGTH).slice(0, MAX_RECORD_NAMES);
-    return { text, recordNames, hashes: (normalizes ? [text, plain] : [plain]).map(hashOf) };
+    const plain: TextForm = source.type === "PROTOBUF" ? "resolved" : "plain";
+    const textsOf = (one: ParsedSchema) => [...normalizes ? [one.print("normalized")] : [], one.print(plain)];
+    const texts = textsOf(schema);
+    const shifted = implied === schema ? undefined : implied;
+    const meaningOf = (one: ParsedSchema, withCustomOptions = true) =>
+      hashOf([source.type, one.meaning(withCustomOptions)]);
+    const asConfluent = normalizes ? implied ?? given : given;
+    return {
+      text,
+      recordNames: schema.recordNames.filter(({ length }) => length <= MAX_NAME_LENGTH).slice(0, MAX_RECORD_NAMES),
+      /** Of the text; with `normalizes`, that of the plain text follows. Never one of the `formerHashes`. */
+      hashes: texts.map((one) => hashOf(implied ? [one] : one)),
+      /** Those that kaas 0.2.0 gave to this schema, if they differ. It did not tell which entries have a position. */
+      formerHashes: implied ? (shifted ? textsOf(shifted) : texts).map(hashOf) : [],
+      meanings: {
+        own: meaningOf(schema),
+        /** Confluent drops the custom options of a descriptor. */
+        bare: isDescriptor ? meaningOf(schema, false) : undefined,
+        /** The same messages at other positions. */
+        shifted: shifted && meaningOf(shifted),
+        /** Both, as Confluent stores a descriptor for a client whose positions it does not know. */
+        bareAndShifted: isDescriptor && asConfluent !== schema ? meaningOf(asConfluent, false) : undefined,
+      },
+    };
   },
+
+  meaning: (source: SchemaSource) => hashOf([source.type, parse(source).meaning()]),
 
   checkAsNew: (source: SchemaSource) => parse(source).checkAsNew?.(),
 
@@ -46,15 +77,6 @@ const schemaWork = (parse: SchemaParser) => ({
   },
 });
 export type SchemaWork = ReturnType<typeof schemaWork>;
-
-/** A part takes up to 1 KiB once it is parsed, however short its text is. @throws {SchemaError} */
-function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number): void {
-  const spend = workLimit("parts, with those of its references", maxParts);
-  for (const one of [text, ...imports.map(({ text }) => text)]) {
-    if (type === "PROTOBUF" && BASE64.test(one)) spend(one.length / PROTOBUF_PARTS);
-    for (const _ of one.matchAll(/[{[<,;]/g)) spend(type === "PROTOBUF" ? PROTOBUF_PARTS : 1);
-  }
-}
 
 export interface SchemaTask {
   readonly type: SchemaSource["type"];

@@ -17,7 +17,7 @@ import { entryType } from "../storage/journal/entry_type.ts";
 import type { Journal, JournalEntry } from "../storage/journal/journal.ts";
 import { refuseCall, type SchemaContent } from "./api.ts";
 import type { Config } from "./bodies.ts";
-import { splitSubject } from "./subjects.ts";
+import { DEFAULT_CONTEXT, splitSubject } from "./subjects.ts";
 
 const schemaEntry = entryType(0, "Schema", { context: string(), id: int32() }, {
   guid: string(),
@@ -32,6 +32,7 @@ const versionEntry = entryType(1, "Version", { subject: string(), version: int32
   id: int32(),
   isDeleted: bool(),
   createdMs: int64(),
+  isImported: bool().tagged(0, 0),
 });
 const settingsEntry = entryType(2, "Settings", { scope: string() }, { json: bytes() });
 /** The highest ID of a context, less the IDs that had been skipped by then. */
@@ -69,6 +70,8 @@ export interface StoredVersion {
   readonly schema: StoredSchema;
   readonly createdMs: number;
   isDeleted: boolean;
+  /** Whether another registry has printed its text. */
+  isImported?: boolean;
 }
 
 /** What a scope sets itself. */
@@ -85,6 +88,8 @@ export function versionKey({ subject, version }: Pick<StoredVersion, "subject" |
 export class SchemaStore {
   /** Each subject's versions, oldest first. */
   readonly #bySubject = new Index<string, StoredVersion>();
+  /** The subjects outside the default context, by their names without the prefix. */
+  readonly #namesakes = new Map<string, Set<string>>();
   readonly #byId = new Index<number, StoredSchema>();
   /** Each context starts at ID 1, so searching `#byId` would make loading quadratic. */
   readonly #byContext = new Map<string, Map<number, StoredSchema>>();
@@ -99,6 +104,7 @@ export class SchemaStore {
   readonly #reservations: readonly MemoryReservation[];
   #subjects: readonly string[] = [];
   #skippedByRepairs = 0;
+  #revision = 0;
 
   /** @param journal null for an empty store. Only an owner's journal takes changes */
   constructor(
@@ -138,6 +144,21 @@ export class SchemaStore {
   /** All subjects in order, also soft-deleted subjects. Later changes do not show in the result. */
   get subjects(): readonly string[] {
     return this.#subjects;
+  }
+
+  /** The scopes that have a config or a mode. */
+  get scopes(): string[] {
+    return [...this.#settings.keys()];
+  }
+
+  /** Rises with each change after which the lookup of a known ID or GUID may have another answer. */
+  get revision(): number {
+    return this.#revision;
+  }
+
+  /** Returns the subjects that have this name in a context other than the default. */
+  namesakesOf(name: string): string[] {
+    return [...this.#namesakes.get(name) ?? []].sort();
   }
 
   /** Oldest first, with the soft-deleted versions. */
@@ -190,26 +211,37 @@ export class SchemaStore {
     return id;
   }
 
+  /** Keeps new schemas from getting this ID, or a lower one. */
+  async reserve(context: string, id: number): Promise<void> {
+    const entry = this.#counterUpTo({ context, id });
+    await this.#append([entry]);
+    this.#loadEntry(entry);
+  }
+
   /** Adds a version, and its schema unless that has other versions. */
   async add(version: StoredVersion, content: SchemaContent, recordNames: readonly string[]): Promise<void> {
     const { schema, subject } = version;
-    const count = Math.max(this.#counters.get(schema.context) ?? 0, schema.id - this.#skipped);
     const entries = [
       ...schema.versions.length > 0 ? [] : [
-        counterEntry.encode(schema, { count }),
+        this.#counterUpTo(schema),
         schemaEntry.encode(schema, { ...schema, recordNames, content: Buffer.from(JSON.stringify(content)) }),
       ],
       versionEntry.encode(version, { ...version, id: schema.id }),
     ];
     await this.#append(entries);
+    if (this.#byId.has(schema.id) || this.#byGuid.has(schema.guid)) this.#revision++;
     // The sort takes linear time, since only the last name is out of order.
     if (!this.#bySubject.has(subject)) this.#subjects = [...this.#subjects, subject].sort();
     for (const entry of entries) this.#loadEntry(entry);
   }
 
-  async softDelete(versions: readonly StoredVersion[]): Promise<void> {
-    await this.#append(versions.map((one) => versionEntry.encode(one, { ...one, id: one.schema.id, isDeleted: true })));
-    for (const version of versions) version.isDeleted = true;
+  async update(
+    versions: readonly StoredVersion[],
+    changes: Pick<StoredVersion, "isDeleted" | "isImported">,
+  ): Promise<void> {
+    await this.#append(versions.map((one) => versionEntry.encode(one, { ...one, id: one.schema.id, ...changes })));
+    for (const version of versions) Object.assign(version, changes);
+    this.#revision++;
   }
 
   /** Removes versions of one subject permanently. */
@@ -226,11 +258,15 @@ export class SchemaStore {
         (one) => schemaEntry.encode(one, { ...one, uses: [], recordNames: [], content: new Uint8Array() }),
       ),
     ]);
+    this.#revision++;
     for (const one of versions) one.schema.versions.splice(one.schema.versions.indexOf(one), 1);
     for (const schema of unused) this.#setUses(schema, []);
     const left = this.versionsOf(subject).filter((one) => !removed.has(one));
     if (left.length > 0) return void this.#bySubject.set(subject, left);
     this.#bySubject.delete(subject);
+    const { name } = splitSubject(subject);
+    const namesakes = this.#namesakes.get(name);
+    if (namesakes?.delete(subject) && namesakes.size === 0) this.#namesakes.delete(name);
     this.#subjects = this.#subjects.filter((one) => one !== subject);
   }
 
@@ -246,6 +282,10 @@ export class SchemaStore {
 
   get #skipped(): number {
     return this.skippedByRestores + this.#skippedByRepairs;
+  }
+
+  #counterUpTo({ context, id }: Pick<StoredSchema, "context" | "id">): JournalEntry {
+    return counterEntry.encode({ context }, { count: Math.max(this.#counters.get(context) ?? 0, id - this.#skipped) });
   }
 
   #stored(schema: StoredSchema) {
@@ -303,15 +343,19 @@ export class SchemaStore {
 
   #indexVersion(
     { subject, version }: Pick<StoredVersion, "subject" | "version">,
-    { id, isDeleted, createdMs }: { id: number; isDeleted: boolean; createdMs: number },
+    { id, isDeleted, isImported, createdMs }: { id: number } & Omit<StoredVersion, "subject" | "version" | "schema">,
   ): void {
-    const schema = this.schemaAt(splitSubject(subject).context, id);
+    const { context, name } = splitSubject(subject);
+    const schema = this.schemaAt(context, id);
     // A repair has lost the schema.
     if (!schema) return;
-    const stored = { subject, version, schema, createdMs, isDeleted };
+    const stored = { subject, version, schema, createdMs, isDeleted, isImported };
     const isInOrder = (this.versionsOf(subject).at(-1)?.version ?? 0) < version;
     schema.versions.push(stored);
     this.#bySubject.add(subject, stored);
+    if (context !== DEFAULT_CONTEXT) {
+      this.#namesakes.set(name, (this.#namesakes.get(name) ?? new Set<string>()).add(subject));
+    }
     if (!isInOrder) this.#bySubject.get(subject)!.sort((a, b) => a.version - b.version);
   }
 }

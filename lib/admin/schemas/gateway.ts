@@ -59,7 +59,11 @@ export class RegistryGateway {
       const hasBody = method === "POST" || method === "PUT";
       const body = hasBody ? await runAsClient(client, () => this.#bodyOf(request, client)) : "";
       if (proof.isValid?.() === false) refuseCall("UNAUTHENTICATED", "Unauthorized");
-      const call = { method: method === "HEAD" ? "GET" : method, path: url.slice(pathStart), body };
+      const call = {
+        method: method === "HEAD" ? "GET" : method,
+        path: withClientHabits(url.slice(pathStart), request),
+        body,
+      };
       const { status, body: text } = await this.service.call(call, caller);
       if (text.length <= SMALL_TEXT_LENGTH) return { status, headers: HEADERS, text };
       if (!pool.admitsBriefly(client, text.length)) refuseCall("BUSY", "too many responses have not been read");
@@ -105,4 +109,10 @@ export class RegistryGateway {
     if (isTooLarge) limitReached(BOUND);
     return body ?? refuseCall("TOO_LARGE", `the request exceeds ${MAX_REQUEST_BYTES >> 20} MiB, or is too slow`);
   }
+}
+
+/** Confluent's client for Node.js sends the same descriptors as that for Python, and counts their messages differently. */
+function withClientHabits(path: string, { headers }: HttpRequest): string {
+  if (!headers.get("confluent-client-version")?.startsWith("javascript/")) return path;
+  return `${path}${path.includes("?") ? "&" : "?"}skipsMapEntries=true`;
 }

@@ -1,6 +1,6 @@
 /**
- * The schema registry as each broker offers it. Every call runs on the owner of the journal, and no other broker keeps
- * a copy. So what has been answered is at once true on all brokers.
+ * The schema registry as each broker offers it. Every call runs on the owner of the journal, except for a lookup by
+ * ID that the broker has made before; see `known_lookups.ts`. So what has been answered is at once true on all brokers.
  *
  * Calls that may parse a schema or wait for the volume are *slow*. They have their own connections and queues, so that
  * plain lookups never wait behind them. In each queue, a client has one call under way.
@@ -15,9 +15,10 @@ import { sleep } from "../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../base/errors.ts";
 import type { MemoryBudget } from "../../base/memory_budget.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import { BROKER_PRINCIPAL } from "../../base/principal.ts";
 import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
 import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
-import type { BufferSizes } from "../../config/memory_plan.ts";
+import { type BufferSizes, FULL_SIZES } from "../../config/memory_plan.ts";
 import type { BrokerLinks } from "../../network/client/broker_connections.ts";
 import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../protocol/messages/schema_registry.ts";
 import {
@@ -38,6 +39,7 @@ import { DiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { SchemaShard, SchemaShards } from "../shards/schema_shard.ts";
+import { KnownLookups } from "./known_lookups.ts";
 
 /** How long a call waits for an owner, in session timeouts. */
 const FAILOVER_SESSIONS = 3;
@@ -46,8 +48,14 @@ const MAX_PATH_LENGTH = 10_000;
 /** What a waiting call is charged besides its text. */
 const CALL_BYTES = 4096;
 const PROBE: RegistryCall = { method: "GET", path: "/", body: "" };
+const REVISION: RegistryCall = { method: "GET", path: "/kaas/revision", body: "" };
+/** From the owner to the other brokers. */
+const FORGET: RegistryCall = { method: "FORGET", path: "", body: "" };
+const BROKER: Caller = { principal: BROKER_PRINCIPAL, clientHost: "" };
+const API = "SchemaRegistry";
 
 export interface SchemaServiceOptions extends Platform {
+  readonly clusterId: string;
   readonly nodeId: number;
   readonly dataFolder: string;
   readonly sessionMs: number;
@@ -65,14 +73,43 @@ export class SchemaService {
   readonly #queues = { quick: new KeyedMutex(), slow: new KeyedMutex() };
   readonly #thread: SchemaThread;
   readonly #registries = new WeakMap<Journal, Promise<Registry>>();
+  readonly #known: KnownLookups;
   #isStopped = false;
 
   constructor(private readonly options: SchemaServiceOptions) {
     this.#thread = new SchemaThread(options.clock, options.threadModule, options.sizes);
+    this.#known = new KnownLookups({
+      clock: options.clock,
+      maxBytes: (options.sizes ?? FULL_SIZES.schemas).lookupBytes,
+      currentRevision: () =>
+        this.#askOwner(REVISION, BROKER).then(({ status, body }) => status === 200 ? body : null, () => null),
+    });
   }
 
-  /** Has the owner answer a call, and waits for a failover if necessary. A change is durable when it is answered. */
+  /** Answers a call, and waits for a failover if necessary. A change is durable when it is answered. */
   async call(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
+    if (call.method !== "GET" || this.#isStopped) return await this.#askOwner(call, caller);
+    // Of the subjects of an ID, a reply names one that its caller sees.
+    const key = `${call.path}\n${caller.principal.id}`;
+    return this.#known.get(key, this.options.authorizer.accessOf(caller, API)) ??
+      await this.#known.learn(key, () => this.#askOwner(call, caller));
+  }
+
+  /** Answers a call from another broker. Resolves to null if that needs the owner, and this broker is not. */
+  async answerForwarded(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
+    if (call.method !== FORGET.method || !caller.principal.isBroker) return await this.#answerAsOwner(call, caller);
+    this.#known.forget();
+    return { status: 200, body: "" };
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#known.forget();
+    this.#thread.close();
+    for (const links of Object.values(this.options.links)) links.close();
+  }
+
+  async #askOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
     const { clock, sessionMs, links, memory: { console: pool } } = this.options;
     const lane = isSlow(call) ? "slow" : "quick";
     const client = clientOf(caller);
@@ -95,19 +132,21 @@ export class SchemaService {
     }
   }
 
-  /** Answers a call. Resolves to null if this broker is not the owner. */
-  async answerAsOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
+  /** Resolves to null if this broker is not the owner. */
+  async #answerAsOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
     const { shards, authorizer, logger } = this.options;
     const shard = shards.ofShard(0);
     try {
       if (shard.journal === null) await shard.open({ creates: call.method !== "GET" });
       if (shard.availability !== ErrorCode.NONE) return null;
       const registry = await this.#registryOf(shard);
-      const access = authorizer.accessOf(caller, "SchemaRegistry");
-      return {
-        status: 200,
-        body: await runAsClient(clientOf(caller), () => answerCall(registry, access, call)),
-      };
+      const { revision } = registry;
+      const access = authorizer.accessOf(caller, API);
+      try {
+        return await runAsClient(clientOf(caller), () => answerCall(registry, access, call));
+      } finally {
+        if (call.method !== "GET" && registry.revision !== revision) await this.#makeAllForget();
+      }
     } catch (error) {
       if (!(error instanceof KafkaError || error instanceof DiskError)) return replyOfRefusal(error);
       if (isRepeatable(call) && shards.ofShard(0) !== shard) return null;
@@ -116,10 +155,23 @@ export class SchemaService {
     }
   }
 
-  stop(): void {
-    this.#isStopped = true;
-    this.#thread.close();
-    for (const links of Object.values(this.options.links)) links.close();
+  /** Waits for each broker until it has answered, or counts as dead. */
+  async #makeAllForget(): Promise<void> {
+    const { clock, cluster, nodeId, links, sessionMs } = this.options;
+    this.#known.forget();
+    await Promise.all(
+      cluster.nodeIds().filter((other) => other !== nodeId).map((other) => {
+        const telling = links.quick.call(
+          other,
+          forwardRegistryCallRequest,
+          forwardRegistryCallResponse,
+          0,
+          requestOf(FORGET, BROKER),
+          sessionMs,
+        );
+        return unlessHung(clock, () => !cluster.isAlive(other), telling);
+      }),
+    );
   }
 
   async #route(call: RegistryCall, caller: Caller, links: BrokerLinks, deadlineMs: number): Promise<RegistryReply> {
@@ -128,7 +180,7 @@ export class SchemaService {
     const backoff = new Backoff({ minMs: 10, maxMs: 250 });
     do {
       const reply =
-        await (shards.owned.size > 0 ? this.answerAsOwner(call, caller) : this.#forward(call, caller, links));
+        await (shards.owned.size > 0 ? this.#answerAsOwner(call, caller) : this.#forward(call, caller, links));
       if (reply !== null) return reply;
       await sleep(clock, backoff.nextMs());
     } while (!this.#isStopped && clock.monotonicMs() < deadlineMs);
@@ -138,33 +190,29 @@ export class SchemaService {
   /** Resolves to null if the call should be made again. */
   async #forward(
     call: RegistryCall,
-    { principal, clientHost }: Caller,
+    caller: Caller,
     links: BrokerLinks,
   ): Promise<RegistryReply | null> {
     const { clock, cluster, nodeId } = this.options;
     const ownerNow = () => cluster.coordinatorOf(SCHEMA_SHARDS, 0);
     const owner = ownerNow();
     if (owner === null || owner === nodeId) return null;
-    const request = {
-      ...call,
-      body: Buffer.from(call.body),
-      user: principal.name,
-      isBroker: principal.isBroker,
-      clientHost,
-    };
+    const request = requestOf(call, caller);
     const asking = links.call(owner, forwardRegistryCallRequest, forwardRegistryCallResponse, 0, request, FORWARD_MS);
     const reply = await unlessHung(clock, () => ownerNow() !== owner, asking) ? await asking : null;
     if (reply === null && !isRepeatable(call)) {
       refuseCall("NO_OWNER", "the owner was lost; the deletion may have happened");
     }
-    return reply?.errorCode === ErrorCode.NONE
-      ? { status: reply.status, body: Buffer.from(reply.body).toString() }
-      : null;
+    if (reply?.errorCode !== ErrorCode.NONE) return null;
+    const { status, body, revision, subjects } = reply;
+    return { status, body: Buffer.from(body).toString(), lasts: revision === "" ? undefined : { revision, subjects } };
   }
 
   #registryOf({ journal }: SchemaShard): Registry | Promise<Registry> {
     const { clock, memory } = this.options;
-    if (journal === null) return new Registry(new SchemaStore(null, memory.coordinators), this.#thread, clock);
+    if (journal === null) {
+      return new Registry(new SchemaStore(null, memory.coordinators), this.#thread, clock, this.options);
+    }
     if (!this.#registries.has(journal)) {
       const loading = this.#load(journal);
       this.#registries.set(journal, loading);
@@ -183,8 +231,12 @@ export class SchemaService {
     await store.load();
     journal.onChange = () => journal.failure && store.release();
     journal.onChange();
-    return new Registry(store, this.#thread, clock);
+    return new Registry(store, this.#thread, clock, this.options);
   }
+}
+
+function requestOf(call: RegistryCall, { principal, clientHost }: Caller) {
+  return { ...call, body: Buffer.from(call.body), user: principal.name, isBroker: principal.isBroker, clientHost };
 }
 
 function isSlow({ method, path }: RegistryCall): boolean {

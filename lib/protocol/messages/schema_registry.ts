@@ -1,6 +1,6 @@
 /** The APIs of kaas that carry calls of the schema registry's REST API. */
 
-import { bool, bytes, int16, message, string } from "../schema.ts";
+import { array, bool, bytes, int16, message, string } from "../schema.ts";
 
 const only = { versions: "0", flexible: "0+" } as const;
 /** The path includes the query. */
@@ -17,7 +17,10 @@ export const callRegistryResponse = message(
   reply,
 );
 
-/** Passes a call to the registry's owner. Any other broker responds with NOT_COORDINATOR. */
+/**
+ * Passes a call to the registry's owner; any other broker responds with NOT_COORDINATOR. The owner itself uses this to
+ * have the others forget its replies.
+ */
 export const forwardRegistryCallRequest = message({
   name: "ForwardRegistryCallRequest",
   apiKey: 951,
@@ -34,4 +37,9 @@ export const forwardRegistryCallResponse = message({
   apiKey: 951,
   type: "response",
   ...only,
-}, reply);
+}, {
+  ...reply,
+  /** Empty unless the reply lasts; see `Lasting` in `registry/api.ts`. */
+  revision: string().tagged(0, 0),
+  subjects: array(string()).tagged(1, 0),
+});

@@ -9,53 +9,13 @@ import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { MAX_IMPORTS } from "../../../lib/registry/api.ts";
 import { AvroSchema } from "../../../lib/registry/formats/avro/avro_schema.ts";
 import { withSchemaId } from "../../../lib/registry/schema_ids.ts";
-import { SimulatedBroker } from "../../support/brokers/simulated_broker.ts";
-import { record, Rest, submitted } from "../../support/schemas/rest.ts";
+import { Machine, registryTest } from "../../support/schemas/machine.ts";
+import { record, Rest, submitted, uses } from "../../support/schemas/rest.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
-import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
-import { SimulatedDisk } from "../../support/simulation/simulated_disk.ts";
 
 const PROTOBUF = { schemaType: "PROTOBUF" };
 const FIRST = record("A", { a: "int" });
 const SECOND = record("A", { a: "int", b: ["null", "int"] });
-
-class Machine {
-  readonly clock = new SimulatedClock();
-  disk: SimulatedDisk;
-  broker!: SimulatedBroker["broker"];
-  #epoch = 0;
-
-  constructor(readonly random = new SeededRandom(1)) {
-    this.disk = new SimulatedDisk({ random, clock: this.clock });
-  }
-
-  /** Cuts the power, and starts a broker. */
-  async restart(): Promise<Rest> {
-    this.disk = this.disk.restart();
-    this.broker = (await SimulatedBroker.open({ ...this, epoch: ++this.#epoch })).broker;
-    return Rest.of(this.broker);
-  }
-}
-
-/** Afterwards, checks that a power failure changes nothing. */
-function registryTest(name: string, test: (rest: Rest) => Promise<void>): void {
-  Deno.test(name, async () => {
-    const machine = new Machine();
-    const rest = await machine.restart();
-    await test(rest);
-    const stateOf = (rest: Rest) =>
-      Promise.all(
-        ["/schemas?subjectPrefix=:*:&deleted=true", "/config", "/mode", "/config/s"].map((path) =>
-          rest.call(`GET ${path}`)
-        ),
-      );
-    assert.deepEqual(await stateOf(rest), await stateOf(await machine.restart()));
-  });
-}
-
-function uses(name: string, subject: string, version = 1) {
-  return { references: [{ name, subject, version }] };
-}
 
 registryTest("Equal content has one ID, which its subjects, versions and GUID lead to", async (rest) => {
   await rest.is("GET /subjects", []);
@@ -190,9 +150,8 @@ registryTest("Only IMPORT takes IDs, and keeps the text; READONLY changes nothin
   await rest.is("GET /subjects/s/versions", [1, 5, 9, 10]);
   await rest.ok("PUT /mode", { mode: "READONLY" });
   assert.equal(await rest.register("s", '"long"'), 71);
-  for (const line of ["POST /subjects/s/versions", "DELETE /subjects/s", "PUT /config"]) {
-    await rest.refuses(42205, line, submitted('"double"'));
-  }
+  await rest.refuses(42205, "POST /subjects/s/versions", submitted('"double"'));
+  for (const line of ["DELETE /subjects/s", "PUT /config"]) await rest.refuses(42205, line, {});
 });
 
 registryTest("An import takes the names of older Avro, and an ID again under normalize", async (rest) => {
@@ -247,7 +206,7 @@ registryTest("Metadata and rules are inherited, merged with the config's, and pa
 });
 
 registryTest("normalize evens out order and spelling", async (rest) => {
-  const pairs = {
+  const pairs: Record<string, unknown[]> = {
     AVRO: [{ type: "int", b: 1, a: 2 }, { type: "int", a: 2, b: 1 }],
     JSON: [{ type: "string", title: "A" }, { title: "A", type: "string" }],
     PROTOBUF: [
@@ -257,10 +216,13 @@ registryTest("normalize evens out order and spelling", async (rest) => {
   };
   await rest.ok("PUT /config/:.even:", { normalize: true });
   for (const [schemaType, pair] of Object.entries(pairs)) {
-    for (const [context, query, versions] of [["a", "", [1, 2]], ["b", "?normalize=true", [1]], ["even", "", [1]]]) {
-      const path = `/subjects/:.${context}:${schemaType}/versions${query}`;
-      for (const schema of pair) await rest.ok(`POST ${path}`, submitted(schema, { schemaType }));
-      await rest.is(`GET ${path}`, versions);
+    for (const [context, query, count] of [["a", "", 2], ["b", "?normalize=true", 1], ["even", "", 1]]) {
+      const answers = await Array.fromAsync(
+        pair.entries(),
+        ([at, schema]) =>
+          rest.ok(`POST /subjects/:.${context}:${schemaType}${at}/versions${query}`, submitted(schema, { schemaType })),
+      );
+      assert.equal(new Set(answers.map(({ id }) => id)).size, count);
     }
   }
 });
@@ -276,6 +238,84 @@ registryTest("A Protobuf schema is the same as text and as a descriptor", async 
     assert.match(atob(schema), /PII/);
     assert.equal((await rest.ok("POST /subjects/s", submitted(schema, more))).schema, text);
   }
+});
+
+registryTest("Only a permanent deletion erases a subject's config", async (rest) => {
+  await rest.ok("PUT /config/s", { compatibility: "FULL_TRANSITIVE" });
+  await rest.register("s", FIRST);
+  await rest.ok("DELETE /subjects/s");
+  await rest.is("GET /config/s", { compatibilityLevel: "FULL_TRANSITIVE" });
+  await rest.ok("DELETE /subjects/s?permanent=true");
+  await rest.refuses(40408, "GET /config/s");
+});
+
+registryTest("Null clears a field of a config, whose other fields stay", async (rest) => {
+  const put = (changes: object) => rest.ok("PUT /config/s", changes);
+  await put({ compatibilityLevel: "FULL", compatibilityGroup: "major" });
+  assert.deepEqual(await put({ compatibilityGroup: null, normalize: true }), {
+    compatibility: "FULL",
+    normalize: true,
+  });
+  await put({ compatibility: null, normalize: null });
+  await rest.refuses(40408, "GET /config/s");
+  await rest.is("GET /config/s?defaultToGlobal=true", { compatibilityLevel: "BACKWARD" });
+});
+
+registryTest("A parameter is obeyed", async (rest) => {
+  const ruleSet = { domainRules: [{ name: "hide", type: "ENCRYPT", mode: "WRITEREAD" }] };
+  await rest.register("s", FIRST);
+  await rest.register("t", SECOND, { ruleSet });
+  await rest.register(":.c:s", FIRST);
+  await rest.register(":.c:u", ["A"], uses("A", "s"));
+  await rest.ok("PUT /config/short", { alias: "s" });
+  const listed = async (query: string) =>
+    (await rest.ok(`GET /schemas?${query}`)).map(({ subject, aliases }: Record<string, unknown>) => [subject, aliases]);
+  assert.deepEqual(await listed("ruleType=ENCRYPT"), [["t", undefined]]);
+  assert.deepEqual(await listed("aliases=true&subjectPrefix=sh"), [["s", ["short"]]]);
+  assert.equal((await rest.ok("GET /schemas/ids/1?fetchMaxId=true")).maxId, 2);
+  await rest.register("v", '"int"');
+  assert.equal((await rest.ok("GET /schemas/ids/1?fetchMaxId=true")).maxId, 3);
+  await rest.is("GET /contexts/:.:/subjects", ["s", "t", "v"]);
+  await rest.is("GET /contexts?contextPrefix=.c", [".c"]);
+  await rest.is("GET /subjects?deleted_only=True&findTags=&unknown=false", []);
+  for (const [query, subject] of [["", "s"], ["?referenceFormat=qualified", ":.c:s"]]) {
+    assert.equal((await rest.ok(`GET /subjects/:.c:u/versions/1${query}`)).references[0].subject, subject);
+  }
+  await rest.refuses(40409, "GET /mode/:.c:");
+  for (const scope of [":.c:", ":.c:s", "s"]) await rest.ok(`PUT /mode/${scope}`, { mode: "READONLY" });
+  await rest.ok("DELETE /mode/:.c:?recursive=true");
+  await rest.is("GET /mode/:.c:s?defaultToGlobal=true", { mode: "READWRITE" });
+  await rest.is("GET /mode/s", { mode: "READONLY" });
+  assert.equal((await rest.ok("GET /v1/metadata/id")).scope.clusters["kafka-cluster"], "simulated");
+  assert.match((await rest.ok("GET /v1/metadata/version")).version, /^\d+\./);
+});
+
+registryTest("What is not obeyed is refused", async (rest) => {
+  for (const query of ["findTags=PII", "format=ignore_extensions", "deleted=1", "limit=many"]) {
+    await rest.refuses(400, `GET /schemas?${query}`, undefined, new RegExp(query));
+  }
+  await rest.refuses(400, "POST /subjects/s/versions?force=true", submitted(FIRST));
+  for (
+    const more of [{ schemaTagsToAdd: [{ tags: ["PII"] }] }, { schemaTagsToRemove: [{}] }, {
+      propagateSchemaTags: true,
+    }]
+  ) {
+    await rest.refuses(42201, "POST /subjects/s/versions", submitted(FIRST, more), /tags/);
+  }
+  for (const config of [{ validateFields: true }, { compatibilityPolicy: "LENIENT" }, { compatibilty: "NONE" }]) {
+    await rest.refuses(42203, "PUT /config", config);
+  }
+  const rule = (mode: string) => ({ name: "a", mode });
+  for (
+    const ruleSet of [{ migrationRules: [rule("READ")] }, { domainRules: [rule("UPGRADE")] }, {
+      domainRules: [rule("READ"), rule("WRITE")],
+    }]
+  ) {
+    await rest.refuses(42210, "POST /subjects/s/versions", submitted(FIRST, { ruleSet }));
+    await rest.refuses(42210, "PUT /config", { defaultRuleSet: ruleSet });
+  }
+  await rest.is("GET /subjects", []);
+  await rest.register("s", FIRST, { schemaTagsToAdd: [], ruleSet: { migrationRules: [rule("UPGRADE")] } });
 });
 
 registryTest("Parts, references and metadata are bounded", async (rest) => {

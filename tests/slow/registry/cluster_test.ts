@@ -46,6 +46,32 @@ Deno.test("Three brokers register at once, while the owner is killed, paused and
   for (const broker of brokers) assert.doesNotMatch(broker.logs(), /unexpected failure/);
 });
 
+Deno.test("A broker answers a known ID while the owner is paused, and follows its deletion and import at once", async () => {
+  await using stack = new AsyncDisposableStack();
+  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const settings = { "broker.session.timeout.ms": "60000" };
+  const brokers = await Array.fromAsync([0, 1], async (nodeId) => stack.use(await start(folder, nodeId, settings)));
+  const all = brokers.map(({ registryUrl }) => Rest.at(registryUrl));
+  const ownerNow = async () => registryOwnerIn(await Deno.readTextFile(`${folder}/__cluster/assignment.json`));
+  const lookUp = () => Promise.all(all.map(async (one) => (await one.call("GET /schemas/ids/1")).json.deleted));
+  await all[0].register("s", '"int"');
+  const client = stack.adopt(brokers[await ownerNow()].client(), (one) => one.close());
+  await until(async () => (await client.nodeIds()).length === 2, "the owner to know the other broker");
+  assert.deepEqual(await lookUp(), [false, false]);
+  await all[0].ok("DELETE /subjects/s");
+  assert.deepEqual(await lookUp(), [true, true]);
+  await all[1].ok("DELETE /subjects/s?permanent=true");
+  assert.deepEqual(await lookUp(), [undefined, undefined]);
+  await all[0].ok("PUT /mode", { mode: "IMPORT" });
+  await all[0].register("s", '"int"', { id: 1 });
+  assert.deepEqual(await lookUp(), [false, false]);
+  const owner = await ownerNow();
+  Deno.kill(brokers[owner].pid(), "SIGSTOP");
+  stack.defer(() => Deno.kill(brokers[owner].pid(), "SIGCONT"));
+  await all[1 - owner].ok("GET /schemas/ids/1");
+  assert.equal(await ownerNow(), owner);
+});
+
 Deno.test("A backup has the schemas of its records, and no restore hands out an ID again", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
@@ -64,10 +90,13 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
   const register = (url: string, name: string) =>
     Promise.all(subjects.map((one) => Rest.at(url).register(one, record(name))));
   let former = await register(lost.registryUrl, "lost");
+  const lostId = `GET /schemas/ids/${former[0]}`;
+  await Rest.at(lost.registryUrl).ok(lostId);
   await lost.kill();
   for (const name of ["first", "second"]) {
     await using restored = await start(`${folder}/${name}`);
     assert.equal(await startCommand(restored.bootstrap, "consume t").output(), '{"a":1}\n');
+    await Rest.at(restored.registryUrl).refuses(40403, lostId);
     const ids = await register(restored.registryUrl, name);
     assert.ok(ids.every((id, at) => id >= former[at] + 1_000_000), `${ids} after ${former}`);
     former = ids;

@@ -104,6 +104,7 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
   for (const user of ["admin", "alice"]) await first.admin(`users create ${user} --password-file ${folder}/password`);
   await first.admin("acls allow alice --topic orders --write");
   await first.admin("acls allow alice --topic prices --read");
+  await first.admin("acls allow alice --topic mine --operation AlterConfigs");
   // At most one of these owns the registry.
   const brokers = [await start(1, "--container"), await start(2, "--registry-listen=0.0.0.0:0")];
   const client = stack.use(Deno.createHttpClient({ caCerts: [await Deno.readTextFile(`${folder}/ca.crt`)] }));
@@ -151,7 +152,17 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
     await alice.refuses(40301, "POST /compatibility/subjects/prices-key/versions", submitted(record("Salary")));
     await alice.refuses(40301, "POST /subjects/orders/versions", submitted('"Salary"', using("prices-key")));
     for (const query of ["", "?permanent=true"]) await root.ok(`DELETE /subjects/prices-key${query}`);
+    await alice.ok("PUT /config/mine-value", { alias: "orders-value" });
+    await alice.refuses(40301, "PUT /config/mine-value", { alias: "prices-value" });
   }
+  // A lookup that a broker knows needs the right each time.
+  const alices = brokers.map(({ registryUrl }) =>
+    Rest.at(registryUrl, { authorization: `Basic ${btoa("alice:old-cheddar")}` }, client)
+  );
+  const path = `/schemas/ids/${(await alices[0].ok("GET /subjects/prices-value/versions/1")).id}`;
+  for (const alice of alices) await alice.ok(`GET ${path}`);
+  await first.admin("acls deny alice --topic prices --operation Describe");
+  for (const alice of alices) await until(async () => (await alice.call(`GET ${path}`)).status === 403, "the denial");
   for (
     const line of [/schema registered.*User:alice.*orders-value/, /access denied.*User:alice.*SchemaRegistry.*salaries/]
   ) {

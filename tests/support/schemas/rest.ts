@@ -20,6 +20,11 @@ export function submitted(schema: unknown, more = {}) {
   return { schema: typeof schema === "string" ? schema : JSON.stringify(schema), ...more };
 }
 
+/** Returns the part of a request that has one reference. */
+export function uses(name: string, subject: string, version = 1) {
+  return { references: [{ name, subject, version }] };
+}
+
 export class Rest {
   private constructor(private readonly send: (call: RegistryCall) => Promise<RegistryReply>) {}
 

@@ -43,7 +43,7 @@ export function callRegistryHandler(broker: Pick<Broker, "schemas">): Handler<Re
 
 export function forwardRegistryCallHandler(
   broker: Pick<Broker, "schemas">,
-): Handler<ValueOf<typeof forwardRegistryCallRequest>, Response> {
+): Handler<ValueOf<typeof forwardRegistryCallRequest>, InputOf<typeof forwardRegistryCallResponse>> {
   return {
     request: forwardRegistryCallRequest,
     response: forwardRegistryCallResponse,
@@ -52,7 +52,8 @@ export function forwardRegistryCallHandler(
       const call = callOf(request);
       const caller = { principal: isBroker ? BROKER_PRINCIPAL : userPrincipal(user), clientHost };
       return deferReply(
-        broker.schemas.service().then((service) => service.answerAsOwner(call, caller)).then(responseOf),
+        broker.schemas.service().then((service) => service.answerForwarded(call, caller))
+          .then((reply) => ({ ...responseOf(reply), ...reply?.lasts })),
       );
     },
   };
