@@ -2,12 +2,12 @@
 
 import { Buffer } from "node:buffer";
 import { extname } from "node:path";
-import { ignoreMissing, RegistryClient, restPath } from "../../../lib/admin/schemas/client.ts";
+import { RegistryClient, restPath } from "../../../lib/admin/schemas/client.ts";
 import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
 import { differenceLines, readableText } from "../../../lib/admin/schemas/differences.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
-import type { Reference, RegisteredSchema } from "../../../lib/registry/api.ts";
+import { ignoreMissing, type Reference, type RegisteredSchema } from "../../../lib/registry/api.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { printable } from "../../terminal.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
@@ -70,11 +70,15 @@ export async function check(context: CommandContext, options: FileOptions): Prom
   const path = restPath`/compatibility/subjects/${subject}/versions?verbose=true&normalize=${normalize}`;
   const { messages } = await submit<{ messages: string[] }>(context, options, path);
   const isCompatible = messages.length === 0;
-  const verdict = `${file} is ${isCompatible ? "" : "not "}compatible with ${subject}.`;
+  const versions = await withRegistry(context, options, (registry) => registry.versions(subject).catch(ignoreMissing));
+  const hasVersions = versions !== undefined;
+  const verdict = hasVersions
+    ? `${file} is ${isCompatible ? "" : "not "}compatible with ${subject}.`
+    : `${subject} has no versions, so ${file} was compared with nothing.`;
   printResult(
     context,
     options,
-    { isCompatible, messages },
+    { isCompatible, hasVersions, messages },
     () => lines([verdict, ...messages.map((one) => `  ${one}`)]),
   );
   return isCompatible;
@@ -147,7 +151,8 @@ export async function importRegistry(context: CommandContext, source: string, op
     context,
     options,
     copied,
-    ({ subjects, versions }) => `Imported ${counted(versions, "version")} of ${counted(subjects, "subject")}.\n`,
+    ({ subjects, versions, notes }) =>
+      lines([`Imported ${counted(versions, "version")} of ${counted(subjects, "subject")}.`, ...notes]),
   );
 }
 

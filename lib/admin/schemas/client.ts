@@ -8,6 +8,7 @@ import { callRegistryRequest, callRegistryResponse } from "../../protocol/messag
 import {
   CONTENT_TYPE,
   MAX_IMPORTS,
+  refuseCall,
   type RegisteredSchema,
   type RegistryCall,
   RegistryError,
@@ -22,11 +23,6 @@ const PAGE_SIZE = 1000;
 /** A tag for paths, which escapes the values. */
 export function restPath(parts: TemplateStringsArray, ...values: (string | number | boolean)[]): string {
   return String.raw(parts, ...values.map(encodeURIComponent));
-}
-
-/** A `catch` handler for what a registry does not have. */
-export function ignoreMissing(error: unknown): undefined {
-  if (!(error instanceof RegistryError && error.status === 404)) throw error;
 }
 
 /** Methods throw {@link RegistryError} for a refusal, and `CommandFailure` or `KafkaError` without an answer. */
@@ -77,7 +73,7 @@ export class RegistryClient {
   async list<T extends string | number>(path: string): Promise<T[]> {
     const all = new Set<T>();
     for (let offset = 0; offset === all.size; offset += PAGE_SIZE) {
-      for (const item of await this.call<T[]>("GET", `${path}&offset=${offset}&limit=${PAGE_SIZE}`)) all.add(item);
+      for (const item of await this.#page<T>(path, offset, PAGE_SIZE)) all.add(item);
     }
     return [...all];
   }
@@ -94,14 +90,20 @@ export class RegistryClient {
     );
   }
 
-  /** Yields the latest version of each subject of a kaas registry. Without a prefix, of all contexts. */
-  async *latestVersions(prefix = "", withDeleted = false): AsyncGenerator<RegisteredSchema> {
-    const path = restPath`/schemas?latestOnly=true&subjectPrefix=${prefix || ":*:"}&deleted=${withDeleted}`;
+  /** Yields the latest version of each subject. Without a prefix, of all contexts. */
+  async *latestVersions(
+    prefix = "",
+    withDeleted = false,
+    withAliases = false,
+  ): AsyncGenerator<RegisteredSchema & { readonly aliases?: string[] }> {
+    const path = restPath`/schemas?latestOnly=true&subjectPrefix=${
+      prefix || ":*:"
+    }&deleted=${withDeleted}&aliases=${withAliases}`;
     for (let offset = 0, limit = PAGE_SIZE;;) {
       try {
-        const page = await this.call<RegisteredSchema[]>("GET", `${path}&offset=${offset}&limit=${limit}`);
+        const page = await this.#page<RegisteredSchema>(path, offset, limit);
         yield* page;
-        if (page.length < limit) return;
+        if (page.length !== limit) return;
         offset += limit;
       } catch (error) {
         if (!(error instanceof RegistryError && error.status === 413) || limit === 1) throw error;
@@ -127,5 +129,12 @@ export class RegistryClient {
     };
     await visit(root, root.subject ?? "");
     return { type: root.schemaType ?? "AVRO", text: root.schema, imports };
+  }
+
+  async #page<T>(path: string, offset: number, limit: number): Promise<T[]> {
+    const page = await this.call("GET", `${path}&offset=${offset}&limit=${limit}`);
+    return Array.isArray(page)
+      ? page
+      : refuseCall("BAD_REQUEST", "the registry responded with something other than a list");
   }
 }

@@ -1,10 +1,16 @@
-/** Copies another registry with its IDs, versions, soft deletions and configs. A second run adds what is new. */
+/** Copies another registry with its IDs, versions, soft deletions, aliases, configs and modes. A second run adds what is new. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
-import { type RegisteredSchema, RegistryCode, RegistryError } from "../../registry/api.ts";
-import { contextNamed, qualifiedSubject, referencedSubject } from "../../registry/subjects.ts";
-import { ignoreMissing, type RegistryClient, restPath } from "./client.ts";
+import { ignoreMissing, type RegisteredSchema, RegistryCode, RegistryError } from "../../registry/api.ts";
+import {
+  contextNamed,
+  GLOBAL_SCOPE,
+  qualifiedSubject,
+  referencedSubject,
+  splitSubject,
+} from "../../registry/subjects.ts";
+import { type RegistryClient, restPath } from "./client.ts";
 
 const SUBJECTS_AT_ONCE = 4;
 
@@ -16,40 +22,114 @@ interface CopyOptions {
   readonly context?: string | undefined;
 }
 
+export interface CopiedRegistry {
+  readonly subjects: number;
+  readonly versions: number;
+  /** What the user should know about the result. */
+  readonly notes: string[];
+}
+
+/** What a scope of the source sets itself. */
+interface Settings {
+  readonly scope: string;
+  readonly config: object;
+  readonly mode: string | undefined;
+}
+
 /**
- * Resolves to the counts when all is durable.
- * @throws {CommandFailure} for invalid schemas only at the end, so that they keep no others from being copied
+ * Resolves when all is durable.
+ * @throws {CommandFailure} for refused schemas and configs only at the end, so that they keep no others from being copied
  * @throws {RegistryError}
  */
-export async function copyRegistry(
-  { from, to, context = "" }: CopyOptions,
-): Promise<{ subjects: number; versions: number }> {
+export async function copyRegistry({ from, to, context = "" }: CopyOptions): Promise<CopiedRegistry> {
   const targetOf = (subject: string) => qualifiedSubject(subject, contextNamed(context));
+  const source = Array.isArray(from) ? null : from;
   const versions = afterTheirReferences(Array.isArray(from) ? from : await allVersions(from));
   const subjects = [...new Set(versions.map(({ subject }) => subject))];
+  const { settings, notes } = source ? await allSettings(source, subjects) : { settings: [], notes: [] };
+  const setMode = (scope: string, mode: string) =>
+    to.call("PUT", restPath`/mode/${targetOf(scope)}?force=true`, { mode });
   const problems: string[] = [];
+
+  // An earlier run has copied the modes, and they would refuse this one.
+  for (const { scope, mode } of settings) if (mode?.startsWith("READONLY")) await setMode(scope, "READWRITE");
+  for (const [scope, own] of Map.groupBy(versions, ({ subject }) => referencedSubject("", subject))) {
+    const id = await highestId(source, own);
+    await to.call("PUT", restPath`/contexts/${splitSubject(targetOf(scope)).context}/kaas/highest-id/${id}`);
+  }
   for (const version of versions) {
-    const problem = await importVersion(to, { ...version, subject: targetOf(version.subject) });
-    if (problem !== null) problems.push(problem);
+    problems.push(...await importVersion(to, { ...version, subject: targetOf(version.subject) }));
   }
   for (const { subject, version } of versions.filter(({ deleted }) => deleted).reverse()) {
     await to.call("DELETE", restPath`/subjects/${targetOf(subject)}/versions/${version}`).catch(ignoreMissing);
   }
-  for (const scope of new Set(["", ...subjects.map((subject) => referencedSubject("", subject)), ...subjects])) {
-    const path = scope === "" ? "/config" : restPath`/config/${scope}`;
-    const config = !Array.isArray(from) &&
-      await from.call<{ compatibilityLevel?: string }>("GET", path).catch(ignoreMissing);
-    if (config) {
-      await to.call("PUT", restPath`/config/${targetOf(scope)}`, {
-        ...config,
-        compatibility: config.compatibilityLevel,
-      });
+  for (const { scope, config } of settings) problems.push(...await importConfig(to, targetOf(scope), config));
+  for (const { scope, mode } of settings) {
+    if (mode === undefined) continue;
+    await setMode(scope, mode);
+    if (mode !== "READWRITE") {
+      notes.push(`${targetOf(scope) || "The registry"} has the mode ${mode}, as in the source.`);
     }
   }
-  if (problems.length > 0) {
-    throw new CommandFailure(`imported all but these, whose IDs new schemas may get: ${problems.join("; ")}`);
+  if (problems.length > 0) throw new CommandFailure(`imported all but these: ${problems.join("; ")}`);
+  return { subjects: subjects.length, versions: versions.length, notes };
+}
+
+/** A `catch` handler for the calls that not all registries have. Proxies refuse an unknown path in many ways. */
+function ignoreUnsupported(error: unknown): undefined {
+  if (!(error instanceof RegistryError && error.status < 500)) throw error;
+}
+
+/** Old records may also name schemas that the source has deleted permanently. */
+async function highestId(source: RegistryClient | null, versions: readonly RegisteredSchema[]): Promise<number> {
+  const { id, subject } = versions.reduce((highest, one) => one.id > highest.id ? one : highest);
+  const path = restPath`/schemas/ids/${id}?subject=${subject}&fetchMaxId=true`;
+  const found = await source?.call<{ maxId?: number }>("GET", path).catch(ignoreUnsupported);
+  return Math.max(id, found?.maxId ?? 0);
+}
+
+async function allSettings(
+  source: RegistryClient,
+  subjects: readonly string[],
+): Promise<{ settings: Settings[]; notes: string[] }> {
+  const listed = await source.list<string>("/kaas/scopes?").catch(ignoreUnsupported);
+  const scopes = new Set([
+    "",
+    ...subjects.map((one) => referencedSubject("", one)),
+    ...subjects,
+    ...listed ?? await guessedScopes(source),
+  ]);
+  const settings = await mapLimited([...scopes], SUBJECTS_AT_ONCE, async (scope) => {
+    const read = <T>(kind: string) =>
+      source.call<T>("GET", `/${kind}${scope && restPath`/${scope}`}`).catch(ignoreMissing);
+    const config = await read<object>("config") ?? {};
+    const { mode } = await read<{ mode?: string }>("mode") ?? {};
+    // These report a mode even if nobody has set one.
+    const isDefault = mode === "READWRITE" && ["", GLOBAL_SCOPE].includes(scope);
+    return { scope, config, mode: isDefault ? undefined : mode };
+  });
+  const unlisted =
+    "The source cannot list the configs and modes of subjects without versions. If it has any, set them by hand.";
+  return { settings, notes: listed ? [] : [unlisted] };
+}
+
+/** Returns the scopes without versions that Confluent's API reveals: contexts, and the aliases of subjects. */
+async function guessedScopes(source: RegistryClient): Promise<string[]> {
+  const contexts = await source.list<string>("/contexts?").catch(ignoreUnsupported) ?? [];
+  const latest = await Array.fromAsync(source.latestVersions("", true, true)).catch(ignoreUnsupported) ?? [];
+  return [...contexts.map((one) => qualifiedSubject("", one)), ...latest.flatMap(({ aliases }) => aliases ?? [])];
+}
+
+/** Resolves to the problems. Each field goes alone, so that one which kaas lacks keeps no other out. */
+async function importConfig(registry: RegistryClient, scope: string, config: object): Promise<string[]> {
+  const problems: string[] = [];
+  for (const [field, value] of Object.entries(config).filter(([, value]) => value !== null)) {
+    await registry.call("PUT", restPath`/config/${scope}`, { [field]: value }).catch((error) => {
+      if (!(error instanceof RegistryError && error.status === 422)) throw error;
+      problems.push(`the config of ${scope || "the registry"}: ${error.message}`);
+    });
   }
-  return { subjects: subjects.length, versions: versions.length };
+  return problems;
 }
 
 async function allVersions(registry: RegistryClient): Promise<RegisteredSchema[]> {
@@ -83,20 +163,20 @@ function afterTheirReferences(versions: readonly RegisteredSchema[]): Registered
 }
 
 /**
- * Resolves to why the schema is invalid, or null. The subject is in import mode only meanwhile. That mode is not put
+ * Resolves to why the schema is refused, if it is. The subject is in import mode only meanwhile. That mode is not put
  * back: an interrupted run has left it.
  */
-async function importVersion(registry: RegistryClient, version: RegisteredSchema): Promise<string | null> {
+async function importVersion(registry: RegistryClient, version: RegisteredSchema): Promise<string[]> {
   const modePath = restPath`/mode/${version.subject}?force=true`;
   const former = await registry.call<{ mode: string }>("GET", modePath).catch(ignoreMissing);
   await registry.call("PUT", modePath, { mode: "IMPORT" });
   try {
     await registry.call("POST", restPath`/subjects/${version.subject}/versions`, version);
-    return null;
+    return [];
   } catch (error) {
     if (!(error instanceof RegistryError)) throw error;
     const problem = `version ${version.version} of ${version.subject} (ID ${version.id}): ${error.message}`;
-    if (error.code === RegistryCode.INVALID_SCHEMA) return problem;
+    if (error.code === RegistryCode.INVALID_SCHEMA || error.code === RegistryCode.TOO_LARGE) return [problem];
     const isTaken = error.code === RegistryCode.NOT_PERMITTED && error.message.includes("another schema");
     const advice = isTaken ? "; --context NAME keeps the imported IDs apart" : "";
     throw new CommandFailure(`cannot import ${problem}${advice}`);

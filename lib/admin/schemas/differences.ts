@@ -11,9 +11,13 @@ const MAX_INDENTED_LENGTH = 128 << 10;
 
 /** Returns a schema's text with line breaks. */
 export function readableText({ schemaType, schema }: SchemaContent): string {
-  return schemaType === "PROTOBUF" || schema.length > MAX_INDENTED_LENGTH
-    ? schema.trimEnd()
-    : JSON.stringify(parseJson(schema), null, 2);
+  if (schemaType === "PROTOBUF" || schema.length > MAX_INDENTED_LENGTH) return schema.trimEnd();
+  try {
+    return JSON.stringify(parseJson(schema), null, 2);
+  } catch {
+    // An import stores any text.
+    return schema.trimEnd();
+  }
 }
 
 /** Returns all lines of two schemas, with their references, metadata and rules. Each begins with "-", "+" or a space. */

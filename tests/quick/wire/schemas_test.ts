@@ -30,7 +30,7 @@ Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce 
   const file = "orders-value - --type avro --reference City=city";
   await kaas("schemas register city - --type avro", record("City", { name: "string" })).output();
   await kaas("schemas register orders-key - --type json", { type: "integer" }).output();
-  await kaas(`schemas check ${file}`, order("int")).output();
+  assert.match(await kaas(`schemas check ${file}`, order("int")).output(), /^orders-value has no versions/);
   assert.equal(
     await kaas(`schemas register ${file}`, order("int")).output(),
     "Version 1 of orders-value has the ID 3.\n",
@@ -65,7 +65,7 @@ Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce 
   assert.match((await kaas("consume orders --decode").ended).err, /Schema 3 not found/);
 });
 
-Deno.test("kaas schemas import copies IDs, references, deletions and configs, and can be repeated", async () => {
+Deno.test("kaas schemas import copies IDs, references, deletions and settings, and can be repeated", async () => {
   await using source = await WireBroker.start();
   await using target = await WireBroker.start();
   await using endpoint = endpointOf(source);
@@ -78,10 +78,19 @@ Deno.test("kaas schemas import copies IDs, references, deletions and configs, an
   await from.register("a", {}, { schemaType: "JSON" });
   await from.register(":.c:a/b", "message A {}", { schemaType: "PROTOBUF" });
   for (const path of ["a/versions/1", "z"]) await from.ok(`DELETE /subjects/${path}`);
+  await from.ok("PUT /config/short", { alias: "a" });
+  await from.ok("PUT /config/unused", { compatibility: "FULL" });
+  await from.ok("PUT /mode/z", { mode: "READONLY" });
   const allOf = async (rest: Rest) =>
     (await rest.ok("GET /schemas?subjectPrefix=:*:&deleted=true")).map((one: object) => ({ ...one, ts: 0 }));
   for (const _ of [1, 2]) {
-    assert.equal(await kaas(`schemas import ${url}`).output(), "Imported 4 versions of 3 subjects.\n");
+    assert.equal(
+      await kaas(`schemas import ${url}`).output(),
+      "Imported 4 versions of 3 subjects.\nz has the mode READONLY, as in the source.\n",
+    );
+    for (const path of ["config/short", "config/unused", "mode/z"]) {
+      await to.is(`GET /${path}`, await from.ok(`GET /${path}`));
+    }
     assert.deepEqual(await allOf(to), await allOf(from));
   }
   assert.equal(await to.register("a", '"int"'), await from.register("b", '"long"'));
@@ -90,22 +99,34 @@ Deno.test("kaas schemas import copies IDs, references, deletions and configs, an
   await to.is("GET /schemas/ids/4/schema?subject=b", "long");
 });
 
-Deno.test("kaas schemas import goes on after a schema that it cannot parse, and then fails", async () => {
+Deno.test("kaas schemas import keeps all IDs and settings that Confluent reveals, and names what it cannot take", async () => {
   const answers: Record<string, unknown> = {
     "/subjects": ["a"],
-    "/subjects/a/versions": [1, 2],
-    "/subjects/a/versions/1": submitted({ $ref: "https://a.example/" }, { schemaType: "JSON", version: 1, id: 1 }),
-    "/subjects/a/versions/2": submitted('"int"', { version: 2, id: 2 }),
+    "/subjects/a/versions": [1, 2, 3],
+    "/subjects/a/versions/1": submitted("{not: json}", { schemaType: "JSON", version: 1, id: 1 }),
+    "/subjects/a/versions/2": submitted("<a/>", { schemaType: "XML", version: 2, id: 9 }),
+    "/subjects/a/versions/3": submitted('"int"', { version: 3, id: 2 }),
+    "/schemas/ids/9": { maxId: 20 },
+    "/schemas": [{ subject: "a", aliases: ["short"] }],
+    "/config/short": { alias: "a" },
+    "/config/a": { validateFields: true, compatibilityLevel: "FULL" },
   };
-  await using source = Deno.serve(
-    { hostname: "127.0.0.1", port: 0, onListen() {} },
-    ({ url }) => Response.json(answers[new URL(url).pathname] ?? {}),
-  );
+  await using source = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
+    const answer = answers[new URL(url).pathname];
+    return Response.json(answer ?? {}, { status: answer ? 200 : 404 });
+  });
   await using target = await WireBroker.start();
-  const { code, err } = await commandsOf(target)(`schemas import http://127.0.0.1:${source.addr.port}`).ended;
+  const run = () => commandsOf(target)(`schemas import http://127.0.0.1:${source.addr.port}`);
+  const { code, err } = await run().ended;
   assert.equal(code, 1);
-  assert.match(err, /version 1 of a \(ID 1\): .*\$ref/);
-  await Rest.of(target.broker).is("GET /schemas/ids/2/schema", "int");
+  assert.match(err, /these: version 2 of a \(ID 9\): schemaType.*config of a: validateFields/);
+  const rest = Rest.of(target.broker);
+  await rest.is("GET /subjects/short/versions", [1, 3]);
+  await rest.is("GET /config/a", { compatibilityLevel: "FULL" });
+  assert.equal(await commandsOf(target)("schemas show a 1").output(), "{not: json}\n");
+  assert.equal(await rest.register("b", '"long"'), 21);
+  Object.assign(answers, { "/subjects/a/versions": [1], "/config/a": {} });
+  assert.match(await run().output(), /cannot list the configs and modes of subjects without versions/);
 });
 
 Deno.test("A topic with schema validation takes only records that name a schema of its subject", async () => {
