@@ -1,14 +1,19 @@
 /**
- * Real serializers, in all formats, with a reference and three versions. For each task, a client registers `schema`,
- * encodes `value`, and decodes both that and `foreign`, which `kaas produce` has encoded with the first version.
+ * Each client reads what each other has written, in all formats, and with a reference. A program's command `write`
+ * encodes a task's `value`, and its `read` decodes `data`. Java takes part by its rules.
  */
 
 import assert from "node:assert/strict";
+import { splitSchemaId } from "../../../lib/registry/schema_ids.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { javaMessageAt } from "../../support/schemas/java_rules.ts";
 import { needs, resultsOf } from "../../support/schemas/programs.ts";
-import { record, Rest, submitted } from "../../support/schemas/rest.ts";
-import { startServed } from "../console/served.ts";
+import { record, Rest, submitted, uses } from "../../support/schemas/rest.ts";
+import { type Served, startServed } from "../console/served.ts";
 
+const CLIENTS = ["schemas-python", "schemas-node", "schemas-go"] as const;
+/** Clients disagree on the position of a message that follows a map. */
+const MESSAGE = "shop.Events.Order";
 const OLD = { id: "a", to: { name: "Edam" } };
 const NEW = { ...OLD, note: "ripe" };
 
@@ -37,61 +42,117 @@ const formats = {
     city: 'syntax = "proto3"; package shop; option go_package = "a/b"; message City { string name = 1; }',
     order: (type: string, hasNote: boolean) =>
       `syntax = "proto3"; package shop; import "shop/city.proto"; import "google/protobuf/timestamp.proto";
-      message Other { map<string, google.protobuf.Timestamp> times = 1; oneof kind { int32 a = 2; } }
-      message Order { ${type.replace("boolean", "bool")} id = 1; City to = 2; ${
+      message Other { oneof kind { int32 a = 2; } }
+      message Events {
+        map<string, google.protobuf.Timestamp> times = 1;
+        message Before { string other = 1; }
+        message Order { ${type.replace("boolean", "bool")} id = 1; City to = 2; ${
         hasNote ? "optional string note = 3;" : ""
-      } }`,
+      } }
+        message After { string other = 1; }
+      }`,
   },
 };
+type Format = keyof typeof formats;
+const FORMATS = Object.keys(formats) as Format[];
 
-for (const part of ["schemas-python", "schemas-node", "schemas-go"] as const) {
-  Deno.test(`${part} registers, evolves and reads all formats`, needs(part, "schemas-python"), async () => {
-    await using broker = await startServed();
-    const { bootstrap, registryUrl: url } = broker;
-    const kaas = (line: string, input: unknown = "") =>
-      startCommand(bootstrap, line, [submitted(input).schema]).output();
-    const tasks = [];
-    for (const [type, { name, city, order }] of Object.entries(formats)) {
-      const flags = `- --type ${type.toLowerCase()}`;
-      await kaas(`topics create ${type} --partitions 1 --config confluent.value.schema.validation=true`);
-      await kaas(`schemas register ${name} ${flags}`, city);
-      await kaas(`schemas register ${type}-value ${flags} --reference ${name}=${name}`, order("string", false));
-      await kaas(`produce ${type} --schema ${type}-value --message Order`, OLD);
-      const foreign = btoa(await kaas(`consume ${type} --raw -f %v`));
-      for (const value of [OLD, NEW, { ...NEW, id: true }]) {
-        const imports = [{ name, text: submitted(city).schema }];
-        tasks.push({
-          url,
-          bootstrap,
-          topic: type,
-          type,
-          imports,
-          value,
-          foreign,
-          ...submitted(order(typeof value.id, "note" in value)),
-        });
+interface Written {
+  readonly data?: string;
+  readonly error?: number;
+}
+
+/** Returns a function that makes the task for a value, and has registered what all schemas refer to. */
+async function tasksFor({ registryUrl: url, bootstrap }: Served) {
+  const sourceOf = (type: Format, value: { id: unknown }) => {
+    const { name, city, order } = formats[type];
+    return { ...submitted(order(typeof value.id, "note" in value)), imports: [{ name, text: submitted(city).schema }] };
+  };
+  for (const [schemaType, { name, city }] of Object.entries(formats)) {
+    await Rest.at(url).register(name, city, { schemaType });
+  }
+  const sources = [OLD, NEW, { ...NEW, id: true }].map((value) => sourceOf("PROTOBUF", value));
+  const compiled = await resultsOf<string>("schemas-python", "descriptors", sources);
+  return (type: Format, topic: string, mode: string, value: { id: unknown } = NEW) => {
+    const source = sourceOf(type, value);
+    const descriptors = compiled[sources.findIndex(({ schema }) => schema === source.schema)];
+    return { url, bootstrap, type, topic, mode, value, message: MESSAGE, descriptors, ...source };
+  };
+}
+
+Deno.test("Python, Node.js, Go, Java's rules, the commands and the console agree", needs(...CLIENTS), async (t) => {
+  await using broker = await startServed();
+  const rest = Rest.at(broker.registryUrl);
+  const kaas = (line: string, input: unknown = "") =>
+    startCommand(broker.bootstrap, line, [submitted(input).schema]).output();
+  const taskOf = await tasksFor(broker);
+  const register = ({ type, topic, schema }: ReturnType<typeof taskOf>) =>
+    rest.register(`${topic}-value`, schema, { schemaType: type, ...uses(formats[type].name, formats[type].name) });
+  const written: (ReturnType<typeof taskOf> & Written)[] = [];
+
+  for (const client of CLIENTS) {
+    await t.step(`${client} writes, with and without registering`, async () => {
+      const tasks = [];
+      for (const type of FORMATS) {
+        const own = `${client}-${type}`;
+        const derivesSchema = client === "schemas-node" && type !== "PROTOBUF";
+        // Python's positions are not those of a text with a map, so it finds only its own registration.
+        const needsOwn = client === "schemas-python" && type === "PROTOBUF";
+        const prepared = taskOf(type, needsOwn ? own : `${own}-prepared`, derivesSchema ? "latest" : "lookup");
+        if (!needsOwn) await register(prepared);
+        const history = derivesSchema ? [NEW] : [OLD, NEW, { ...NEW, id: true }];
+        tasks.push(
+          ...history.map((value) => taskOf(type, own, "register", value)),
+          taskOf(type, own, "lookup"),
+          prepared,
+        );
       }
-    }
-    const descriptors = await resultsOf(
-      "schemas-python",
-      "descriptors",
-      tasks.map(({ schema, imports }) => ({ schema, imports })),
-    );
-    const results = await resultsOf<{ data: string }>(
-      part,
-      "serialize",
-      tasks.map((task, at) => ({ ...task, descriptors: descriptors[at] })),
-    );
-    for (const type of Object.keys(formats)) {
-      const [first, second, third] = results.splice(0, 3);
-      assert.deepEqual([first, second, third], [{ data: first.data, read: [OLD, OLD] }, {
-        data: second.data,
-        read: [NEW, OLD],
-      }, { error: 40901 }]);
-      await Rest.at(url).is(`GET /subjects/${type}-value/versions`, [1, 2]);
-      await broker.write(type, [{ value: Uint8Array.fromBase64(second.data) }]);
-      const values = (await kaas(`consume ${type}`)).trim().split("\n").map((line) => JSON.parse(line));
-      assert.deepEqual(values, [OLD, ...part === "schemas-python" ? [OLD, NEW] : [], NEW]);
+      const results = await resultsOf<Written>(client, "write", tasks);
+      assert.deepEqual(
+        results.map(({ error }) => error),
+        tasks.map(({ value }) => value.id === true ? 40901 : undefined),
+      );
+      written.push(...tasks.map((task, at) => ({ ...task, ...results[at] })).filter(({ data }) => data));
+    });
+  }
+
+  await t.step("kaas produce writes, with the schemas of all clients", async () => {
+    for (const type of FORMATS) {
+      const topic = `kaas-${type}`;
+      await kaas(`topics create ${topic} --partitions 1`);
+      for (const client of CLIENTS) {
+        await kaas(`produce ${topic} --schema ${client}-${type}-value --message Order`, NEW);
+      }
+      const { messages } = await broker.search({ topic });
+      assert.equal(messages.length, CLIENTS.length);
+      written.push(...messages.map(({ value }) => ({ ...taskOf(type, topic, ""), data: value!.base64 })));
     }
   });
-}
+
+  const values = written.map(({ value }) => value);
+  for (const client of CLIENTS) {
+    await t.step(`${client} reads`, async () => assert.deepEqual(await resultsOf(client, "read", written), values));
+  }
+
+  await t.step("Java reads the message that was written", async () => {
+    for (const { topic, data } of written.filter(({ type }) => type === "PROTOBUF")) {
+      const { id, rest: bytes } = splitSchemaId(Uint8Array.fromBase64(data!))!;
+      const [depth, ...position] = Array.from(bytes, (zigzag) => zigzag / 2);
+      assert.equal(
+        javaMessageAt((await rest.ok(`GET /schemas/ids/${id}`)).schema, position.slice(0, depth)),
+        "Order",
+        topic,
+      );
+    }
+  });
+
+  await t.step("kaas consume and the console read, also with a GUID in a header", async () => {
+    await kaas("topics create orders --partitions 1");
+    await broker.write("orders", written.map(({ data }) => ({ value: Uint8Array.fromBase64(data!) })));
+    await rest.ok("PUT /config/orders-value", { compatibility: "NONE" });
+    const tasks = FORMATS.flatMap((type) => ["register", "header"].map((mode) => taskOf(type, "orders", mode)));
+    await resultsOf("schemas-python", "write", tasks);
+    const expected = [...values, ...FORMATS.map(() => NEW)];
+    assert.deepEqual((await kaas("consume orders")).trim().split("\n").map((line) => JSON.parse(line)), expected);
+    assert.deepEqual((await broker.search({})).messages.map(({ value }) => JSON.parse(value!.text)), expected);
+  });
+});

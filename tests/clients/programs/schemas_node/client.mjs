@@ -1,5 +1,5 @@
 // Drives the serializers of @confluentinc/schemaregistry; see tests/clients/registry/serializers_test.ts.
-// Argument: the folder whose node_modules holds the client.
+// Arguments: the folder whose node_modules holds the client, and the command.
 
 import { Buffer } from "node:buffer";
 import { createRequire } from "node:module";
@@ -11,31 +11,38 @@ const confluent = require("@confluentinc/schemaregistry");
 const { createFileRegistry, fromBinary, fromJson, toJson } = require("@bufbuild/protobuf");
 const { FileDescriptorSetSchema } = require("@bufbuild/protobuf/wkt");
 
-async function serialize({ url, topic, type: schemaType, schema, imports, descriptors, value, foreign }) {
-  const registry = () => new confluent.SchemaRegistryClient({ baseURLs: [url] });
-  const format = { AVRO: "Avro", JSON: "Json", PROTOBUF: "Protobuf" }[schemaType];
-  const create = (kind, config) => new confluent[format + kind](registry(), confluent.SerdeType.VALUE, config);
-  let plain = (read) => read;
-  let data;
-  if (schemaType === "PROTOBUF") {
-    const files = createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(descriptors, "base64")));
-    const message = files.getFile("default").messages.at(-1);
-    const serializer = create("Serializer", { autoRegisterSchemas: true });
-    serializer.registry.add(message);
-    data = await serializer.serialize(topic, fromJson(message, value));
-    plain = (read) => toJson(message, { ...fromJson(message, {}), ...read });
-  } else {
-    for (const { name, text } of imports) await registry().register(name, { schemaType, schema: text });
-    const references = imports.map(({ name }) => ({ name, subject: name, version: 1 }));
-    await registry().register(`${topic}-value`, { schemaType, schema, references });
-    data = await create("Serializer", { useLatestVersion: true, validate: true }).serialize(topic, value);
-  }
-  const read = async (bytes) => plain(await create("Deserializer", {}).deserialize(topic, bytes));
-  return { data: data.toString("base64"), read: [await read(data), await read(Buffer.from(foreign, "base64"))] };
+function create(kind, { url, type }, config) {
+  const format = { AVRO: "Avro", JSON: "Json", PROTOBUF: "Protobuf" }[type];
+  const registry = new confluent.SchemaRegistryClient({ baseURLs: [url] });
+  return new confluent[format + kind](registry, confluent.SerdeType.VALUE, config);
 }
+
+function filesOf({ descriptors }) {
+  return createFileRegistry(fromBinary(FileDescriptorSetSchema, Buffer.from(descriptors, "base64")));
+}
+
+const commands = {
+  /** Unless it takes the latest version, this client derives an Avro or JSON schema from the value. */
+  async write(task) {
+    const { mode, topic } = task;
+    const config = { autoRegisterSchemas: mode === "register", useLatestVersion: mode === "latest", validate: true };
+    const serializer = create("Serializer", task, config);
+    const message = task.type === "PROTOBUF" && filesOf(task).getMessage(task.message);
+    if (message) serializer.registry.add(message);
+    const data = await serializer.serialize(topic, message ? fromJson(message, task.value) : task.value);
+    return { data: data.toString("base64") };
+  },
+
+  async read(task) {
+    const value = await create("Deserializer", task, {}).deserialize(task.topic, Buffer.from(task.data, "base64"));
+    if (task.type !== "PROTOBUF") return value;
+    const message = filesOf(task).getMessage(value.$typeName);
+    return toJson(message, { ...fromJson(message, {}), ...value });
+  },
+};
 
 const results = [];
 for (const task of await json(process.stdin)) {
-  results.push(await serialize(task).catch((error) => ({ error: error.errorCode ?? error.stack })));
+  results.push(await commands[process.argv[3]](task).catch((error) => ({ error: error.errorCode ?? error.stack })));
 }
 console.log(JSON.stringify(results));

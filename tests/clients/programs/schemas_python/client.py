@@ -1,6 +1,7 @@
 """Confluent's serializers, and judges for kaas's formats. `client.py COMMAND` maps a JSON list on stdin to one on stdout."""
 
 import base64
+import functools
 import importlib.resources
 import io
 import json
@@ -29,8 +30,13 @@ def text_of(data):
 
 def compile_proto(schema, imports=()):
     """Returns protoc's descriptors, that of the schema last, or None."""
+    return compile_files((("default", schema), *((one["name"], one["text"]) for one in imports)))
+
+
+@functools.cache
+def compile_files(files):
     with tempfile.TemporaryDirectory() as folder:
-        for name, text in [("default", schema)] + [(one["name"], one["text"]) for one in imports]:
+        for name, text in files:
             path = pathlib.Path(folder, name)
             path.parent.mkdir(exist_ok=True)
             path.write_text(text, "utf-8")
@@ -40,12 +46,12 @@ def compile_proto(schema, imports=()):
         return descriptor_pb2.FileDescriptorSet.FromString(pathlib.Path(folder, "out").read_bytes())
 
 
-def message_class(schema, imports=()):
-    """Returns the class of the last message."""
+def message_class(schema, imports=(), name=None):
+    """Returns the class of a message, by default of the last."""
     pool = descriptor_pool.DescriptorPool()
     for file in compile_proto(schema, imports).file:
         pool.Add(file)
-    return message_factory.GetMessageClass(pool.FindFileByName("default").message_types_by_name[file.message_type[-1].name])
+    return message_factory.GetMessageClass(pool.FindMessageTypeByName(name or f"{file.package}.{file.message_type[-1].name}".lstrip(".")))
 
 
 def descriptors(schema, imports=()):
@@ -88,35 +94,37 @@ def avro_data(schema):
     return text_of(data.getvalue())
 
 
-def serialize(url, topic, type, schema, imports, value, foreign, bootstrap, **_):
-    """See tests/clients/registry/serializers_test.ts. Also produces a record that has its GUID in a header."""
-    registry = lambda: SchemaRegistryClient({"url": url})
+def write(url, topic, type, schema, imports, message, value, mode, bootstrap, **_):
+    """See tests/clients/registry/serializers_test.ts. In the mode "header", produces the record with its GUID in a header."""
+    registry = SchemaRegistryClient({"url": url})
     context = SerializationContext(topic, MessageField.VALUE, [])
+    conf = {"auto.register.schemas": mode == "register", "use.latest.version": mode == "latest"}
+    if mode == "header":
+        conf["schema.id.serializer"] = header_schema_id_serializer
+    if type == "PROTOBUF":
+        kind = message_class(schema, imports, message)
+        value = json_format.ParseDict(value, kind())
+        serializer = ProtobufSerializer(kind, registry, conf)
+    else:
+        whole = Schema(schema, type, [SchemaReference(one["name"], one["name"], 1) for one in imports])
+        serializer = (AvroSerializer if type == "AVRO" else JSONSerializer)(schema_registry_client=registry, schema_str=whole, conf=conf)
     try:
-        if type == "PROTOBUF":
-            message = message_class(schema, imports)
-            value = json_format.ParseDict(value, message())
-            serializer = lambda conf: ProtobufSerializer(message, registry(), conf)
-            read = lambda data: json_format.MessageToDict(ProtobufDeserializer(message, {}, registry())(data, context))
-        else:
-            for one in imports:
-                registry().register_schema(one["name"], Schema(one["text"], type))
-            whole = Schema(schema, type, [SchemaReference(one["name"], one["name"], 1) for one in imports])
-            writer, reader = (AvroSerializer, AvroDeserializer) if type == "AVRO" else (JSONSerializer, JSONDeserializer)
-            serializer = lambda conf: writer(schema_registry_client=registry(), schema_str=whole, conf=conf)
-            read = lambda data: reader(schema_registry_client=registry(), schema_str=None)(data, context)
-        data = serializer({})(value, context)
+        data = serializer(value, context)
     except SchemaRegistryError as error:
         return {"error": error.error_code}
-    assert serializer({"auto.register.schemas": False})(value, context) == data
-    assert serializer({"auto.register.schemas": False, "use.latest.version": True})(value, context) == data
-    result = {"data": text_of(data), "read": [read(data), read(base64.b64decode(foreign))]}
-    bare = serializer({"schema.id.serializer": header_schema_id_serializer})(value, context)
-    assert read(bare) == result["read"][0]
-    producer = Producer({"bootstrap.servers": bootstrap})
-    producer.produce(topic, bare, headers=context.headers)
-    producer.flush()
-    return result
+    if mode == "header":
+        producer = Producer({"bootstrap.servers": bootstrap})
+        producer.produce(topic, data, headers=context.headers)
+        producer.flush()
+    return {"data": text_of(data)}
+
+
+def read(url, topic, type, schema, imports, message, data, **_):
+    registry = SchemaRegistryClient({"url": url})
+    arguments = base64.b64decode(data), SerializationContext(topic, MessageField.VALUE, [])
+    if type == "PROTOBUF":
+        return json_format.MessageToDict(ProtobufDeserializer(message_class(schema, imports, message), {}, registry)(*arguments))
+    return (AvroDeserializer if type == "AVRO" else JSONDeserializer)(schema_registry_client=registry, schema_str=None)(*arguments)
 
 
 json.dump([globals()[sys.argv[1]](**task) for task in json.load(sys.stdin)], sys.stdout)
