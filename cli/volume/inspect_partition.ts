@@ -8,6 +8,8 @@ import { repairAdviceAt } from "../../lib/base/advice.ts";
 import { systemClock } from "../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../lib/base/command_errors.ts";
 import { errorText, silentLogger } from "../../lib/base/observability/logger.ts";
+import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts";
+import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
 import { idFile } from "../../lib/cluster/topics/topic_store.ts";
 import { parsePartitionKey } from "../../lib/partition_state.ts";
@@ -17,7 +19,7 @@ import {
   type PartitionVerification,
   verifyPartition,
 } from "../../lib/storage/inspection/partition_verification.ts";
-import { DiskError } from "../../lib/volume/disk/disk.ts";
+import { DiskError, ignoreDiskError } from "../../lib/volume/disk/disk.ts";
 import { DamagedFileError } from "../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
@@ -26,6 +28,10 @@ import { ProgressBar } from "../progress_bar.ts";
 import type { Terminal } from "../terminal.ts";
 import { sizeText, textTable } from "../text_table.ts";
 import { checkFormat } from "./data_folder.ts";
+
+interface Inspection extends PartitionInspection {
+  readonly leader: { readonly nodeId: number; readonly epoch: number } | null;
+}
 
 export function inspectPartitionCommand(context: CommandContext, endWith: SetExitCode) {
   return new Command("inspect-partition")
@@ -40,7 +46,9 @@ export function inspectPartitionCommand(context: CommandContext, endWith: SetExi
       const dataFolder = options.data ?? (environment.KAAS_DATA || undefined);
       await giveUp("env", "net", "write");
       try {
-        const inspection = await inspectPartition(realDisk, await folderOf(partition, dataFolder));
+        const homeDirectory = await folderOf(partition, dataFolder);
+        const leader = await leaderOf(homeDirectory);
+        const inspection = { ...await inspectPartition(realDisk, await directoryOf(homeDirectory)), leader };
         const verification = options.verify === true ? await verifyWithProgress(inspection, terminal) : null;
         if (options.json === true) sayJson(terminal, inspection, verification);
         else sayText(terminal, inspection, verification);
@@ -62,7 +70,7 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
   if (dataFolder === undefined || /^\.{0,2}\//.test(partition)) candidates.push(partition.replace(/(.)\/+$/, "$1"));
   for (const folder of candidates) {
     try {
-      if ((await realDisk.stat(folder)).isFolder) return await directoryOf(folder);
+      if ((await realDisk.stat(folder)).isFolder) return folder;
     } catch (error) {
       if (!(error instanceof DiskError) || error.kind !== "not-found") throw error;
     }
@@ -71,6 +79,21 @@ async function folderOf(partition: string, dataFolder: string | undefined): Prom
     throw new UsageError([`${JSON.stringify(partition)} is not accepted, expected TOPIC/PARTITION, such as orders/3`]);
   }
   throw new CommandFailure(`no partition at ${candidates.join(" nor at ")}`);
+}
+
+/** Returns whom the assignment names as the leader of the partition at this path; null if it names nobody. */
+async function leaderOf(homeDirectory: string): Promise<Inspection["leader"]> {
+  const [, home = ".", topic, index] = /^(?:(.*)\/)?([^/]+)\/([^/]+)$/.exec(homeDirectory) ?? [];
+  const assignment = await lastAssignment(realDisk, home).catch(ignoreDiskError);
+  const entry = assignment?.partitions.find((one) => one.topic === topic && one.partition === Number(index));
+  return entry ? { nodeId: nodeIdOf(entry.broker), epoch: entry.epoch } : null;
+}
+
+function leaderText({ leader, openUnderEpoch }: Inspection): string {
+  const state = openUnderEpoch === null
+    ? "nobody has the partition open"
+    : `open under epoch ${openUnderEpoch}, unless that broker has died`;
+  return leader ? `broker ${leader.nodeId}, epoch ${leader.epoch}; ${state}` : `not assigned; ${state}`;
 }
 
 /** Resolves a partition's path in the first data folder to its location, which may be in another data folder. */
@@ -111,12 +134,13 @@ function sayJson(
 
 function sayText(
   terminal: Terminal,
-  inspection: PartitionInspection,
+  inspection: Inspection,
   verification: PartitionVerification | null,
 ): void {
   const live = inspection.segments.filter((segment) => segment.state !== "dead").length;
   const lines = [
     `folder          ${inspection.folder}`,
+    `leader          ${leaderText(inspection)}`,
     `epoch           ${inspection.epoch ?? "none"}`,
     `segments        ${live} live (${sizeText(inspection.liveBytes)}), ` +
     `${inspection.segments.length - live} dead (${sizeText(inspection.deadBytes)}), ` +
@@ -130,6 +154,7 @@ function sayText(
   terminal.out(segmentTable(inspection));
   saySection(terminal, "foreign names", inspection.foreign);
   saySection(terminal, "leftovers", inspection.leftovers);
+  saySection(terminal, "not written yet", inspection.unwritten);
   saySection(terminal, "findings", inspection.findings);
   saySection(terminal, "a takeover would", inspection.takeover);
   if (verification !== null) sayVerification(terminal, inspection.folder, verification);
@@ -156,8 +181,8 @@ function segmentTable({ segments }: PartitionInspection): string {
       String(segment.baseOffset),
       segment.endOffset === null ? "–" : String(segment.endOffset),
       String(segment.logBytes),
-      segment.indexBytes === null ? "missing" : String(segment.indexBytes),
-      segment.timeIndexBytes === null ? "missing" : String(segment.timeIndexBytes),
+      segment.indexBytes === null ? "–" : String(segment.indexBytes),
+      segment.timeIndexBytes === null ? "–" : String(segment.timeIndexBytes),
     ]),
   );
 }

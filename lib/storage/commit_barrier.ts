@@ -1,7 +1,7 @@
 /**
  * The one step between *durable* and *acknowledged*, for logs, journals and share state. A change passes if
  *
- * - the session is still valid after the write. Otherwise a successor may have read the files without that change;
+ * - the session is neither expired nor revoked after the write. Otherwise a successor may have read the files without that change;
  * - no cut holds the broker; and
  * - the broker is not frozen for the promotion of another site.
  *
@@ -37,8 +37,12 @@ export class CommitBarrier {
   /** The number of the attempt at a switch for which the broker is frozen; 0 if it is not. */
   frozenFor = 0;
 
-  /** @param confirmSession returns whether the broker's session is valid; see `Session.confirm` */
-  constructor(private readonly clock: Clock, readonly confirmSession: () => boolean | Promise<boolean> = () => true) {}
+  /** @param confirmSession see `Session.confirm` @param verifySession see `Session.verify` */
+  constructor(
+    private readonly clock: Clock,
+    readonly confirmSession: () => boolean | Promise<boolean> = () => true,
+    readonly verifySession = confirmSession,
+  ) {}
 
   get isFrozen(): boolean {
     return this.#frozen !== null;
@@ -50,7 +54,7 @@ export class CommitBarrier {
    */
   async pass(publish: () => void): Promise<void> {
     for (;;) {
-      const isValid = this.confirmSession();
+      const isValid = this.verifySession();
       if (isValid !== true && !await isValid) throw new FencedError("the data folder", "the session has ended");
       this.cutIfDue();
       if (this.#holds.size === 0) return publish();

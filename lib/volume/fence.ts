@@ -127,6 +127,22 @@ export class Fence implements AsyncDisposable {
     await depose(disk, folder, role, (entries) => entries).catch(ignoreGone);
   }
 
+  /** Fails the later checks of a role's owners up to `epoch`, and spares their successors. Needs no free space. */
+  static async revokeUpTo(disk: Disk, folder: string, role: string, epoch: number): Promise<void> {
+    for (const { name } of await disk.list(folder)) {
+      const [, ownerRole, , ownerEpoch] = OWNER_NAME.exec(name) ?? [];
+      if (ownerRole === role && Number(ownerEpoch) <= epoch) await new OwnerFolder(disk, `${folder}/${name}`).revoke();
+    }
+  }
+
+  /** Returns the highest epoch of a role's owners in a listing; null if there is no owner. */
+  static ownerEpoch(entries: readonly Entry[], role: string): number | null {
+    const epochs = entries.map(({ name }) => OWNER_NAME.exec(name)).flatMap((parts) =>
+      parts?.[1] === role ? +parts[3] : []
+    );
+    return epochs.length > 0 ? Math.max(...epochs) : null;
+  }
+
   get disk(): UnfencedDisk {
     return this.#disk;
   }

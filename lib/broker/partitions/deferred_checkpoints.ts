@@ -1,6 +1,6 @@
 /**
- * Most file operations of a takeover only shorten the next takeover. While clients wait for many partitions, those
- * operations are put off. They then run one at a time, and use half of the time.
+ * Most file operations of a takeover only shorten the next takeover. Clients should not wait for those operations,
+ * so they are put off. They then run one at a time, and use half of the time.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";

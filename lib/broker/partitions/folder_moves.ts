@@ -170,7 +170,7 @@ export class FolderMoves {
           if (!await session.confirm() || isOver || !isStillOurs()) throw new MoveAbandoned("another broker leads it");
           await (closing = partition.relinquish());
         },
-        mayLead: async () => await session.confirm() && !isOver && isStillOurs() && !this.#stopping.signal.aborted,
+        mayLead: async () => await session.verify() && !isOver && isStillOurs() && !this.#stopping.signal.aborted,
         isPresent: () => this.options.isPresent(topic, topicId),
         onLeftover: (error) =>
           logger.warn("the old copy of a moved partition remains", {

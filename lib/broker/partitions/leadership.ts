@@ -32,6 +32,8 @@ import type { TopicPropagation } from "./topic_propagation.ts";
 
 /** Limit of concurrent takeovers of partitions that no client has requested yet. */
 const TAKEN_OVER_AT_ONCE = 8;
+/** The controller learns of the handovers that wait here in steps of this size. */
+const REPORTED_TAKEOVERS = 8;
 /** Pause before an assignment is applied again after an error. */
 const RETRY_MS = 500;
 
@@ -65,7 +67,10 @@ export class Leadership implements TopicListener, MembershipListener {
   readonly #ledShards = new Map<string, { readonly epoch: number; handedOver: boolean }>();
   readonly #applying = new Mutex();
   #newest: Assignment | null = null;
-  #queue: Partition[] = [];
+  /** The partitions to take over. Clients were using those that have been handed over, which therefore come first. */
+  #queues = { handedOver: [] as Partition[], others: [] as Partition[] };
+  /** The handovers that are queued or running. */
+  #handovers = 0;
   #takingOver = 0;
   #stopped = false;
   readonly #firstApplied = Promise.withResolvers<void>();
@@ -75,11 +80,12 @@ export class Leadership implements TopicListener, MembershipListener {
   constructor(private readonly options: LeadershipOptions) {
     options.topics.subscribe(this);
     options.membership.listen(this);
+    options.membership.takeovers = () => this.#handovers - this.#handovers % REPORTED_TAKEOVERS;
   }
 
   /** Number of queued and running takeovers. */
   get pendingTakeovers(): number {
-    return this.#queue.length + this.#takingOver;
+    return this.#queues.handedOver.length + this.#queues.others.length + this.#takingOver;
   }
 
   /** Applies an assignment after all earlier ones. */
@@ -148,7 +154,8 @@ export class Leadership implements TopicListener, MembershipListener {
     this.#led = new PartitionMap();
     this.#followed = null;
     this.#ledShards.clear();
-    this.#queue = [];
+    this.#handovers -= this.#queues.handedOver.length;
+    this.#queues = { handedOver: [], others: [] };
     this.options.assignment.notify();
     await Promise.all(closing);
   }
@@ -343,14 +350,21 @@ export class Leadership implements TopicListener, MembershipListener {
   }
 
   #takeOverSoon(partition: Partition): void {
-    this.#queue.push(partition);
-    while (this.#takingOver < TAKEN_OVER_AT_ONCE && this.#queue.length > 0) void this.#takeOverQueued();
+    if (partition.handover) this.#handovers++;
+    this.#queues[partition.handover ? "handedOver" : "others"].push(partition);
+    if (this.#takingOver < TAKEN_OVER_AT_ONCE) void this.#takeOverQueued();
   }
 
   async #takeOverQueued(): Promise<void> {
     this.#takingOver++;
     try {
-      for (let next = this.#queue.shift(); next !== undefined; next = this.#queue.shift()) await next.opened();
+      for (;;) {
+        const handedOver = this.#queues.handedOver.shift();
+        const next = handedOver ?? this.#queues.others.shift();
+        if (next === undefined) return;
+        await next.opened();
+        if (handedOver && this.#handovers-- % REPORTED_TAKEOVERS === 0) void this.options.membership.publish();
+      }
     } finally {
       this.#takingOver--;
     }

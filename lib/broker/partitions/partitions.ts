@@ -56,8 +56,6 @@ const BURST_GAP_MS = 1000;
 /** How many indexes are opened ahead, and the number of opens in progress at which that stops. */
 const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 16;
-/** With more takeovers than this in progress, their checkpoints wait for the end of the rush. */
-const FEW_OPENINGS = 4;
 
 export interface PartitionsOptions {
   readonly disk: Disk;
@@ -422,7 +420,6 @@ export class Partition implements ReadablePartition {
       const fence = await this.#acquire();
       if (fence === null) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const directory = this.#directory = fence.folder;
-      const defersCheckpoint = this.options.openings.size > FEW_OPENINGS;
       const log = await PartitionLog.open(fence, {
         leaderEpoch: this.leaderEpoch,
         config: this.options.logConfigOf(this.topic),
@@ -430,7 +427,7 @@ export class Partition implements ReadablePartition {
         logger,
         resources: this.options.resources?.at(directory),
         handover,
-        defersCheckpoint,
+        defersCheckpoint: true,
         backup: this.#logBackup(),
         walAccess: this.#walAccess(directory),
         barrier: this.options.barrier,
@@ -451,7 +448,7 @@ export class Partition implements ReadablePartition {
         this.#wake();
       });
       this.#log = log;
-      if (defersCheckpoint && log.logEndOffset > 0) {
+      if (log.logEndOffset > 0) {
         this.options.checkpoints.add(() => this.unlessHung(log.checkpoint()));
       }
       // The settings may have changed during the takeover.

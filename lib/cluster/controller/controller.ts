@@ -19,7 +19,14 @@ import { DamagedFileError, type FileReplacer } from "../../volume/disk/json_file
 import { FencedError } from "../../volume/fence.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
 import { UnknownFormatError } from "../../volume/state/format_version.ts";
-import { HeldLease, LeaseHeldError, type LeaseOptions, type ObservedLease, observeLease } from "../lease/lease.ts";
+import {
+  HeldLease,
+  LeaseHeldError,
+  type LeaseOptions,
+  type LeaseRecord,
+  type ObservedLease,
+  observeLease,
+} from "../lease/lease.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import { type Assignment, isNewerAssignment } from "../membership/assignment.ts";
 import { AssignmentFile } from "../membership/assignment_file.ts";
@@ -30,6 +37,7 @@ import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
 import { brokerIdOf, byBroker, retiredWorkers } from "../membership/worker_ids.ts";
 import { planAssignment, type PlannedTopic } from "./assignment_plan.ts";
+import { type Evidence, FailureDetector } from "./failure_detector.ts";
 import { PlanSchedule } from "./plan_schedule.ts";
 import { type OperatorRequests, PlanningInputs } from "./planning_inputs.ts";
 import { UnreachableBrokers } from "./unreachable_brokers.ts";
@@ -79,6 +87,8 @@ export interface ControllerOptions {
   shouldCampaign?(): boolean;
   /** Called when this candidate has become the controller, with its epoch. */
   onElected?(epoch: number): void;
+  /** Called when a broker's session has been revoked. */
+  onRevoked?(nodeId: number, evidence: Evidence): void;
   /** Called after an assignment was written. */
   onAssigned?(assignment: Assignment): void;
   /** Called when a plan has replaced an assignment. */
@@ -104,7 +114,7 @@ const SMALL_CLUSTER_PARTITIONS = 64;
 /** One more move may run for every this many further partitions. */
 const PARTITIONS_PER_MOVE = 8;
 /** More moves would queue for the volume while their partitions are closed. */
-const MAX_MOVES = 128;
+const MAX_MOVES = 32;
 const LISTED_AT_ONCE = 64;
 
 /** Campaigns for the controller lease, and maintains the assignment while it holds it. */
@@ -123,6 +133,7 @@ export class Controller {
   #firstLeaderEpoch: number | undefined;
   readonly #inputs: PlanningInputs;
   readonly #unreachable: UnreachableBrokers;
+  readonly #failures: FailureDetector | undefined;
   readonly #schedule = new PlanSchedule();
   readonly #file: AssignmentFile;
   readonly #watch: FileWatch;
@@ -132,6 +143,7 @@ export class Controller {
     this.#watch = new FileWatch(options.disk, options.clock, this.#file.paths);
     this.#inputs = new PlanningInputs(options);
     this.#unreachable = new UnreachableBrokers(options.clock);
+    this.#failures = options.heartbeats && new FailureDetector(options.clock, options.brokers, options.heartbeats);
     if (options.heartbeats) options.heartbeats.onRecord = () => this.wake();
   }
 
@@ -207,8 +219,12 @@ export class Controller {
 
   async #acquire(): Promise<HeldLease | "held" | null> {
     const incarnation = this.options.newIncarnation();
+    const holderIsSuspect = ({ holder }: LeaseRecord) =>
+      this.#brokers().some(({ record, alive }) =>
+        alive && record.holder === holder && this.#failures?.evidenceAgainst(record)
+      );
     try {
-      return await HeldLease.acquire({ ...this.options.lease, ...this.#leaseFile, incarnation });
+      return await HeldLease.acquire({ ...this.options.lease, ...this.#leaseFile, incarnation, holderIsSuspect });
     } catch (error) {
       if (error instanceof LeaseHeldError) return "held";
       // The process exits when it fails to start its next session.
@@ -232,6 +248,7 @@ export class Controller {
       try {
         // A term must not begin with what was read before the election.
         await (current === undefined ? brokers : heartbeats ?? brokers).observe();
+        await this.#revokeDead(lease);
         const live = this.#brokers().map(({ record, alive }) => alive ? record.epoch : "").join();
         if (live !== sessions) refreshAtMs = Math.min(refreshAtMs, clock.monotonicMs() + EARLY_REFRESH_MS);
         sessions = live;
@@ -279,6 +296,16 @@ export class Controller {
       }
       this.#inputs.observe(current ?? null);
       await this.#sleepUntilWoken(this.#pollIntervalMs());
+    }
+  }
+
+  /** The plan moves the partitions of these brokers when the wait after the revocation is over. @throws {DiskError} */
+  async #revokeDead(lease: HeldLease): Promise<void> {
+    for (const { record, alive } of this.#brokers()) {
+      const evidence = alive && this.#failures?.evidenceAgainst(record);
+      // A controller that has been replaced must not take revenge.
+      if (!evidence || !await lease.verify()) continue;
+      if (await this.options.brokers.revoke(record)) this.options.onRevoked?.(record.nodeId, evidence);
     }
   }
 
@@ -379,8 +406,17 @@ export class Controller {
     );
     this.#inputs.observe(previous);
     const releases = brokers.flatMap(({ id, given }) => given.map((one) => [id, one]));
+    // Records would wait for a partition that is closed before its successor can get to it.
+    const takeovers = this.#brokers().reduce((sum, { record, alive }) => sum + (alive ? record.takeovers ?? 0 : 0), 0);
+    const isDraining = brokers.some((one) => one.alive && one.draining);
+    const room = Math.max(0, movesAtOnce(previous?.partitions.length ?? 0, isDraining) - takeovers);
     const basis = {
-      state: JSON.stringify([brokers.map(({ given: _, ...state }) => state), lease.epoch, this.#inputs.fingerprint]),
+      state: JSON.stringify([
+        brokers.map(({ given: _, ...state }) => state),
+        lease.epoch,
+        this.#inputs.fingerprint,
+        room,
+      ]),
       requests: new Set([...releases, ...chosen].map((request) => JSON.stringify(request))),
       previous,
       isBehind,
@@ -408,7 +444,7 @@ export class Controller {
       mayBeLed: () => awaitsBrokers = isBehind,
       wanted: (topic, partition) => leaderChoices.get(topic, partition)?.replicas,
       chosen,
-      movesAtOnce: movesAtOnce(previous?.partitions.length ?? 0, brokers.some((one) => one.alive && one.draining)),
+      movesAtOnce: room,
       isStuck: (entry) => this.#inputs.isStuck(entry),
       balance: this.#inputs.balance,
       costOf: (topic, partition) => this.#inputs.costOf(topic, partition),

@@ -168,6 +168,8 @@ export function createController(
     remembered: options.remembered,
     shouldYield: () => election?.isHeld === false || options.shouldYield?.() === true,
     onElected: (epoch) => election?.atLeast(epoch),
+    onRevoked: (broker, evidence) =>
+      logger.warn("revoked the session of a broker that seems dead", { broker, evidence }),
     onAssigned: options.onAssigned,
     onChanged: (previous, next) => logChanges(logger, previous, next),
     onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),

@@ -121,6 +121,7 @@ export class EmbeddedController implements Component {
   async #pollLeases(): Promise<void> {
     const { membership, brokers, heartbeats } = this.options;
     if (this.isActive) return await this.#dedicatedControllers.observe();
+    if (this.#isCandidate) heartbeats.watchController(this.options.controllerId());
     if (heartbeats.hearsController) {
       this.#isWatching = false;
       return await followSessions(brokers, this.#follower.latest);

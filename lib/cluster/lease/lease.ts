@@ -14,6 +14,7 @@
  * - If only the wall clock shows expiry, the lease is *in doubt*: the clock was set, or the machine was suspended. It
  *   is invalid until the volume shows that no process has treated it as expired (see `lease_marks.ts`).
  * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
+ * - A lease may be revoked before it expires; see `revocation.ts`. Only `verify` is sure to notice that in time.
  * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
  *
  * A lease can be acquired without waiting if it was released or its holder is known to have died.
@@ -25,6 +26,7 @@ import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import { LeaseMarks } from "./lease_marks.ts";
+import { type Moment, momentOf, RevocationCheck } from "./revocation.ts";
 
 /** Interval at which a waiting caller checks whether a doubt is resolved. */
 const DOUBT_POLL_MS = 2;
@@ -99,6 +101,8 @@ export interface LeaseOptions {
   extraFields?(): Readonly<Record<string, unknown>>;
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
+  /** Returns whether to take the lease without a wait. Only for a lease whose holder changes everything through its fence. */
+  holderIsSuspect?(lease: LeaseRecord): boolean;
   /** An earlier look at the lease. If the lease is unchanged since, the wait for its expiry counts from then. */
   readonly observed?: ObservedLease | undefined;
   /** Whether the session only ends its predecessor. It is written as released, so no observer takes it for alive. */
@@ -141,6 +145,7 @@ export class HeldLease {
   #ended = false;
   /** Whether the last renewal failed. The next one then comes sooner, since little time may be left. */
   #hasFailed = false;
+  readonly #revocation: RevocationCheck;
 
   private constructor(
     private readonly options: LeaseOptions,
@@ -151,6 +156,8 @@ export class HeldLease {
   ) {
     this.#lease = lease;
     this.#storedRevision = lease.revision ?? 0;
+    const onRevoked = () => this.#lose({ kind: "lapsed" });
+    this.#revocation = new RevocationCheck({ clock: options.clock, fence, durationMs: options.durationMs, onRevoked });
     this.#markRenewed(startedAt);
   }
 
@@ -239,6 +246,12 @@ export class HeldLease {
     return this.isValid() || (this.#status() === "in doubt" && (this.#verdict ??= this.#resolveDoubt()));
   }
 
+  /** Like {@link confirm}, and also makes sure that a successor would find what is durable now. May ask the volume. */
+  verify(): boolean | Promise<boolean> {
+    const isValid = this.confirm();
+    return isValid === true ? this.#revocation.permits() : isValid && isValid.then((is) => is && this.verify());
+  }
+
   async #resolveDoubt(): Promise<boolean> {
     const isDecided = () => this.isValid() || this.#status() !== "in doubt";
     await until(this.options.clock, isDecided, { intervalMs: DOUBT_POLL_MS });
@@ -269,6 +282,7 @@ export class HeldLease {
   async release(): Promise<void> {
     const wasHeld = !this.#ended;
     this.#ended = true;
+    this.#revocation.stop();
     this.#timer?.cancel();
     this.#expiry?.cancel();
     await this.#renewing;
@@ -331,6 +345,7 @@ export class HeldLease {
   #lose(loss: LeaseLoss): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#revocation.stop();
     this.options.onLost?.(loss);
   }
 
@@ -346,15 +361,6 @@ export class HeldLease {
       () => this.#lose({ kind: "lapsed" }),
     );
   }
-}
-
-interface Moment {
-  readonly monotonicMs: number;
-  readonly wallMs: number;
-}
-
-function momentOf(clock: Clock): Moment {
-  return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs() };
 }
 
 /** The content of a lease file, or why there is none. */
@@ -380,8 +386,7 @@ async function readLease(options: LeaseOptions): Promise<Found> {
 
 /** Wins the epoch after that of `previous`. @throws {LeaseHeldError} */
 async function succeed(options: LeaseOptions, previous: LeaseRecord): Promise<number> {
-  const isOver = previous.released || await options.holderIsGone(previous);
-  if (!isOver) await waitUntilExpired(options, previous);
+  const isOver = previous.released || await options.holderIsGone(previous) || await waitUntilExpired(options, previous);
   const epoch = await claimEpoch(options, previous.epoch + 1);
   const now = await readLease(options);
   if (now === "missing") return epoch;
@@ -407,10 +412,14 @@ async function succeedUnknown(options: LeaseOptions, found: "missing" | "damaged
   return epoch;
 }
 
-/** Waits until `seen` has been unchanged for its duration, or is released. @throws {LeaseHeldError} if it is renewed */
-async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<void> {
+/**
+ * Waits until `seen` has been unchanged for its duration. Resolves to true if it is released earlier, or its holder is suspect.
+ * @throws {LeaseHeldError} if it is renewed
+ */
+async function waitUntilExpired(options: LeaseOptions, seen: LeaseRecord): Promise<boolean> {
   const timeoutMs = unchangedSinceMs(options, seen) + seen.durationMs - options.clock.monotonicMs();
-  await until(options.clock, async () => {
+  return await until(options.clock, async () => {
+    if (options.holderIsSuspect?.(seen)) return true;
     const now = await readLease(options);
     if (!isRecord(now)) return false;
     if (now.released && now.epoch === seen.epoch) return true;

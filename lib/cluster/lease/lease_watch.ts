@@ -2,8 +2,8 @@
  * Tracks which processes of a cluster are alive, by watching their leases in one folder of the volume.
  *
  * Invariants:
- * - A holder is alive until its lease stays unchanged for its duration on the observer's clock, is released, or its
- *   process is known to have died.
+ * - A holder is alive until its lease stays unchanged for its duration on the observer's clock, is released, its
+ *   process is known to have died, or the wait after its revocation is over.
  * - Unobserved time does not count: after a gap in polling, every lease gets its full duration again.
  * - An expiry is marked on the volume before it counts (see `lease_marks.ts`).
  * - A missing or damaged file counts as unchanged. A lease does not expire while reading it fails.
@@ -12,8 +12,10 @@ import type { Clock } from "../../base/clock.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import type { LeaseRecord } from "./lease.ts";
+import { Fence } from "../../volume/fence.ts";
+import { type LeaseRecord, leaseRole } from "./lease.ts";
 import { LeaseMarks } from "./lease_marks.ts";
+import { revocationWaitMs } from "./revocation.ts";
 
 /** Interval at which a process that hears no controller polls the leases of the others. */
 export const LEASE_POLL_MS = 250;
@@ -52,6 +54,8 @@ interface Seen<Record> {
 /** One observer's view of the leases in a folder. */
 export class LeaseWatch<Record extends LeaseRecord> {
   readonly #seen = new Map<string, Seen<Record>>();
+  /** The last session of each holder that this observer has revoked, and when that ends, in monotonic ms. */
+  readonly #revoked = new Map<string, { readonly epoch: number; readonly endMs: number }>();
   #observedAtMs = -Infinity;
   #version = 0;
 
@@ -90,6 +94,7 @@ export class LeaseWatch<Record extends LeaseRecord> {
       } else seen.record = record ?? seen.record;
     }
     for (const seen of this.#seen.values()) {
+      if (seen.record && nowMs >= this.#revokedEndMs(seen.record)) seen.gone = true;
       if (!mayBeHeld(seen)) continue;
       const durationMs = seen.record?.durationMs ??
         await new LeaseMarks(disk, seen.path).durationMs(this.options.durationMs);
@@ -112,6 +117,26 @@ export class LeaseWatch<Record extends LeaseRecord> {
     seen.heard = record;
     this.#version++;
     return "changed";
+  }
+
+  /** Revokes a session, which a later {@link observe} finds ended. Resolves to false if it was revoked before. @throws {DiskError} */
+  async revoke(record: Record): Promise<boolean> {
+    const { disk, clock, folder } = this.options;
+    const { holder, epoch, durationMs } = record;
+    if (this.#revokedEndMs(record) < Infinity) return false;
+    await Fence.revokeUpTo(disk, folder, leaseRole(this.#seenOf(holder)!.path), epoch);
+    this.#revoked.set(holder, { epoch, endMs: clock.monotonicMs() + revocationWaitMs(durationMs) });
+    return true;
+  }
+
+  #revokedEndMs({ holder, epoch }: Record): number {
+    const revoked = this.#revoked.get(holder);
+    return revoked?.epoch === epoch ? revoked.endMs : Infinity;
+  }
+
+  /** Returns when this observer first saw the latest renewal of a known holder, in monotonic ms. */
+  renewedAtMs(holder: string): number {
+    return this.#seenOf(holder)!.changedAtMs;
   }
 
   /** Adopts another observer's finding that a session has expired. */

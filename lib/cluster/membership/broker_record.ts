@@ -60,6 +60,10 @@ const recordSchema = z.looseObject({
   unregistered: z.boolean().optional(),
   /** What `reachability.ts` has measured. Only the first worker of a broker has it. */
   silence: silenceSchema.optional(),
+  /** About how many partitions were handed over to the broker and are not open yet. Further moves wait for those. */
+  takeovers: z.int().optional(),
+  /** Whether the broker shuts down, and has closed its listeners before its files. */
+  isClosing: z.boolean().optional(),
   /** Whether the broker asks to be drained. */
   draining: z.boolean(),
   /** Version of the assignment that it has applied. */

@@ -41,11 +41,15 @@ interface Peer {
   queued: Update | null;
   /** When the oldest heartbeat without a response was sent; -Infinity after a failure. */
   unansweredSinceMs: number;
+  /** The session that has last answered, and when. */
+  answered?: { readonly epoch: number; readonly atMs: number };
+  /** Whether a connection has been refused since. */
+  isRefused?: boolean;
 }
 
 export interface HeartbeatsOptions {
   readonly clock: Clock;
-  readonly links: Pick<BrokerConnections, "call">;
+  readonly links: Pick<BrokerConnections, "call" | "wasRefused">;
   readonly brokers: LeaseWatch<BrokerRecord>;
   /** Absent in a dedicated controller, which has no listener and learns everything from responses. */
   readonly membership?: Pick<Membership, "nodeId" | "record" | "isValid">;
@@ -55,7 +59,7 @@ export interface HeartbeatsOptions {
 export class Heartbeats implements StateChangeNotifier {
   /** Called with the assignment version of each heartbeat from the controller. */
   onAssignment: (version: number) => void = () => {};
-  /** Called when the record of a broker has changed. */
+  /** Called when the record of a broker has changed, or its address has begun to refuse connections. */
   onRecord: () => void = () => {};
   readonly stateListeners = new Set<() => void>();
   /** When each live node last sent a heartbeat here, in monotonic ms. */
@@ -63,6 +67,7 @@ export class Heartbeats implements StateChangeNotifier {
 
   readonly #peers = new Map<number, Peer>();
   #hearsControllerUntilMs = -Infinity;
+  #heardControllerId = -1;
   #announced = { version: 0, atMs: -Infinity };
   #readAtMs = -Infinity;
 
@@ -111,6 +116,24 @@ export class Heartbeats implements StateChangeNotifier {
     if (controllerId >= 0 && controllerId !== nodeId) this.#send(controllerId, { hasRecord: true });
   }
 
+  /** Returns when a session was last heard of, in monotonic ms. Undefined if it has never answered: its address may be wrong. */
+  contactWith({ nodeId, epoch }: BrokerRecord): { readonly lastMs: number; readonly isRefused: boolean } | undefined {
+    const { answered, isRefused = false } = this.#peers.get(nodeId) ?? {};
+    if (answered?.epoch !== epoch) return undefined;
+    return { lastMs: Math.max(answered.atMs, this.heardAtMs.get(nodeId) ?? 0), isRefused };
+  }
+
+  /** Probes the controller if its heartbeat is overdue, or it has never answered. The id is -1 unless it is a broker. */
+  watchController(controllerId: number): void {
+    const { clock, brokers } = this.options;
+    const record = this.#others().find(({ nodeId }) => nodeId === controllerId);
+    const lastMs = record && this.contactWith(record)?.lastMs;
+    const isOverdue = lastMs === undefined
+      ? this.hearsController && !this.#peers.has(controllerId)
+      : clock.monotonicMs() - lastMs > brokers.pollIntervalMs(INTERVAL_MS);
+    if (record && isOverdue) this.probe(controllerId);
+  }
+
   /** Shows a broker that this process reaches it. */
   probe(nodeId: number): void {
     this.#send(nodeId, {});
@@ -137,6 +160,7 @@ export class Heartbeats implements StateChangeNotifier {
     }
     if (heartbeat.controllerState === ControllerState.ACTIVE) {
       this.#hearsControllerUntilMs = clock.monotonicMs() + this.#silenceMs;
+      this.#heardControllerId = heartbeat.brokerId;
       this.onAssignment(heartbeat.currentMetadataOffset);
     } else if (heartbeat.controllerState === ControllerState.RESIGNED) this.#hearsControllerUntilMs = -Infinity;
     if (heartbeat.stateChanged) { for (const listener of this.stateListeners) listener(); }
@@ -176,12 +200,13 @@ export class Heartbeats implements StateChangeNotifier {
       const { hasRecord, ...update } = peer.queued;
       peer.queued = null;
       peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, clock.monotonicMs());
+      const known = this.#others().find((record) => record.nodeId === nodeId);
       const response = await links.call(nodeId, brokerHeartbeatRequest, brokerHeartbeatResponse, HEARTBEAT_VERSION, {
         brokerId: membership?.nodeId ?? -1,
         currentMetadataOffset: 0,
         wantFence: false,
         wantShutDown: false,
-        knownRecord: versionOf(this.#others().find((record) => record.nodeId === nodeId)),
+        knownRecord: versionOf(known),
         record: encoded(hasRecord && membership?.record),
         ...update,
       });
@@ -189,9 +214,19 @@ export class Heartbeats implements StateChangeNotifier {
       // A wrong address can lead to another broker.
       const isAnswered = response?.errorCode === 0 && (record?.nodeId ?? nodeId) === nodeId;
       peer.unansweredSinceMs = isAnswered ? Infinity : -Infinity;
+      const epoch = (record ?? known)?.epoch;
+      if (isAnswered && epoch !== undefined) peer.answered = { epoch, atMs: clock.monotonicMs() };
+      const wasRefused = peer.isRefused;
+      peer.isRefused = response === null && links.wasRefused(nodeId);
+      if (peer.isRefused && !wasRefused && peer.answered) this.#noteRefusal(nodeId);
       this.#hear(record);
     }
     peer.sending = null;
+  }
+
+  #noteRefusal(nodeId: number): void {
+    if (nodeId === this.#heardControllerId) this.#hearsControllerUntilMs = -Infinity;
+    this.onRecord();
   }
 
   #others(): BrokerRecord[] {

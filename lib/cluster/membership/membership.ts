@@ -1,7 +1,7 @@
 /**
  * This broker's cluster membership: its node id, and the session that allows it to lead and acknowledge.
  *
- * The session is a lease on the volume. If it expires (a process pause, a hung volume), the broker stops leading
+ * The session is a lease on the volume. If it expires (a process pause, a hung volume) or is revoked, the broker stops leading
  * immediately and starts a new session under the same node id; its partitions are reassigned. Membership is lost only
  * if another process takes the node id, the data folder disappears, or its format is raised beyond this version.
  */
@@ -97,6 +97,7 @@ export class Membership implements Session {
   readonly #listeners: MembershipListener[] = [];
   #stopped = false;
   #draining = false;
+  #isClosing = false;
   #assignmentVersion = 0;
   #revision = 0;
   #publishedRevision = 0;
@@ -115,6 +116,8 @@ export class Membership implements Session {
   announce: () => boolean = () => false;
   /** Returns who has not reached this broker lately, for its record. */
   silence: () => Silence | undefined = () => undefined;
+  /** Returns how many partitions were handed over to this broker and are not open yet, for its record. */
+  takeovers: () => number = () => 0;
 
   private constructor(
     private readonly options: MembershipOptions,
@@ -183,6 +186,10 @@ export class Membership implements Session {
 
   confirm(): boolean | Promise<boolean> {
     return this.#lease?.confirm() ?? false;
+  }
+
+  verify(): boolean | Promise<boolean> {
+    return this.#lease?.verify() ?? false;
   }
 
   /** Returns the time since a session was last started or renewed. */
@@ -296,6 +303,13 @@ export class Membership implements Session {
     await this.store();
   }
 
+  /** Says on the volume that the listeners are about to close, so that nobody takes the broker for dead. */
+  async announceClosing(): Promise<void> {
+    this.#isClosing = true;
+    await this.publish();
+    await this.store();
+  }
+
   /** Leaves the cluster and releases the session. @throws {DiskError} */
   async leave(): Promise<void> {
     this.#stopped = true;
@@ -359,6 +373,8 @@ export class Membership implements Session {
       noRoom: this.options.noRoom?.() ?? undefined,
       writtenMs: this.options.clock.wallMs(),
       silence: this.silence(),
+      takeovers: this.takeovers() || undefined,
+      isClosing: this.#isClosing || undefined,
       draining: this.#draining,
       assignmentVersion: this.#assignmentVersion,
       given: this.#released,

@@ -30,6 +30,8 @@ export class BrokerConnections {
   readonly #connections = new Map<number, Connection>();
   /** Brokers at which the last log-in failed. Each is logged once. */
   readonly #refusing = new Set<number>();
+  /** Brokers at whose address nothing was listening at the last attempt to connect. */
+  readonly #absent = new Set<number>();
   #isClosed = false;
 
   constructor(private readonly options: BrokerConnectionsOptions) {}
@@ -52,6 +54,11 @@ export class BrokerConnections {
     if (timeoutMs <= 0) return null;
     return await this.#connectionTo(nodeId)?.call(request, response, input, { version, timeoutMs }).catch(() => null) ??
       null;
+  }
+
+  /** Returns whether the last attempt to connect was refused (ECONNREFUSED). A timeout says less, and does not count. */
+  wasRefused(nodeId: number): boolean {
+    return this.#absent.has(nodeId);
   }
 
   /** Closes all connections. Requests in flight resolve to null. */
@@ -79,8 +86,10 @@ export class BrokerConnections {
   async #connect(nodeId: number, address: InterBrokerAddress, signal: AbortSignal): Promise<Transport> {
     const { socket, serverCertificate } = await connectInterBroker(address, signal).catch((error) => {
       if (error instanceof UntrustedBroker) this.#report(nodeId, error);
+      if (error?.code === "ECONNREFUSED") this.#absent.add(nodeId);
       throw error;
     });
+    this.#absent.delete(nodeId);
     const logIn = async (exchange: SendRequest) => {
       const lifetimeMs = await this.options.logIn?.(exchange, serverCertificate).catch((error) => {
         // A lost connection is not worth a log line: brokers stop and restart.
@@ -104,4 +113,4 @@ export class BrokerConnections {
 }
 
 /** Connections to the other brokers, real or simulated. */
-export type BrokerLinks = Pick<BrokerConnections, "call" | "close">;
+export type BrokerLinks = Pick<BrokerConnections, "call" | "wasRefused" | "close">;

@@ -149,7 +149,7 @@ export class IncrementMember {
   async #report({ checksum, frozenFor, logs, unopened, journals }: Cut): Promise<Partial<IncrementReply>> {
     const { session, coordinators } = this.options;
     // Without a session, a successor may have acknowledged what the cut lacks.
-    if (!await session.confirm()) throw unavailable("its session has ended");
+    if (!await session.verify()) throw unavailable("its session has ended");
     const schemas = coordinators.schemaShards.owned.get(0);
     if (schemas !== this.#openedSchemas) await schemas?.open({ creates: false });
     this.#openedSchemas = schemas;

@@ -164,7 +164,7 @@ export class SnapshotMember {
     const heldMs = Math.min(clock.monotonicMs(), cuts.heldUntilMs) - cuts.heldAtMs;
     cuts.expiry = clock.schedule(MAX_UNSAVED_MS, () => this.#discard(id));
     // Without a session, a successor may have acknowledged what the cuts lack.
-    if (!await session.confirm()) throw unavailable("its session has ended");
+    if (!await session.verify()) throw unavailable("its session has ended");
     return {
       heldMs,
       cuts: [

@@ -153,6 +153,8 @@ class Production {
 
   #resume(): void {
     this.#hasSession = this.broker.session.isValid();
+    // After a quiet time, the session's check runs beside the sync, and not after it.
+    void this.broker.session.verify();
     this.#nowMs = this.broker.clock.wallMs();
   }
 

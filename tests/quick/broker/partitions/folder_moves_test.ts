@@ -31,7 +31,11 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const config = BrokerConfig.of({ "log.dirs": paths });
   const resumed: string[] = [];
   const doubt = { isPending: false };
-  const session = { isValid: () => !doubt.isPending, confirm: () => Promise.resolve(!(doubt.isPending = false)) };
+  const session = {
+    isValid: () => !doubt.isPending,
+    confirm: () => Promise.resolve(!(doubt.isPending = false)),
+    verify: () => Promise.resolve(!(doubt.isPending = false)),
+  };
   const space = {
     roomBytes: Infinity,
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,

@@ -17,7 +17,7 @@ function broker(first: PartitionLeadership | null) {
   const handovers = new HandoverWaits({
     nodeId: 1,
     clock,
-    session: { isValid: () => state.isValid, confirm: () => state.isValid },
+    session: { isValid: () => state.isValid, confirm: () => state.isValid, verify: () => state.isValid },
     partitions: { get: () => state.led } as never,
     cluster: {
       leadershipOf: () => state.place,

@@ -27,7 +27,7 @@ interface Given {
 async function withMaintenance(
   run: (given: Given) => Promise<void>,
   settings: { readonly [K in BrokerSettingName]?: string | number | boolean } = {},
-  session = { isValid: () => true, confirm: () => true },
+  session = { isValid: () => true, confirm: () => true, verify: () => true },
 ): Promise<void> {
   const clock = new ManualClock();
   clock.nowMs = Date.now();
@@ -206,7 +206,7 @@ Deno.test("A broker that lost the volume touches nothing", async () => {
       assert.equal(given.disk.operations.length, before);
     },
     {},
-    { isValid: () => false, confirm: () => false },
+    { isValid: () => false, confirm: () => false, verify: () => false },
   );
 });
 

@@ -1,6 +1,6 @@
 /**
  * A schedule of several brokers' lives on one volume, from a seed: starts, kills, pauses longer than a session, volumes that
- * hang and fail, clocks that jump, emptied leases, planned handovers, topics that come and go,
+ * hang and fail, clocks that jump, emptied leases, revoked sessions, planned handovers, topics that come and go,
  * held against the rules of `cluster_world.ts`.
  *
  * Most schedules are short, with sessions of a second, and each one in a hundred is long, with sessions of three: many
@@ -107,6 +107,12 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
         break;
       case 11:
         for (const leader of world.leaders(topic, 0)) if (random.below(3) === 0) world.deleteRecords(leader, topic, 0);
+        break;
+      case 12:
+        if (process && running().length > 1) world.revoke(process);
+        break;
+      case 13:
+        world.refusesConnections = !world.refusesConnections;
         break;
       case 14:
         if (process) {

@@ -6,7 +6,7 @@
  * - one history: whoever reads an offset, whenever and wherever, reads the same record there;
  * - an acknowledged record stands at the offset that was acknowledged, for ever;
  * - no record is read at two offsets;
- * - the leader epoch of what is acknowledged in a partition only rises;
+ * - nothing is acknowledged that was appended after a later leader epoch had acknowledged something;
  * - whoever removes a segment does not have it open, and a broker with a session has nothing open of what it does not lead;
  * - no segment is removed that holds a live record: one that is neither deleted nor a deposed leader's.
  */
@@ -76,6 +76,10 @@ export interface Flaws {
   readonly clocksStop?: boolean;
   /** Brokers acknowledge whatever is synced, with or without a session. */
   readonly acknowledgesWithoutSession?: boolean;
+  /** Brokers do not look whether their session has been revoked. */
+  readonly skipsCheck?: boolean;
+  /** The controller moves partitions as soon as it has revoked a session. */
+  readonly skipsWait?: boolean;
 }
 
 export interface WorldOptions {
@@ -108,6 +112,8 @@ export class ClusterWorld {
   heartbeatLoss: number;
   /** Returns whether the connections from one broker to another are lost without a trace. */
   isCut = (_from: number, _to: number) => false;
+  /** Whether the machine of a dead broker still answers. */
+  refusesConnections = false;
   #nextRecord = 1;
   acknowledged = 0;
   /** Set by whatever went wrong in the background. */
@@ -208,6 +214,9 @@ export class ClusterWorld {
           listeners: [{ name: "PLAINTEXT", host: "localhost", port: 9000 + nodeId }],
         });
         process.node = node;
+        const { membership } = node;
+        if (this.flaws.acknowledgesWithoutSession) membership.verify = membership.confirm = () => true;
+        if (this.flaws.skipsCheck) membership.verify = () => membership.confirm();
         void node.membership.superseded.then((why) => {
           this.note(`${nodeId} superseded: ${why}`);
           this.kill(process);
@@ -250,6 +259,18 @@ export class ClusterWorld {
     const isSuspended = this.random.chance(0.5);
     this.note(`${isSuspended ? "suspend" : "pause"} ${nodeId}`);
     gate.pause(isSuspended);
+  }
+
+  /** Has the controller revoke the session of a broker, however healthy that is. */
+  revoke({ nodeId }: Process): void {
+    const { brokers } = this.processes.values().find(({ node }) => node?.controller.isActive)?.node ?? {};
+    const { record } = brokers?.observations().find(({ record, alive }) => alive && record.nodeId === nodeId) ?? {};
+    if (!brokers || !record) return;
+    this.note(`revoke ${nodeId}`);
+    this.#inBackground(async () => {
+      await brokers.revoke(record).catch(ignoreDiskError);
+      if (this.flaws.skipsWait) brokers.markExpired(record.holder, record.epoch);
+    });
   }
 
   /** Empties a file below `__cluster`, if it exists. */
@@ -314,20 +335,20 @@ export class ClusterWorld {
       const record = this.#nextRecord++;
       const batch = buildBatch({ timestamp: this.clock.wallMs(), records: [{ value: String(record).padEnd(bytes) }] });
       if (node.storage.partitions.get(topicName, index)?.space?.admit(batch.length)) return;
+      const latestEpoch = history.epoch;
       const outcome = log.append(batch, this.clock.wallMs());
       if (outcome.kind !== "appended") return;
       const code = await log.durable(outcome.ticket);
       await gate.pass();
       if (code !== ErrorCode.NONE) return;
-      if (!await node.membership.confirm() && this.flaws.acknowledgesWithoutSession !== true) return;
       this.acknowledged++;
       this.note(`${nodeId} acknowledges ${record} at ${topicName}/${index}:${outcome.baseOffset}`);
-      if (log.leaderEpoch < history.epoch) {
+      if (log.leaderEpoch < latestEpoch) {
         throw new Violation(
-          `${topicName}/${index}: acknowledged under epoch ${log.leaderEpoch} after ${history.epoch}`,
+          `${topicName}/${index}: acknowledged under epoch ${log.leaderEpoch} after ${latestEpoch}`,
         );
       }
-      history.epoch = log.leaderEpoch;
+      history.epoch = Math.max(history.epoch, log.leaderEpoch);
       history.acknowledged.set(record, outcome.baseOffset);
       this.#see(history, outcome.baseOffset, record, `${topicName}/${index}`);
     });
@@ -490,6 +511,7 @@ export class ClusterWorld {
     };
     return {
       close() {},
+      wasRefused: (nodeId) => this.refusesConnections && !this.processes.has(nodeId) && !this.isCut(from, nodeId),
       call: async (nodeId, request, _response, _version, input) => {
         if (request.apiKey !== brokerHeartbeatRequest.apiKey) return null;
         await gate.pass();

@@ -1,0 +1,66 @@
+/**
+ * Decides which brokers are evidently dead, long before their sessions expire. A wrong verdict costs a move and never a
+ * record (see `../lease/revocation.ts`), so the evidence need not be proof:
+ *
+ * - The broker's address, at which this session has answered before, refuses connections.
+ * - Or the broker is silent both on the network and on the volume.
+ *
+ * A broker whose volume stalls still answers, and a broker without a network still renews its session. So neither a stall
+ * for everybody nor an observer that is cut off leads to a verdict.
+ */
+
+import type { Clock } from "../../base/clock.ts";
+import type { LeaseWatch } from "../lease/lease_watch.ts";
+import type { BrokerRecord } from "../membership/broker_record.ts";
+import type { Heartbeats } from "../membership/heartbeats.ts";
+
+/** Of the session timeout. A session is renewed four times in each. */
+const SILENT_FRACTION = 1 / 3;
+/** A broker that is merely busy answers within this time. */
+const MIN_SILENT_MS = 3000;
+/** An observer that has not looked for this long may have been paused, together with the broker. */
+const MAX_GAP_MS = 1000;
+/** A broker that has come back from a revocation gets its whole session timeout for this long. */
+const PATIENCE_MS = 10 * 60_000;
+
+export type Evidence = "refuses connections" | "is silent";
+
+export class FailureDetector {
+  /** All times are monotonic ms. */
+  #lookedMs = -Infinity;
+  #watchingSinceMs = 0;
+  /** The last verdict on each node. */
+  readonly #verdicts = new Map<
+    number,
+    { readonly epoch: number; readonly evidence: Evidence; readonly atMs: number }
+  >();
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly brokers: LeaseWatch<BrokerRecord>,
+    private readonly heartbeats: Heartbeats,
+  ) {}
+
+  /** Returns what speaks against a live session, if that is enough. To be called several times a second. */
+  evidenceAgainst(record: BrokerRecord): Evidence | undefined {
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.#lookedMs > MAX_GAP_MS) this.#watchingSinceMs = nowMs;
+    this.#lookedMs = nowMs;
+    const evidence = this.#evidence(record, nowMs);
+    const last = this.#verdicts.get(record.nodeId);
+    // A killed process that is started again and again is no false alarm.
+    const isFlapping = evidence === "is silent" && last?.evidence === evidence && last.epoch < record.epoch &&
+      nowMs - last.atMs < PATIENCE_MS;
+    if (evidence === undefined || isFlapping) return undefined;
+    this.#verdicts.set(record.nodeId, { epoch: record.epoch, evidence, atMs: nowMs });
+    return evidence;
+  }
+
+  #evidence(record: BrokerRecord, nowMs: number): Evidence | undefined {
+    const contact = this.heartbeats.contactWith(record);
+    if (contact === undefined) return undefined;
+    if (contact.isRefused && !record.isClosing) return "refuses connections";
+    const sinceMs = Math.max(contact.lastMs, this.brokers.renewedAtMs(record.holder), this.#watchingSinceMs);
+    return nowMs - sinceMs >= Math.max(MIN_SILENT_MS, SILENT_FRACTION * record.durationMs) ? "is silent" : undefined;
+  }
+}

@@ -1,0 +1,144 @@
+/** Who is replaced early and who is not, in simulated time; and that a wrong suspicion costs no record. */
+
+import assert from "node:assert/strict";
+import { ClusterWorld, type Flaws, type Process } from "./cluster_world.ts";
+
+const SESSION_MS = 10_000;
+const PARTITIONS = 3;
+
+/** Three machines with a partition each. Broker 0 is the controller. */
+class Machines implements Disposable {
+  readonly world: ClusterWorld;
+
+  constructor(flaws: Flaws = {}, seed = 1) {
+    this.world = new ClusterWorld(seed, SESSION_MS, flaws, { isOneMachine: false, attributeCacheMs: 0 });
+    this.world.heartbeatLoss = 0;
+  }
+
+  async start(): Promise<this> {
+    const { world } = this;
+    await world.prepare();
+    for (let nodeId = 0; nodeId < 3; nodeId++) {
+      world.start(nodeId);
+      await world.pass(500);
+    }
+    world.createTopic(this.broker(0), "t", PARTITIONS);
+    await this.write(2000);
+    return this;
+  }
+
+  broker(nodeId: number): Process {
+    return this.world.processes.get(nodeId)!;
+  }
+
+  /** Lets time pass, while clients write to everybody who believes to lead. */
+  async write(ms: number, everyMs = 250): Promise<void> {
+    for (let passed = 0; passed < ms; passed += everyMs) {
+      for (let index = 0; index < PARTITIONS; index++) {
+        for (const leader of this.world.leaders("t", index)) this.world.produce(leader, "t", index);
+      }
+      await this.world.pass(everyMs);
+    }
+  }
+
+  /** Returns the time until each partition has acknowledged a record. */
+  async outageMs(): Promise<number> {
+    const counts = () => Array.from({ length: PARTITIONS }, (_, index) => this.world.acknowledgedIn("t", index));
+    const before = counts();
+    let ms = 0;
+    for (; counts().some((count, index) => count === before[index]); ms += 100) await this.write(100, 100);
+    return ms;
+  }
+
+  get leaders(): string[] {
+    return this.broker(0).node!.assignment.latest!.partitions.map(({ broker }) => broker);
+  }
+
+  get revocations(): number {
+    return this.world.log.filter((line) => line.includes("revoked the session")).length;
+  }
+
+  [Symbol.dispose](): void {
+    for (const process of this.world.processes.values()) this.world.kill(process);
+  }
+}
+
+for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
+  Deno.test(`A killed ${role} is replaced at once`, async () => {
+    using machines = await new Machines().start();
+    machines.world.refusesConnections = true;
+    machines.world.kill(machines.broker(nodeId));
+    const ms = await machines.outageMs();
+    assert.ok(ms <= 1500, `${ms} ms`);
+    await machines.world.verifyAfterRestart();
+  });
+
+  Deno.test(`A ${role} on a silent machine is replaced long before its session expires`, async () => {
+    using machines = await new Machines().start();
+    machines.world.kill(machines.broker(nodeId));
+    const ms = await machines.outageMs();
+    assert.ok(ms >= 3000 && ms <= SESSION_MS * 0.6, `${ms} ms`);
+  });
+}
+
+for (const stallMs of [1000, 5000, 30_000]) {
+  Deno.test(`A volume that stalls for everybody for ${stallMs} ms gets nobody revoked`, async () => {
+    using machines = await new Machines().start();
+    const { leaders } = machines;
+    for (const { gate } of machines.world.processes.values()) gate.stallDisk(stallMs);
+    await machines.write(stallMs + 2000, 1000);
+    await machines.outageMs();
+    await machines.write(2000);
+    assert.equal(machines.revocations, 0);
+    if (stallMs < SESSION_MS) assert.deepEqual(machines.leaders, leaders);
+    await machines.world.verifyAfterRestart();
+  });
+}
+
+Deno.test("Brokers that are paused together, or one for a short time, keep their partitions", async () => {
+  using machines = await new Machines().start();
+  const { leaders } = machines;
+  for (const [nodeIds, ms] of [[[0, 1, 2], 5000], [[2], 2500], [[0], 2500]] as const) {
+    for (const nodeId of nodeIds) machines.broker(nodeId).gate.pause(false);
+    await machines.world.pass(ms);
+    for (const nodeId of nodeIds) {
+      machines.broker(nodeId).gate.resume();
+      await machines.write(250);
+    }
+    await machines.write(1000);
+  }
+  assert.deepEqual([machines.revocations, machines.leaders], [0, leaders]);
+});
+
+Deno.test("A broker that comes back after each silence is revoked only once", async () => {
+  using machines = await new Machines().start();
+  for (let round = 0; round < 3; round++) {
+    machines.broker(2).gate.pause(false);
+    await machines.write(5000, 1000);
+    machines.broker(2).gate.resume();
+    await machines.write(4000, 1000);
+  }
+  assert.equal(machines.revocations, 1);
+  await machines.world.verifyAfterRestart();
+});
+
+/** Revokes a healthy broker that does not hear of the next assignment, while clients write to it and to its successor. */
+async function revokeHealthyBroker(flaws: Flaws, seed: number): Promise<void> {
+  using machines = await new Machines(flaws, seed).start();
+  const { world } = machines;
+  await machines.write(world.random.below(2500), 50);
+  machines.broker(2).node!.leadership.apply = () => {};
+  world.revoke(machines.broker(2));
+  await machines.write(1500, 10);
+  await world.verifyAfterRestart();
+}
+
+Deno.test("A healthy broker that is revoked loses no record, but would without the check or the wait", async () => {
+  const seeds = [1, 2, 3, 4, 5];
+  for (const seed of seeds) await revokeHealthyBroker({}, seed);
+  for (const flaws of [{ skipsCheck: true }, { skipsWait: true }]) {
+    await assert.rejects(async () => {
+      for (const seed of seeds) await revokeHealthyBroker(flaws, seed);
+    }, { name: "Violation" });
+  }
+});
