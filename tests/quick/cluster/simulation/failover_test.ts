@@ -90,7 +90,7 @@ for (const stallMs of [1000, 5000, 30_000]) {
     await machines.outageMs();
     await machines.write(2000);
     assert.equal(machines.revocations, 0);
-    if (stallMs < SESSION_MS) assert.deepEqual(machines.leaders, leaders);
+    assert.deepEqual(machines.leaders, leaders);
     await machines.world.verifyAfterRestart();
   });
 }
