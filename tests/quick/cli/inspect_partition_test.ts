@@ -14,7 +14,7 @@ Deno.test("inspect-partition changes nothing and names what it finds in a table"
     assert.deepEqual([code, err], [0, ""]);
     assert.match(out, /^high watermark {2}4 \(manifest\)$/m);
     assert.match(out, new RegExp(`^${stem} +sealed +2 +0 +4 +${LONG_BYTES} +8 +12$`, "m"));
-    assert.match(out, new RegExp(`^${segmentStem(2, 4)} +active +2 +4 +– +\\d+ +missing +missing$`, "m"));
+    assert.match(out, new RegExp(`^${segmentStem(2, 4)} +active +2 +4 +– +\\d+ +– +–$`, "m"));
     assert.match(out, /^a takeover would\n {2}check \d+ bytes/m);
     assert.equal(await output("find", [data, "-printf", "%p %s %T@ %C@\n"]), before);
   });

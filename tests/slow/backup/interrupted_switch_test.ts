@@ -1,20 +1,24 @@
 /** A switch is interrupted at each of its requests to the store, and then cancelled or repeated. One site must serve. */
 
 import assert from "node:assert/strict";
-import { promote } from "../../../lib/backup/standby/promotion.ts";
+import { promote, type PromotionReport } from "../../../lib/backup/standby/promotion.ts";
 import { keepAlive } from "../../../lib/base/clock.ts";
 import { type Disk, DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
+import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
 import { archived, follow, tryAdmin, write } from "../../support/backup/support.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { isFullSize } from "../../support/full_size.ts";
 
-/** The old site lists the attempts every minute at this speed. No switch waits that long, so none may depend on it. */
-const SPEED = 10;
+/**
+ * Of the clocks of both sites. The old site then cancels an attempt that has not been renewed for 6 s, and lists the attempts
+ * every two minutes. No switch waits that long, so none may depend on that listing.
+ */
+const SPEED = 5;
 
 /** `killed` comes before the request. After `answer lost` the store answers again, and after `cut off` it does not. */
 type Fault = "killed" | "answer lost" | "cut off";
+type Sequel = "cancelled" | "repeated";
 
 /** Two sites that switch back and forth. */
 class Pair extends Sites {
@@ -72,9 +76,23 @@ class Pair extends Sites {
           call(name, args.filter((arg) => typeof arg === "string"), () => Reflect.apply(member, realDisk, args));
       },
     });
-    const options = { ...promotionOptions(this.other, disk), waitMs: 30_000, confirmed: "all" as const };
-    const report = await keepAlive(promote(options)).catch(() => undefined);
+    const report = await this.#promoteOn(disk).catch((error) => {
+      if (!hasFailed) throw error;
+    });
     return { requests, hasFailed, report };
+  }
+
+  #promoteOn(disk: Disk): Promise<PromotionReport> {
+    const options = { ...promotionOptions(this.other, disk), clock: fastClock(SPEED) };
+    return keepAlive(promote({ ...options, waitMs: SPEED * 30_000, confirmed: "all" }));
+  }
+
+  /** Ends an interrupted switch. Resolves to the command's exit code, and to its report if the folder has taken over. */
+  async settle(sequel: Sequel): Promise<{ code: number; report?: PromotionReport }> {
+    if (sequel === "repeated") return { code: 0, report: await this.#promoteOn(realDisk) };
+    const { code, out, err } = await tryAdmin(`promote --data ${this.other} --cancel --json`);
+    const report = JSON.parse(out || assert.fail(err));
+    return report.isCancelled ? { code } : { code, report };
   }
 
   /** Asserts that exactly one site serves, with all that was acknowledged, and makes the other a standby. */
@@ -118,20 +136,20 @@ Deno.test("Wherever a switch is interrupted, one site serves after it is cancell
   const requests = all.filter((name, at) => isFullSize || isWrite(name) || isWrite(all[at - 1] ?? ""));
   const outcomes = new Set<string>();
   for (const fault of ["killed", "answer lost", "cut off"] as const) {
-    for (const sequel of ["cancelled", "repeated"]) {
+    for (const sequel of ["cancelled", "repeated"] as const) {
       await t.step(`${fault}, and then ${sequel}`, async () => {
         await using pair = await new Pair(SPEED).begin();
         for (const at of requests) {
-          const { report, hasFailed } = await pair.promote(fault, at);
-          const inFlight = pair.send();
-          const flags = sequel === "cancelled" ? "--cancel" : "--yes --wait 30s";
-          const second = report ? undefined : await tryAdmin(`promote --data ${pair.other} ${flags} --json`);
-          const result = report ?? JSON.parse(second!.out || assert.fail(`${at}: ${second!.err}`));
-          if (!result.isCancelled) assert.equal(result.isLossless, true, at);
-          if (hasFailed) outcomes.add(`${sequel} ${second?.code} ${Boolean(result.isCancelled)}`);
-          await pair.assertOneServes(!result.isCancelled, inFlight).catch((cause) => {
+          try {
+            const first = await pair.promote(fault, at);
+            const inFlight = pair.send();
+            const { code, report } = first.report ? { code: undefined, report: first.report } : await pair.settle(sequel);
+            if (report) assert.equal(report.isLossless, true);
+            if (first.hasFailed) outcomes.add(`${sequel} ${code} ${report === undefined}`);
+            await pair.assertOneServes(report !== undefined, inFlight);
+          } catch (cause) {
             throw new Error(`${at}: ${cause}`, { cause });
-          });
+          }
         }
       });
     }

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { segmentStem } from "../../../../lib/partition_state.ts";
+import { BEGUN_NAME, segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { inspectPartition } from "../../../../lib/storage/inspection/partition_inspection.ts";
 import { verifyPartition } from "../../../../lib/storage/inspection/partition_verification.ts";
@@ -85,22 +85,26 @@ Deno.test("An inspection names what does not fit together", async () => {
     "manifest.json": json({ epoch: 1, highWatermark: 7, logStartOffset: 2 }),
     "recovery-checkpoint.json": new TextEncoder().encode("{"),
   });
-  const { findings, takeover } = await inspectPartition(disk, "/data/t/0");
+  const { findings, unwritten, takeover } = await inspectPartition(disk, "/data/t/0");
   assert.deepEqual(findings, [
     "recovery-checkpoint.json is damaged: not JSON",
     "gap: offsets 2 to 3 are in no segment",
     `gap: offsets 4 to 5: segment ${segmentStem(1, 4)} is empty`,
-    `segment ${segmentStem(1, 6)} has no index`,
-    "the manifest is stale: high watermark 7, active segment at 8",
+  ]);
+  assert.deepEqual(unwritten.map((text) => text.split(":")[0]), [
+    "the current manifest.json",
+    "the indexes of 2 segments",
   ]);
   assert.match(takeover[0], new RegExp(`^check ${2 * batch(0).length} bytes from byte 0 of ${segmentStem(1, 4)} on`));
   assert.match(takeover[1], /^seal .* and start a segment of epoch 2 or higher at the log's end$/);
 });
 
-Deno.test("An inspection of an empty folder says that there is nothing", async () => {
+Deno.test("An empty folder is a fault only if it has had a segment", async () => {
   const inspection = await inspectPartition(folderDisk({}).disk, "/data/t/0");
   assert.equal(inspection.epoch, null);
-  assert.deepEqual(inspection.findings.slice(-1), ["there is no live segment"]);
+  assert.deepEqual(inspection.findings, []);
+  const emptied = await inspectPartition(folderDisk({ [BEGUN_NAME]: new Uint8Array(0) }).disk, "/data/t/0");
+  assert.deepEqual(emptied.findings, ["there is no live segment"]);
   assert.equal((await verifyPartition(folderDisk({}).disk, inspection)).batches, 0);
 });
 
