@@ -91,7 +91,7 @@ export class RegistryClient {
   }
 
   /** Yields the latest version of each subject. Without a prefix, of all contexts. */
-  async *latestVersions(
+  latestVersions(
     prefix = "",
     withDeleted = false,
     withAliases = false,
@@ -99,17 +99,13 @@ export class RegistryClient {
     const path = restPath`/schemas?latestOnly=true&subjectPrefix=${
       prefix || ":*:"
     }&deleted=${withDeleted}&aliases=${withAliases}`;
-    for (let offset = 0, limit = PAGE_SIZE;;) {
-      try {
-        const page = await this.#page<RegisteredSchema>(path, offset, limit);
-        yield* page;
-        if (page.length !== limit) return;
-        offset += limit;
-      } catch (error) {
-        if (!(error instanceof RegistryError && error.status === 413) || limit === 1) throw error;
-        limit /= 10;
-      }
-    }
+    return this.#schemas(path);
+  }
+
+  /** Returns the versions that a subject has itself. If it is an alias, the calls under `/subjects` show its target's. */
+  async ownVersions(subject: string, withDeleted: boolean): Promise<RegisteredSchema[]> {
+    const path = restPath`/schemas?subjectPrefix=${subject}&deleted=${withDeleted}`;
+    return (await Array.fromAsync(this.#schemas(path))).filter((one) => one.subject === subject);
   }
 
   /** Fetches all that a schema refers to. */
@@ -129,6 +125,21 @@ export class RegistryClient {
     };
     await visit(root, root.subject ?? "");
     return { type: root.schemaType ?? "AVRO", text: root.schema, imports };
+  }
+
+  /** Yields all pages of a list of schemas, which are smaller if the schemas are large. */
+  async *#schemas(path: string): AsyncGenerator<RegisteredSchema> {
+    for (let offset = 0, limit = PAGE_SIZE;;) {
+      try {
+        const page = await this.#page<RegisteredSchema>(path, offset, limit);
+        yield* page;
+        if (page.length !== limit) return;
+        offset += limit;
+      } catch (error) {
+        if (!(error instanceof RegistryError && error.status === 413) || limit === 1) throw error;
+        limit /= 10;
+      }
+    }
   }
 
   async #page<T>(path: string, offset: number, limit: number): Promise<T[]> {

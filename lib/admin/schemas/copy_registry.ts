@@ -32,7 +32,7 @@ export interface CopiedRegistry {
 /** What a scope of the source sets itself. */
 interface Settings {
   readonly scope: string;
-  readonly config: object;
+  readonly config: { readonly alias?: string | null };
   readonly mode: string | undefined;
 }
 
@@ -44,18 +44,32 @@ interface Settings {
 export async function copyRegistry({ from, to, context = "" }: CopyOptions): Promise<CopiedRegistry> {
   const targetOf = (subject: string) => qualifiedSubject(subject, contextNamed(context));
   const source = Array.isArray(from) ? null : from;
-  const versions = afterTheirReferences(Array.isArray(from) ? from : await allVersions(from));
-  const subjects = [...new Set(versions.map(({ subject }) => subject))];
-  const { settings, notes } = source ? await allSettings(source, subjects) : { settings: [], notes: [] };
+  const found = Array.isArray(from) ? { versions: from, settings: [], notes: [] } : await readRegistry(from);
+  const versions = afterTheirReferences(found.versions);
+  const subjects = new Set(versions.map(({ subject }) => subject));
+  const isApart = targetOf("") !== "";
+  // The global scope would also govern the subjects that are here already.
+  const settings = found.settings.filter(({ scope }) => !isApart || scope !== GLOBAL_SCOPE);
+  const notes = [...found.notes];
+  if (settings.length < found.settings.length) notes.push(`The config and mode of ${GLOBAL_SCOPE} were left out.`);
   const setMode = (scope: string, mode: string) =>
     to.call("PUT", restPath`/mode/${targetOf(scope)}?force=true`, { mode });
   const problems: string[] = [];
 
   // An earlier run has copied the modes, and they would refuse this one.
   for (const { scope, mode } of settings) if (mode?.startsWith("READONLY")) await setMode(scope, "READWRITE");
+  // It has also copied the aliases, and they would direct a subject's own versions to another.
+  for (const { scope, config } of settings) {
+    if (config.alias && subjects.has(scope)) {
+      await to.call("PUT", restPath`/config/${targetOf(scope)}`, { alias: null });
+    }
+  }
   for (const [scope, own] of Map.groupBy(versions, ({ subject }) => referencedSubject("", subject))) {
     const id = await highestId(source, own);
-    await to.call("PUT", restPath`/contexts/${splitSubject(targetOf(scope)).context}/kaas/highest-id/${id}`);
+    // A producer that knows no contexts goes on registering in the default one, where a new ID would hide an imported one.
+    for (const one of new Set([scope, targetOf(scope)])) {
+      await to.call("PUT", restPath`/contexts/${splitSubject(one).context}/kaas/highest-id/${id}`);
+    }
   }
   for (const version of versions) {
     problems.push(...await importVersion(to, { ...version, subject: targetOf(version.subject) }));
@@ -72,7 +86,21 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
     }
   }
   if (problems.length > 0) throw new CommandFailure(`imported all but these: ${problems.join("; ")}`);
-  return { subjects: subjects.length, versions: versions.length, notes };
+  for (const version of isApart ? versions : []) {
+    if (!await isHidden(to, version)) continue;
+    notes.push(
+      `ID ${version.id} of ${version.subject} already means another schema here. ` +
+        `Consumers of the old records must ask in the context ${contextNamed(context)}.`,
+    );
+  }
+  return { subjects: subjects.size, versions: versions.length, notes };
+}
+
+/** Returns whether a consumer that knows no contexts gets another schema than this one, which is in a context now. */
+async function isHidden(registry: RegistryClient, { id, subject, schema }: RegisteredSchema): Promise<boolean> {
+  const path = restPath`/schemas/ids/${id}?subject=${subject}`;
+  const found = await registry.call<RegisteredSchema>("GET", path).catch(ignoreUnsupported);
+  return found?.subject === subject && found.schema !== schema;
 }
 
 /** A `catch` handler for the calls that not all registries have. Proxies refuse an unknown path in many ways. */
@@ -86,6 +114,16 @@ async function highestId(source: RegistryClient | null, versions: readonly Regis
   const path = restPath`/schemas/ids/${id}?subject=${subject}&fetchMaxId=true`;
   const found = await source?.call<{ maxId?: number }>("GET", path).catch(ignoreUnsupported);
   return Math.max(id, found?.maxId ?? 0);
+}
+
+async function readRegistry(source: RegistryClient) {
+  const subjects = await source.list<string>("/subjects?deleted=true");
+  const { settings, notes } = await allSettings(source, subjects);
+  const aliases = new Set(settings.filter(({ config }) => config.alias).map(({ scope }) => scope));
+  const read = (subject: string) =>
+    aliases.has(subject) ? versionsOfAlias(source, subject) : versionsOf(source, subject);
+  const versions = (await mapLimited(subjects, SUBJECTS_AT_ONCE, read)).flat();
+  return { versions, settings, notes };
 }
 
 async function allSettings(
@@ -132,9 +170,11 @@ async function importConfig(registry: RegistryClient, scope: string, config: obj
   return problems;
 }
 
-async function allVersions(registry: RegistryClient): Promise<RegisteredSchema[]> {
-  const subjects = await registry.list<string>("/subjects?deleted=true");
-  return (await mapLimited(subjects, SUBJECTS_AT_ONCE, (one) => versionsOf(registry, one))).flat();
+/** A subject that was renamed by an alias keeps its former versions, and old records name their IDs. */
+async function versionsOfAlias(registry: RegistryClient, subject: string): Promise<RegisteredSchema[]> {
+  const all = await registry.ownVersions(subject, true);
+  const live = new Set((await registry.ownVersions(subject, false)).map(({ version }) => version));
+  return all.map((one) => ({ ...one, deleted: !live.has(one.version) }));
 }
 
 async function versionsOf(registry: RegistryClient, subject: string): Promise<RegisteredSchema[]> {

@@ -99,6 +99,40 @@ Deno.test("kaas schemas import copies IDs, references, deletions and settings, a
   await to.is("GET /schemas/ids/4/schema?subject=b", "long");
 });
 
+Deno.test("kaas schemas import keeps the versions that an alias hides", async () => {
+  await using source = await WireBroker.start();
+  await using target = await WireBroker.start();
+  await using endpoint = endpointOf(source);
+  const [from, to] = [source, target].map(({ broker }) => Rest.of(broker));
+  for (const name of ["old", "older", "new"]) await from.register(name, record(name));
+  await from.ok("DELETE /subjects/older");
+  for (const name of ["old", "older"]) await from.ok(`PUT /config/${name}`, { alias: "new" });
+  const allOf = async (rest: Rest) =>
+    (await rest.ok("GET /schemas?deleted=true&aliases=true")).map((one: object) => ({ ...one, ts: 0 }));
+  for (const _ of [1, 2]) {
+    await commandsOf(target)(`schemas import ${endpoint.url}`).output();
+    assert.deepEqual(await allOf(to), await allOf(from));
+  }
+});
+
+Deno.test("kaas schemas import --context keeps old records readable, and the settings of other contexts", async () => {
+  await using source = await WireBroker.start();
+  await using target = await WireBroker.start();
+  await using endpoint = endpointOf(source);
+  const [from, to] = [source, target].map(({ broker }) => Rest.of(broker));
+  await from.register("a", '"int"');
+  await from.register("b", '"long"');
+  await from.ok("PUT /config/:.__GLOBAL:", { compatibility: "NONE" });
+  await to.register("a", '"string"');
+  const output = await commandsOf(target)(`schemas import ${endpoint.url} --context old`).output();
+  assert.match(output, /ID 1 of a already means another schema/);
+  assert.doesNotMatch(output, /of b/);
+  // As a producer does that knows no contexts.
+  await to.register("b", '"double"');
+  await to.is("GET /schemas/ids/2/schema?subject=b", "long");
+  await to.is("GET /config", { compatibilityLevel: "BACKWARD" });
+});
+
 Deno.test("kaas schemas import keeps all IDs and settings that Confluent reveals, and names what it cannot take", async () => {
   const answers: Record<string, unknown> = {
     "/subjects": ["a"],
