@@ -16,7 +16,7 @@ import type { CommandContext } from "./command_context.ts";
 import type { GivenSettings } from "./config_file.ts";
 import { BITNAMI_FOLDERS, bitnamiSettings } from "./kafka/bitnami.ts";
 import { imageSecrets } from "./kafka/image_secrets.ts";
-import { containerFolder } from "./kafka/image_volumes.ts";
+import { containerFolder, requireVolumeUsed } from "./kafka/image_volumes.ts";
 import { propertiesSettings } from "./kafka/kafka_settings.ts";
 import { environmentName, type ShortName, shortNames } from "./setting_names.ts";
 
@@ -58,17 +58,21 @@ export async function gatherSettings(
   const path = (flags.config as string | undefined) ?? (context.environment.KAAS_CONFIG || undefined);
   const isContainer = flags.container === true;
   const mounted = isContainer && path === undefined ? await readMounted(context) : null;
+  const { settings: secrets, tlsProblems } = await imageSecrets(context);
   const given = {
     isContainer,
     isSecure: flags.secure === true,
-    secrets: [...await imageSecrets(context), ...await bitnamiSettings(context)],
+    secrets: [...secrets, ...await bitnamiSettings(context)],
+    tlsProblems,
     flags: Object.fromEntries(shortNames.map(({ name }) => [name, flags[camelCase(name)] as string[] | undefined])),
     set: (flags.set as string[] | undefined) ?? [],
     environment: context.environment,
     file: path === undefined ? mounted : await readConfig(path, flags.config !== undefined, context),
   };
   const provided = await providedValues(given, context);
-  const imageFolder = isContainer ? await containerFolder(context, givenFolderOf({ ...given, provided })) : undefined;
+  const givenFolder = givenFolderOf({ ...given, provided });
+  if (isContainer && givenFolder !== undefined) await requireVolumeUsed(context, givenFolder);
+  const imageFolder = isContainer && givenFolder === undefined ? await containerFolder(context) : undefined;
   const sources = { ...given, provided, imageFolder };
   const dataFolder = brokerFolderOf(sources);
   const former = dataFolder === null ? null : await formerSettingsIn?.(dataFolder);

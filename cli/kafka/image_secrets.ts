@@ -1,6 +1,5 @@
 /** The variables with which the images of Apache and Confluent are told about key stores, their passwords, and a JAAS file. */
 
-import { UsageError } from "../../lib/base/command_errors.ts";
 import type { CommandContext } from "../command_context.ts";
 import type { GivenSetting } from "../config_file.ts";
 
@@ -8,31 +7,28 @@ const SECRETS = "/etc/kafka/secrets";
 const NO_USERS = "PlainLoginModule required;";
 
 /**
- * Returns the settings that the image's variables for secrets stand for. A JAAS file that is unreadable is left
- * out, and so is reported. @throws {UsageError} if the file of a password is unreadable
+ * Returns the settings that the image's variables for secrets stand for. A file that is unreadable is left out, and so
+ * is reported. That of a password is also one of the `tlsProblems`, which matter only if a listener has TLS.
  */
 export async function imageSecrets(
   { environment, readTextFile }: Pick<CommandContext, "environment" | "readTextFile">,
-): Promise<GivenSetting[]> {
+): Promise<{ settings: GivenSetting[]; tlsProblems: string[] }> {
   const read = (path: string) => readTextFile(path).catch(() => "");
   const settings: GivenSetting[] = [];
-  const hasTls = Object.entries(environment).some(([name, value]) =>
-    /^KAFKA_.*LISTENER/.test(name) && /SSL/.test(value)
-  );
+  const tlsProblems: string[] = [];
   for (const [where, value] of Object.entries(environment)) {
     const add = (name: string, text = "") => text !== "" && settings.push({ name, values: [text], where });
     const [, store, kind] = /^KAFKA_SSL_(KEY|KEYSTORE|TRUSTSTORE)_(FILENAME|CREDENTIALS)$/.exec(where) ?? [];
     if (kind === "FILENAME" && value !== "") add(`ssl.${store.toLowerCase()}.location`, `${SECRETS}/${value}`);
     if (kind === "CREDENTIALS" && value !== "") {
-      const password = await readTextFile(`${SECRETS}/${value}`).catch(() => {
-        if (hasTls) throw new UsageError([`${where}: cannot read ${SECRETS}/${value}; mount that file`]);
-      });
+      const password = await readTextFile(`${SECRETS}/${value}`).catch(() => null);
+      if (password === null) tlsProblems.push(`${where}: cannot read ${SECRETS}/${value}; mount that file`);
       add(`ssl.${store.toLowerCase()}.password`, password?.trim());
     }
     const jaas = where === "KAFKA_OPTS" && /-Djava\.security\.auth\.login\.config=(\S+)/.exec(value);
     if (jaas) { for (const [name, entry] of jaasSettings(await read(jaas[1]))) add(name, entry); }
   }
-  return settings;
+  return { settings, tlsProblems };
 }
 
 /** Returns the settings for a JAAS file. A section LISTENER.KafkaServer replaces KafkaServer for that listener. */

@@ -19,21 +19,20 @@ const IMAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
 
 type Machine = Pick<CommandContext, "deviceOf">;
 
-/**
- * Returns the data folder for a container.
- * @param given the folder that a setting names
- * @throws {UsageError} if it is unclear which folder is meant, or the records would lie beside a volume that stays empty
- */
-export async function containerFolder(machine: Machine, given: string | undefined): Promise<string> {
+/** @throws {UsageError} if the records in the folder that a setting names would lie beside a volume that stays empty */
+export async function requireVolumeUsed(machine: Machine, folder: string): Promise<void> {
+  const [volume] = await mountedFolders(machine);
+  if (volume === undefined || await deviceAbove(machine, folder) !== await machine.deviceOf("/")) return;
+  throw new UsageError([
+    `the data folder ${folder} is on no volume, so its records would be lost with the container; ` +
+    `set KAFKA_LOG_DIRS=${volume}, where a volume is mounted, or mount that volume at ${folder}`,
+  ]);
+}
+
+/** Returns the data folder of a container whose settings name none. @throws {UsageError} if it is unclear which is meant */
+export async function containerFolder(machine: Machine): Promise<string> {
   const volumes = await mountedFolders(machine);
-  if (volumes.length === 0) return given ?? OWN_FOLDER;
-  if (given !== undefined) {
-    if (await deviceAbove(machine, given) !== await machine.deviceOf("/")) return given;
-    throw new UsageError([
-      `the data folder ${given} is on no volume, so its records would be lost with the container; ` +
-      `set KAFKA_LOG_DIRS=${volumes[0]}, where a volume is mounted, or mount that volume at ${given}`,
-    ]);
-  }
+  if (volumes.length === 0) return OWN_FOLDER;
   const used: string[] = [];
   for (const folder of [OWN_FOLDER, ...volumes]) {
     if (await machine.deviceOf(`${folder}/__cluster`) !== null) used.push(folder);

@@ -70,6 +70,7 @@ const standard = /^(PKIX|SunX509|SunJSSE|org\.apache\.kafka\.[\w.]+\.Default\w+)
 const reasons: Reasons = [
   ...harmless,
   [/^(inter\.broker|controller)\.(user|password)(\.file)?$/, "brokers log in with a secret on the volume"],
+  [/^ssl\.(key|keystore|truststore)\.credentials$/, "its file in /etc/kafka/secrets is unreadable or empty"],
   [/^client\.listener\.name$/, "all listeners serve clients"],
   [/^(advertised\.)?(port|host\.name)$/, "listeners and advertised.listeners replace it"],
   [/^zookeeper\./, "kaas needs no ZooKeeper; brokers form a cluster by sharing a data folder"],

@@ -149,7 +149,7 @@ Deno.test("Security settings that protect nothing do not stop the start", async 
     KAFKA_SSL_SECURE_RANDOM_IMPLEMENTATION: "SHA1PRNG",
     KAFKA_PRINCIPAL_BUILDER_CLASS: "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
   });
-  assert.equal(ignored.length, 3);
+  assert.deepEqual(ignored.map(({ setting }) => setting), ["principal.builder.class", "security.protocol"]);
 });
 
 Deno.test("Settings without effect in Kafka, or that only tune it, do not stop the start", async () => {
@@ -161,6 +161,7 @@ Deno.test("Settings without effect in Kafka, or that only tune it, do not stop t
     { ...tls, KAFKA_SSL_CLIENT_AUTH: "none", KAFKA_SSL_CLIENTAUTH: "none" },
     { KAFKA_LISTENER: "PLAINTEXT://:1", KAFKA_ADVERTISED_LISTENERS: "PLAINTEXT://k:1" },
     { KAFKA_SSL_KEYSTORE_CREDENTIALS: "missing" },
+    { KAFKA_SSL_KEYSTORE_CREDENTIALS: "missing", KAFKA_LISTENER_SECURITY_PROTOCOL_MAP: "PLAINTEXT:PLAINTEXT,SSL:SSL" },
   ];
   for (const environment of environments) await inImage(environment);
   await problemsOf(inImage({ ...tls, KAFKA_SSL_CLIENTAUTH: "required" }));
@@ -215,6 +216,12 @@ Deno.test("The image finds key stores, passwords and PLAIN users where Kafka's i
   assert.equal(config.get("sasl.jaas.config"), 'a.PlainLoginModule required user_ann="a//;}";');
   assert.deepEqual(new ListenerSecurity(config, "SASL_OUT").mechanisms, ["PLAIN"]);
   assert.match((await problemsOf(inImage(environment))).join(), /CREDENTIALS: cannot read \/etc\/kafka\/secrets\/word/);
+});
+
+Deno.test("A password file that is missing is named, also if only a mounted file asks for TLS", async () => {
+  const files = { "/mnt/shared/config/server.properties": "listeners=SSL://:1\nssl.keystore.location=/store.jks" };
+  const problems = await problemsOf(inImage({ KAFKA_SSL_KEYSTORE_CREDENTIALS: "word" }, files));
+  assert.match(problems.join(), /CREDENTIALS: cannot read \/etc\/kafka\/secrets\/word/);
 });
 
 Deno.test("A listener's own section of a JAAS file replaces the common one", async () => {
