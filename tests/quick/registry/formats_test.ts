@@ -168,9 +168,13 @@ Deno.test("A value is written exactly, or refused", async () => {
   const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more });
   const message = `${
     proto3(`int64 i = 1; repeated uint64 list = 2; map<string, sint64> map = 3; float f = 4; string s = 5; int32 n = 6;
-    google.protobuf.Int64Value w = 7; google.protobuf.Value v = 8; google.protobuf.Timestamp t = 9; google.protobuf.Any any = 10;`)
+    google.protobuf.Int64Value w = 7; google.protobuf.Value v = 8; google.protobuf.Timestamp t = 9; google.protobuf.Any any = 10;
+    bytes b = 11; google.protobuf.Duration d = 12;`)
   }
-    ${["wrappers", "struct", "timestamp", "any"].map((name) => `import "google/protobuf/${name}.proto";`).join("")}`;
+    ${
+    ["wrappers", "struct", "timestamp", "any", "duration"].map((name) => `import "google/protobuf/${name}.proto";`)
+      .join("")
+  }`;
   const ODD = "9007199254740993";
   // Each case has a schema, the values that it keeps, and those that it refuses.
   const cases: [SchemaType, unknown, string[], string[]][] = [
@@ -193,6 +197,8 @@ Deno.test("A value is written exactly, or refused", async () => {
         `{"map":{"a":-${ODD}}}`,
         `{"w":${ODD}}`,
         '{"f":0.1}',
+        '{"b":"a+/kYQ=="}',
+        '{"d":"-1.500s"}',
         `{"any":{"@type":"a/A","i":${ODD}}}`,
       ],
       [
@@ -202,6 +208,8 @@ Deno.test("A value is written exactly, or refused", async () => {
         '{"n":1.00000000000000000001}',
         `{"s":${ODD}}`,
         '{"map":1.0}',
+        '{"b":"hello world"}',
+        '{"d":"1s500ms"}',
         '{"t":"2026-02-30T00:00:00Z"}',
       ],
     ],

@@ -1,5 +1,6 @@
 /** The library reads the numbers of JSON as doubles, and rounds what does not fit. This step comes before it. */
 
+import { Buffer } from "node:buffer";
 import { type DescField, type DescMessage, type JsonValue, type Registry, ScalarType } from "@bufbuild/protobuf";
 import { isWrapperDesc } from "@bufbuild/protobuf/wkt";
 import { excerpt, isObject, numberText, parseData } from "../json_text.ts";
@@ -20,6 +21,7 @@ export function exactJson(root: DescMessage, text: string, registry: Registry): 
     if (typeof type === "number") return exactScalar(json, type, path);
     if (type && isWrapperDesc(type)) return exactScalar(json, type.fields[0].scalar, path);
     if (type?.typeName === "google.protobuf.Timestamp") requireRealDay(json, path);
+    if (type?.typeName === "google.protobuf.Duration") requireDuration(json, path);
     if (numberText(json) !== "") return exactScalar(json, ScalarType.DOUBLE, path);
     if (!type || FREE_FORM.test(type.typeName)) {
       return mapped(json, (item, key) => exact(item, undefined, `${path}.${key}`));
@@ -56,6 +58,7 @@ export function exactJson(root: DescMessage, text: string, registry: Registry): 
 function exactScalar(json: unknown, type: ScalarType, path: string): unknown {
   const name = ScalarType[type].toLowerCase();
   const text = typeof json === "string" ? json : numberText(json);
+  if (name === "bytes" && typeof json === "string") requireBase64(json, path);
   if (["string", "bytes", "bool"].includes(name) || (text === "" && json !== "")) return json;
   const exact = name === "float" || name === "double"
     ? isExactAs(name, text) && (typeof json === "string" ? json : Number(text))
@@ -68,6 +71,19 @@ function exactScalar(json: unknown, type: ScalarType, path: string): unknown {
 function requireRealDay(json: unknown, path: string): void {
   const day = typeof json === "string" ? json.slice(0, 10) : "";
   if (new Date(day).toJSON()?.startsWith(day) === false) throw new SchemaError(`${path}: there is no day ${day}`);
+}
+
+/** The library skips spaces and drops the bits that are left over, so it takes most plain texts for other bytes. */
+function requireBase64(text: string, path: string): void {
+  const urlSafe = text.replace(/={1,2}$/, "").replaceAll("+", "-").replaceAll("/", "_");
+  const reprinted = Buffer.from(urlSafe, "base64url").toString("base64url");
+  if (reprinted !== urlSafe) throw new SchemaError(`${path}: ${excerpt(text)} is not base64`);
+}
+
+/** The library ignores what follows the first `s`, as in `1s500ms`. */
+function requireDuration(json: unknown, path: string): void {
+  if (typeof json !== "string" || /^-?\d+(\.\d{1,9})?s$/.test(json)) return;
+  throw new SchemaError(`${path}: ${excerpt(json)} is not a duration such as "1.5s"`);
 }
 
 function mapped(json: unknown, convert: (item: unknown, key: string) => unknown): unknown {
