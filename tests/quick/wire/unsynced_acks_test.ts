@@ -1,0 +1,19 @@
+/** Only a setting of kaas's own gives up the sync before an acknowledgement, and the operator is told. */
+
+import assert from "node:assert/strict";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { run } from "../../support/processes/command_line.ts";
+
+Deno.test("unsynced.acks.enable is named at the start and by kaas health, whose verdict stays", async () => {
+  for (const isEnabled of [false, true]) {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    const settings = { "unsynced.acks.enable": isEnabled, "log.flush.interval.messages": 10_000 };
+    await using wire = await WireBroker.start(settings, { logger });
+    const { code, out } = await run(["health", "--bootstrap", `127.0.0.1:${wire.port}`]);
+    assert.equal(code, 0, out);
+    assert.equal(warnings.join().includes("unsynced.acks.enable"), isEnabled);
+    assert.equal(out.includes("unsynced.acks.enable"), isEnabled, out);
+  }
+});
