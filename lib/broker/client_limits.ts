@@ -2,7 +2,7 @@
 
 import { type MemoryBudget, memoryBudget } from "../base/memory_budget.ts";
 import type { ReportLimit } from "../base/observability/limit_hits.ts";
-import { GROUP_SHARD_COUNT } from "../cluster/membership/shard_layout.ts";
+import { coordinatorKinds } from "../cluster/membership/shard_layout.ts";
 import { BrokerConfig } from "../config/broker_config.ts";
 import type { RequestContext } from "../network/server/handler.ts";
 import { MAX_REQUEST_ELEMENTS } from "../protocol/compile_decoder.ts";
@@ -30,12 +30,13 @@ export function elementLimit(
     "config" | "topics" | "groups" | "transactions" | "authorizer"
   >,
 ): (context: RequestContext) => number {
+  const [groupShards, transactionShards] = coordinatorKinds;
   let version = -1;
   let existing = 0;
   return (context) => {
     const isLoggedIn = !context.connectionState.login?.isPending;
     const access = authorizer.accessOf(context, "");
-    const ids = isLoggedIn ? estimatedCount(groups) + estimatedCount(transactions) : 0;
+    const ids = isLoggedIn ? estimatedCount(groups, groupShards) + estimatedCount(transactions, transactionShards) : 0;
     if (isLoggedIn && (access.sees("cluster") || access.sees("group", "*"))) return MAX_REQUEST_ELEMENTS + ids;
     if (version !== topics.version) existing = [...topics.all()].reduce((sum, one) => sum + 1 + one.partitionCount, 0);
     version = topics.version;
@@ -44,6 +45,9 @@ export function elementLimit(
 }
 
 /** Estimates the groups or transactional IDs of the cluster from this broker's shards, over which they are spread evenly. */
-function estimatedCount({ owned }: { readonly owned: ReadonlyMap<number, { readonly size: number }> }): number {
-  return GROUP_SHARD_COUNT * Math.max(0, ...Array.from(owned.values(), ({ size }) => size));
+function estimatedCount(
+  { owned }: { readonly owned: ReadonlyMap<number, { readonly size: number }> },
+  { partitionCount }: { readonly partitionCount: number },
+): number {
+  return partitionCount * Math.max(0, ...Array.from(owned.values(), ({ size }) => size));
 }
