@@ -129,7 +129,10 @@ Deno.test("A changed synonym replaces an inherited setting, and an unchanged one
 });
 
 Deno.test("Passwords, URLs with credentials, and text from a provider are secrets", () => {
-  const passwords = Object.values(brokerSettings).filter(({ type }) => type === "password");
+  // A setting without effect is not saved, so a restore does not ask for it.
+  const passwords = Object.values(brokerSettings).filter(({ type, effect }) =>
+    type === "password" && effect !== "accepted"
+  );
   const secrets = [
     ...passwords.map(({ name }) => `${name}=gouda`),
     "listener.name.sasl_ssl.plain.sasl.jaas.config=gouda",
