@@ -2,7 +2,7 @@
  * Delays requests that arrive during a handover, after the old leader closed the partition and before the new one has
  * it. They wait briefly on either broker. Then the new leader serves them, or the old one can name the new leader. A
  * client that gets an error without that hint backs off and refreshes its metadata, which takes much longer than the
- * handover.
+ * handover. A Produce request that also has records for a served partition does not wait.
  */
 import type { Clock } from "../../base/clock.ts";
 import type { Session } from "../../cluster/membership/session.ts";

@@ -131,7 +131,7 @@ export class Partition implements ReadablePartition {
   isReleased = false;
   /** When the partition stopped serving, in wall-clock ms. */
   closedMs: number | undefined;
-  /** Called when the log has been opened. */
+  /** Set if the partition comes from another broker, and called when the log has been opened. */
   onOpen: (() => void) | null = null;
   /** Set if the partition was handed over to this broker. Only the first attempt to open the log uses it. */
   handover: Handover | undefined;
@@ -344,6 +344,11 @@ export class Partition implements ReadablePartition {
   /** The log's durable offset once closing has begun; undefined if the log was never opened. */
   get syncedOffset(): number | undefined {
     return this.#closingLog?.durableOffset;
+  }
+
+  /** Whether the partition is moving here from another broker, and is not open yet. */
+  get isArriving(): boolean {
+    return this.onOpen !== null;
   }
 
   /** Whether leadership is ending, or has ended. */

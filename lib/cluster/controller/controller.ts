@@ -114,7 +114,7 @@ const SMALL_CLUSTER_PARTITIONS = 64;
 /** One more move may run for every this many further partitions. */
 const PARTITIONS_PER_MOVE = 8;
 /** More moves would queue for the volume while their partitions are closed. */
-const MAX_MOVES = 32;
+const MAX_MOVES = 16;
 const LISTED_AT_ONCE = 64;
 
 /** Campaigns for the controller lease, and maintains the assignment while it holds it. */

@@ -75,6 +75,30 @@ export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "o
   });
 }
 
+/** The survivors revoke the session of a process that got SIGKILL, and the producers go on. */
+export function survivesKillOf(cluster: LabCluster, victim: LabBroker): Promise<void> {
+  const revocations = () => cluster.brokers.map(({ logs }) => logs).join().split("refuses connections").length;
+  return underLoad(cluster, async (progress) => {
+    const before = revocations();
+    await victim.stop("KILL");
+    await until(() => revocations() > before, "a revocation", PATIENCE_MS);
+    await progress();
+    await cluster.start();
+  });
+}
+
+/** A leader is frozen until its partitions have moved. It wakes up in its session's time, with requests in its sockets. */
+export function survivesRevocationOf(cluster: LabCluster, victim: LabBroker): Promise<void> {
+  const others = cluster.brokers.filter((broker) => broker !== victim);
+  return underLoad(cluster, async () => {
+    await victim.guest.sh("kill -STOP $(cat /run/kaas.pid)");
+    const isReplaced = async () => (await cluster.metadata([], others[0])).brokers.length === others.length;
+    await until(isReplaced, "a failover", PATIENCE_MS);
+    await victim.guest.sh("kill -CONT $(cat /run/kaas.pid)");
+    await cluster.start();
+  });
+}
+
 /**
  * The leader of 200 busy partitions loses power, and then a successor that has replayed only some of them. A busy host
  * can let the replay end first, or make the controller pass over that successor. The case then begins again.

@@ -4,7 +4,14 @@ import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { chosenCases } from "../cases.ts";
-import { exitsWithoutVolume, keepsSchemaIds, survivesLossDuringReplay, survivesLossOf } from "./failure_cases.ts";
+import {
+  exitsWithoutVolume,
+  keepsSchemaIds,
+  survivesKillOf,
+  survivesLossDuringReplay,
+  survivesLossOf,
+  survivesRevocationOf,
+} from "./failure_cases.ts";
 import {
   changesReachAllBrokers,
   checkAsPair,
@@ -46,6 +53,10 @@ export const everyMount: Cases = {
   "settings, ACLs and users reach all brokers": changesReachAllBrokers,
   "topics come back from their deletion and from snapshots": topicsComeBack,
   "a share group goes on where it was, on each machine": queuesMove,
+  "a leader is killed": async (cluster) => survivesKillOf(cluster, await cluster.plainBroker()),
+  "the controller is killed": async (cluster) => survivesKillOf(cluster, await cluster.controller()),
+  "a frozen leader wakes up after its revocation": async (cluster) =>
+    survivesRevocationOf(cluster, await cluster.plainBroker()),
   "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
   "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
   "an ID means one schema when the registry's owner loses power": keepsSchemaIds,

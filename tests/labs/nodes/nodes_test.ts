@@ -10,6 +10,7 @@ import { BOOTSTRAP, canRunLab, KubeLab, PATIENCE_MS } from "./lab/kube_lab.ts";
 
 const PARTITIONS = 12;
 const EVEN = [4, 4, 4];
+const CONTROLLER = "--selector=app.kubernetes.io/component=controller";
 /** Where DNS has no cache, brokers need not wait for one. */
 const broker = { settings: { "broker.rejoin.delay.ms": 0 } };
 const scram = { tls: true, authentication: { type: "scram-sha-512" } };
@@ -117,6 +118,33 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
   await verify(lab, offsets);
 }
 
+async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
+  await lab.install({ broker });
+  await createTopics(lab, "orders");
+  const offsets = await underLoad(lab, async (progress) => {
+    const nodes = await Array.fromAsync([0, 1, 2], (broker) => lab.nodeOf(broker));
+    const controllerNode = await lab.kubectl("get", "pod", CONTROLLER, "--output=jsonpath={.items[0].spec.nodeName}");
+    const victim = nodes.findLastIndex((node) =>
+      node !== controllerNode && nodes.indexOf(node) === nodes.lastIndexOf(node)
+    );
+    const revokedAsOneThat = async (evidence: string) => {
+      const isLogged = async () => (await lab.kubectl("logs", CONTROLLER, "--tail=-1")).includes(evidence);
+      await until(isLogged, `a broker that ${evidence}`, PATIENCE_MS);
+      await progress();
+    };
+
+    await lab.killContainer(victim);
+    await revokedAsOneThat("refuses connections");
+    await lab.untilLed("orders", EVEN);
+
+    await lab.run("off", nodes[victim]);
+    await revokedAsOneThat("is silent");
+    await lab.run("on", nodes[victim]);
+    await lab.untilLed("orders", EVEN);
+  });
+  await verify(lab, offsets);
+}
+
 async function securesAtOnce(lab: KubeLab): Promise<void> {
   await lab.install({ broker });
   await createTopics(lab, "orders");
@@ -212,6 +240,7 @@ async function restores(lab: KubeLab): Promise<void> {
 const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
   "helm --wait names a wrong setting, and otherwise waits for the brokers": tellsHelm,
   "a topic stays spread and served through a rolling restart, and while a node is cut off": survivesRestartAndCut,
+  "a killed container and a dead node are replaced before their sessions expire": survivesKillAndDeadNode,
   "one upgrade turns on secure and an external listener, and loses no acknowledged record": securesAtOnce,
   "two upgrades do so without cutting a client off": securesInSteps,
   "one value restores a lost volume, and an uninstallation leaves no brokers": restores,

@@ -143,7 +143,9 @@ Deno.test("Wherever a switch is interrupted, one site serves after it is cancell
           try {
             const first = await pair.promote(fault, at);
             const inFlight = pair.send();
-            const { code, report } = first.report ? { code: undefined, report: first.report } : await pair.settle(sequel);
+            const { code, report } = first.report
+              ? { code: undefined, report: first.report }
+              : await pair.settle(sequel);
             if (report) assert.equal(report.isLossless, true);
             if (first.hasFailed) outcomes.add(`${sequel} ${code} ${report === undefined}`);
             await pair.assertOneServes(report !== undefined, inFlight);

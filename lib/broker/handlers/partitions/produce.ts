@@ -104,6 +104,7 @@ class Production {
   /** The duplicates whose replies lack the time of the original's append. */
   readonly #untimed: { readonly log: PartitionLog; readonly reply: PartitionReply }[] = [];
   #growthBytes = 0;
+  #isPartlyServed: boolean | undefined;
   /** These two are read once for all steps that follow each other without a wait. */
   #hasSession = false;
   #nowMs = 0;
@@ -218,17 +219,23 @@ class Production {
     if (topic === undefined || reply.errorCode !== ErrorCode.NONE) return null;
     const log = this.#logOf(write, topic);
     if (log instanceof Promise) {
+      if (write.partition!.isArriving && this.#hasServingLog()) return null;
       return log.then((opened) => {
         if (typeof opened !== "number") return this.#whenRoom(opened, write) ?? undefined;
         this.#refuse(write, unlessDeleted(this.broker, topic, this.context.apiVersion, opened));
       });
     }
     if (typeof log === "object") return this.#whenRoom(log, write);
-    if (log !== undefined && log !== ErrorCode.NOT_LEADER_OR_FOLLOWER) return null;
+    if ((log !== undefined && log !== ErrorCode.NOT_LEADER_OR_FOLLOWER) || this.#hasServingLog()) return null;
     return this.broker.handovers.settled(topic.name, reply.index)?.then(() => {
       this.#resume();
       return this.#whenWritable(write);
     }) ?? null;
+  }
+
+  /** If so, the request waits for no move. Its other records would wait too, and so would the requests behind it. */
+  #hasServingLog(): boolean {
+    return this.#isPartlyServed ??= this.#writes.some(({ partition }) => partition?.servingLog);
   }
 
   /** See {@link Partition.log}. Returns undefined if this broker does not lead the partition. */

@@ -137,6 +137,22 @@ export class KubeLab implements AsyncDisposable {
     await until(isSo, `${topic} to be led ${counts.join("/")}`, PATIENCE_MS);
   }
 
+  /** Sends SIGKILL to a broker's container. */
+  async killContainer(broker: number): Promise<void> {
+    const path = "--output=jsonpath={.status.containerStatuses[0].containerID}";
+    const id = (await this.kubectl("get", `pod/kaas-broker-${broker}`, path)).replace("containerd://", "");
+    await this.run(
+      "run",
+      await this.nodeOf(broker),
+      "ctr",
+      "--namespace=k8s.io",
+      "tasks",
+      "kill",
+      "--signal=SIGKILL",
+      id,
+    );
+  }
+
   /** Returns what tells why a test has failed. */
   async describe(): Promise<string> {
     const logs = [

@@ -98,9 +98,9 @@ for (const [who, nodeId] of [["the controller", 0], ["a leader", 1]] as const) {
       using world = await World.of(3);
       if (fate === "its power") world.kill(world.at(nodeId));
       else world.at(nodeId).gate.stallDisk(100 * SESSION_MS);
-      await world.pass(SESSION_MS / 2);
+      await world.pass(SESSION_MS / 4);
       assert.equal(await world.write(), 2);
-      await world.pass(SESSION_MS / 2 + 2000);
+      await world.pass(3 * SESSION_MS / 4 + 2000);
       assert.equal(await world.write(), 3);
       assert.deepEqual(world.at(2).node!.cluster.nodeIds(), [1 - nodeId, 2]);
       assert.equal(

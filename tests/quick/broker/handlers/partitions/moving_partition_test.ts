@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
+import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
@@ -9,14 +10,22 @@ import { batchOf, fetchOf } from "../../../../support/brokers/wire_broker.ts";
 
 const moving = { topic: "t", partition: 0 };
 
-async function produce(broker: SimulatedBroker): Promise<number> {
-  const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
+/** Sends one request with a record for partition 0 of each topic. Resolves to the error codes. */
+async function produceTo(broker: SimulatedBroker, topics: string[]): Promise<number[]> {
+  const topicData = topics.map((name) => {
+    const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
+    return { name, topicId: ZERO_UUID, partitionData: [{ index: 0, records }] };
+  });
   const { responses } = await broker.call(produceRequest, produceResponse, 10, {
     acks: -1,
     timeoutMs: 1000,
-    topicData: [{ name: "t", topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }],
+    topicData,
   });
-  return responses[0].partitionResponses[0].errorCode;
+  return responses.map(({ partitionResponses }) => partitionResponses[0].errorCode);
+}
+
+async function produce(broker: SimulatedBroker): Promise<number> {
+  return (await produceTo(broker, ["t"]))[0];
 }
 
 async function fetch(broker: SimulatedBroker): Promise<number> {
@@ -62,3 +71,16 @@ for (const [name, send] of Object.entries({ Produce: produce, Fetch: fetch })) {
     });
   });
 }
+
+Deno.test("Records for other partitions do not wait for a move", async () => {
+  await withSimulatedBroker(async (broker, { pass }) => {
+    await getOrCreateTopic(broker.broker, "other");
+    assert.deepEqual(await produceTo(broker, ["other"]), [ErrorCode.NONE]);
+    await broker.resign(moving);
+    const { asked } = betweenLeaders(broker);
+    const reply = produceTo(broker, ["t", "other"]);
+    await pass(50);
+    assert.deepEqual(asked, []);
+    assert.deepEqual(await reply, [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE]);
+  });
+});

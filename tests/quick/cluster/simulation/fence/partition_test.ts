@@ -42,7 +42,7 @@ async function startBroker(disk: Disk, clock: Clock, seed: number) {
     },
     async lead(epoch: number, { topicId } = OLD) {
       await partitions.lead("t", 0, HOME, epoch, topicId).opened();
-      await this.log.tidied;
+      await this.log.tidy();
     },
     async moveTo(target: string) {
       const { partition, log } = this;
