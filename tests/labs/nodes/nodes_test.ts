@@ -119,7 +119,7 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
 }
 
 async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
-  await lab.install({ broker });
+  await lab.install({ broker, controller: { replicas: 1 } });
   await createTopics(lab, "orders");
   const offsets = await underLoad(lab, async (progress) => {
     const nodes = await Array.fromAsync([0, 1, 2], (broker) => lab.nodeOf(broker));
