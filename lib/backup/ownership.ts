@@ -246,10 +246,12 @@ export class RepositoryOwnership {
     if (url === undefined || (await stores.ids(url)).length === 0) return;
     const history = await stores.history(url);
     const promotion = (await promotionFile(disk, dataFolder).read()).value;
-    const known = history.timelines.find(({ id }) => id === promotion?.id);
-    const timeline = known?.number ?? history.open ?? history.next;
-    if (promotion && !known && (await stores.decide(url, { ...promotion, timeline }))?.id !== promotion.id) return;
-    if (promotion) await this.#requestStop(url, { ...promotion, timeline });
+    if (promotion !== undefined) {
+      const known = history.timelines.find(({ id }) => id === promotion.id);
+      const late = { ...promotion, timeline: known?.number ?? history.open ?? history.next, isLossless: false };
+      if (!known && (await stores.decide(url, late))?.id !== promotion.id) return;
+      await this.#requestStop(url, late);
+    }
     await held.save({ uninformedUrl: undefined, leftUrl: url });
   }
 

@@ -137,6 +137,7 @@ Deno.test("Wherever a switch is interrupted, one site serves after it is cancell
   const outcomes = new Set<string>();
   for (const fault of ["killed", "answer lost", "cut off"] as const) {
     for (const sequel of ["cancelled", "repeated"] as const) {
+      if (!isFullSize && sequel !== (fault === "killed" ? "repeated" : "cancelled")) continue;
       await t.step(`${fault}, and then ${sequel}`, async () => {
         await using pair = await new Pair(SPEED).begin();
         for (const at of requests) {

@@ -1,14 +1,15 @@
 /** The schedules of `cluster_schedule.ts` can be replayed, and they catch brokers that are broken on purpose. */
 
 import assert from "node:assert/strict";
+import { isFullSize } from "../../../support/full_size.ts";
 import { runSchedule } from "./cluster_schedule.ts";
 import type { Flaws } from "./cluster_world.ts";
 
 Deno.test("A schedule of brokers is the same each time its seed is run", async () => {
-  // Names of temporary files count on through all of this process's life.
+  // Names of temporary files and owner folders count on through all of this process's life.
   const run = async (seed: number) => {
     const { log, ...outcome } = await runSchedule(seed);
-    return { ...outcome, log: log.join("\n").replace(/-\w+\.tmp/g, "") };
+    return { ...outcome, log: log.join("\n").replace(/\btest-\w+|-\w+\.tmp/g, "") };
   };
   for (const seed of [1, 3, 14, 15]) assert.deepEqual(await run(seed), await run(seed));
 });
@@ -18,7 +19,8 @@ const flawed: Readonly<Record<string, Flaws>> = {
   "that acknowledge without a session": { acknowledgesWithoutSession: true },
 };
 
-for (const [flaw, flaws] of Object.entries(flawed)) {
+// The search may take hundreds of seeds. `failover_test.ts` catches the same flaws with a fixed schedule.
+for (const [flaw, flaws] of Object.entries(isFullSize ? flawed : {})) {
   Deno.test(`Brokers ${flaw} are caught`, async () => {
     let violations = 0;
     for (let seed = 0; seed < 1000 && violations === 0; seed++) {

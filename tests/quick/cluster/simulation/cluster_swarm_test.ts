@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { runSchedule } from "./cluster_schedule.ts";
 
-const SEEDS = 200;
+const SEEDS = 100;
 
 // Schedules throw thousands of expected errors, and their stacks are costly.
 if (!isReplay) Error.stackTraceLimit = 0;

@@ -136,9 +136,26 @@ async function revokeHealthyBroker(flaws: Flaws, seed: number): Promise<void> {
 Deno.test("A healthy broker that is revoked loses no record, but would without the check or the wait", async () => {
   const seeds = [1, 2, 3, 4, 5];
   for (const seed of seeds) await revokeHealthyBroker({}, seed);
-  for (const flaws of [{ skipsCheck: true }, { skipsWait: true }]) {
+  for (const flaws of [{ skipsCheck: true }, { skipsWait: true }, { acknowledgesWithoutSession: true }]) {
     await assert.rejects(async () => {
       for (const seed of seeds) await revokeHealthyBroker(flaws, seed);
     }, { name: "Violation" });
   }
+});
+
+/** Pauses a leader until it has been replaced. Clients still write to that leader when it wakes up. */
+async function wakeReplacedBroker(flaws: Flaws): Promise<void> {
+  using machines = await new Machines(flaws).start();
+  const broker = machines.broker(2);
+  broker.node!.leadership.apply = () => {};
+  broker.gate.pause(false);
+  await machines.write(6000, 1000);
+  broker.gate.resume();
+  await machines.write(100, 10);
+  await machines.world.verifyAfterRestart();
+}
+
+Deno.test("A replaced broker that wakes up loses no record, but would if its clocks had stood still", async () => {
+  await wakeReplacedBroker({});
+  await assert.rejects(wakeReplacedBroker({ clocksStop: true }), { name: "Violation" });
 });

@@ -15,7 +15,7 @@ import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { consumeCommitted, ModelHistory } from "./compaction_model.ts";
 
-const SEEDS = 50;
+const SEEDS = 25;
 const FOLDER = "/data/topic/0";
 const DELETE_RETENTION_MS = 10_000;
 

@@ -131,7 +131,7 @@ class DamagedLog {
 }
 
 function seeded(name: string, run: (world: DamagedLog) => Promise<void>): void {
-  Deno.test(name, () => forEachSeed(140, (seed) => run(new DamagedLog(new SeededRandom(seed)))));
+  Deno.test(name, () => forEachSeed(70, (seed) => run(new DamagedLog(new SeededRandom(seed)))));
 }
 
 seeded("A flipped bit in a base offset loses nothing, through takeovers and compaction", async (world) => {

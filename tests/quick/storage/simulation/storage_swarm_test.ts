@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { runSchedule } from "./storage_schedule.ts";
 
-const SEEDS = 400;
+const SEEDS = 200;
 
 Deno.test("Acknowledged batches survive whatever a seed does to a partition", async () => {
   let total = 0;

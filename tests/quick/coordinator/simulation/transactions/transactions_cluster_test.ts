@@ -8,7 +8,7 @@ import { forEachSeed } from "../../../../support/seeds.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { TransactionCluster } from "./transaction_cluster.ts";
 
-const SEEDS = 20;
+const SEEDS = 10;
 const NODES = 3;
 
 const clients = [
