@@ -7,6 +7,8 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import { readManifest } from "../../../../lib/storage/side_files/manifest.ts";
+import { readSnapshot } from "../../../../lib/storage/side_files/producer_snapshot.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
@@ -501,4 +503,28 @@ Deno.test("A leader that has not heard of its topic's successor does not serve t
     const outcome = await log.read({ offset: 0, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
     assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
   }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
+});
+
+Deno.test("After a stop, the side files are current also where a move was not finished", async () => {
+  await withPartitions(async (world) => {
+    const { partitions, disk, folder } = world;
+    const all = [0, 1, 2, 3].map((index) => world.lead(index));
+    for (const partition of all) await produce(await opened(partition), batchOf(1));
+    // Partitions 0 and 1 have no successor that opens them. Partition 2 arrives from a broker that has died.
+    for (const index of [0, 1, 3]) await all[index].relinquish({ hasSuccessor: true });
+    await partitions.drop("t", 1);
+    world.lead(2, 2).onOpen = () => {};
+    const options = { leaderEpoch: 2, config: defaultLogConfig, clock: world.clock };
+    const successor = await PartitionLog.takeOver(disk, `${folder}/3`, options);
+    const endOffset = successor.logEndOffset;
+
+    assert.deepEqual(await partitions.relinquishAll(), []);
+    await produce(successor, batchOf(1));
+    assert.equal(successor.stalled, null);
+    await successor.relinquish();
+    for (const index of [0, 1, 2]) {
+      assert.equal((await readManifest(disk, `${folder}/${index}`)).value?.highWatermark, endOffset);
+      assert.equal((await readSnapshot(disk, `${folder}/${index}`)).value?.offset, endOffset);
+    }
+  });
 });
