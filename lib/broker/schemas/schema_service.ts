@@ -135,6 +135,8 @@ export class SchemaService {
   /** Resolves to null if this broker is not the owner. */
   async #answerAsOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply | null> {
     const { shards, authorizer, logger } = this.options;
+    // An owner whose session has been revoked would deny the IDs that its successor has handed out.
+    if (!await shards.isCurrent()) return null;
     const shard = shards.ofShard(0);
     try {
       if (shard.journal === null) await shard.open({ creates: call.method !== "GET" });

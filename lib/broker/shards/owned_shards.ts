@@ -82,6 +82,11 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     return this.#shards.get(shard) ?? this.kind.absent;
   }
 
+  /** Returns whether no successor can have changed the owned shards so far. May ask the volume. */
+  isCurrent(): boolean | Promise<boolean> {
+    return this.options.session.verify();
+  }
+
   /** Returns whether an operation on a shard's files has not returned for the session timeout. */
   isHung(shard: number): boolean {
     return this.options.guardedDisk?.isHung(this.options.folderOf(shard)) === true;

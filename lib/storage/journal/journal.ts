@@ -291,10 +291,13 @@ export class Journal {
           await this.#log.sync();
         }
         if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
+        const { barrier } = this.#options;
         const publish = () => this.#publish(entries, finished);
+        if (barrier === undefined) publish();
+        else if (entries.length > 0) await barrier.pass(publish);
         // An empty round is part of a takeover, which must also finish in a frozen broker.
-        if (entries.length === 0 || this.#options.barrier === undefined) publish();
-        else await this.#options.barrier.pass(publish);
+        else if (await barrier.verifySession()) publish();
+        else throw new Error("the session has ended");
         if (this.#isSnapshotDue()) await this.#compact();
       } catch (error) {
         this.#fail(

@@ -4,9 +4,11 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../../lib/protocol/messages/join_group.ts";
+import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { joinOf } from "../../../support/groups/group_requests.ts";
+import { Rest } from "../../../support/schemas/rest.ts";
 
 Deno.test("Without a session, a coordinator completes no waiting join, and shows no groups or offsets", async () => {
   await withSimulatedBroker(async (simulated, { pass }) => {
@@ -58,5 +60,25 @@ Deno.test("Large journals load one at a time. They hold up no small journal, and
     hung.add(folderOf(0));
     await passTurns();
     assert.deepEqual(opened, [0, 2, 1].map(folderOf));
+  });
+});
+
+Deno.test("An owner of the registry that has not yet noticed its revocation denies no schema ID", async () => {
+  await withSimulatedBroker(async ({ broker }, { pass }) => {
+    await broker.schemas.service();
+    broker.session.verify = () => false;
+    let status: number | undefined;
+    const asking = Rest.of(broker).call("GET /schemas/ids/1").then((reply) => status = reply.status);
+    while (status === undefined) await pass(1000).then(yieldToEventLoop);
+    assert.ok(await asking >= 500, `status ${status}`);
+  });
+});
+
+Deno.test("A revoked session completes no takeover of a journal", async () => {
+  await withSimulatedBroker(async ({ broker: { clock } }, { disk }) => {
+    const barrier = new CommitBarrier(clock, () => true, () => false);
+    const journal = await Journal.open({ disk, clock, barrier, folder: "data/__cluster/test", epoch: 1 });
+    await assert.rejects(journal.append([]));
+    await journal.close();
   });
 });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { offsetFetchHandler } from "../../../../../lib/broker/handlers/groups/offset_fetch.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
 import { ask } from "../../../../support/brokers/admin_broker.ts";
@@ -28,4 +29,17 @@ Deno.test("An offset of a former topic is not returned for the present one of th
     assert.deepEqual(await fetched([{ name: "t", topicId, partitionIndexes: [0, 1, 2] }]), [-1, 5, 5]);
     broker.topics.isInDoubt = () => true;
     assert.deepEqual(await fetched(null), [5, 5, 5], "this broker may be the one that has the former topic");
+  }));
+
+Deno.test("A coordinator that has not yet noticed its revocation returns no offsets", () =>
+  withGroupBroker(async (broker) => {
+    const { session } = broker;
+    session.verify = async () => {
+      await null;
+      session.isValid = () => false;
+      return false;
+    };
+    const request = { groups: [{ groupId: "g", topics: null }] };
+    const { groups } = await ask(offsetFetchHandler(broker), messages, 8, request);
+    assert.equal(groups[0].errorCode, ErrorCode.NOT_COORDINATOR);
   }));
