@@ -21,7 +21,6 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { NamedTimings } from "../../base/observability/timings.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
-import { parseSegmentFileName } from "../../partition_state.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
@@ -32,7 +31,7 @@ import { PartitionLog } from "../../storage/partition_log.ts";
 import { type Handover, LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, ignoreDiskError, isGone } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, isGone } from "../../volume/disk/disk.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
@@ -57,10 +56,6 @@ const BURST_GAP_MS = 1000;
 /** How many indexes are opened ahead, and the number of opens in progress at which that stops. */
 const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 16;
-/** A successor that has not opened a partition after this long has at least learned of it, and concludes it itself. */
-const SUCCESSOR_LEARNS_MS = 60_000;
-/** How long a stop may spend on partitions that nobody has open. Their side files only shorten the next takeover. */
-const CONCLUDE_MS = 10_000;
 
 export interface PartitionsOptions {
   readonly disk: Disk;
@@ -108,11 +103,7 @@ interface SharedOptions extends PartitionsOptions {
   readonly checkpoints: DeferredCheckpoints;
   /** Called when a request has started to open a log. */
   onFirstUse(partition: Partition): void;
-  /** Whether the epoch may have been released, so that it is no fault to meet a successor. */
-  readonly mayBeSucceeded?: boolean;
 }
-
-type PartitionAtEpoch = Pick<Partition, "topic" | "topicId" | "index" | "folder" | "leaderEpoch">;
 
 /** One partition, led by this broker from `leaderEpoch` on. */
 export class Partition implements ReadablePartition {
@@ -156,14 +147,16 @@ export class Partition implements ReadablePartition {
   #opening: Promise<PartitionLog | ErrorCode> | null = null;
   #closed = false;
   #isLeaving = false;
-  #hasSuccessor = false;
   #retryAtMs = -Infinity;
   readonly #watchers = new Set<PartitionWatcher>();
 
   /** @param isFree resolves when this process has closed its previous instance of the partition */
   constructor(
     private readonly options: SharedOptions,
-    { topic, topicId, index, folder, leaderEpoch }: PartitionAtEpoch,
+    { topic, topicId, index, folder, leaderEpoch }: Pick<
+      Partition,
+      "topic" | "topicId" | "index" | "folder" | "leaderEpoch"
+    >,
     private readonly isFree: Promise<void>,
   ) {
     this.topic = topic;
@@ -358,11 +351,6 @@ export class Partition implements ReadablePartition {
     return this.onOpen !== null;
   }
 
-  /** Whether a move has left the manifest and the producer snapshot to a takeover that this broker has not seen. */
-  get awaitsTakeover(): boolean {
-    return this.isArriving || (this.#hasSuccessor && this.#closingLog?.ending === "clean");
-  }
-
   /** Whether leadership is ending, or has ended. */
   get isLeaving(): boolean {
     return this.#isLeaving || this.#closed;
@@ -374,7 +362,6 @@ export class Partition implements ReadablePartition {
    */
   async relinquish({ hasSuccessor = false } = {}): Promise<void> {
     this.#isLeaving = true;
-    this.#hasSuccessor ||= hasSuccessor;
     this.#record("relinquishing", "another broker takes over");
     // Do the slow I/O while still serving, so that the close is short.
     if (hasSuccessor) await this.#log?.prepareHandover();
@@ -483,7 +470,6 @@ export class Partition implements ReadablePartition {
     } catch (error) {
       // Never rethrow: a rejected open would fail every later attempt to close the partition.
       if (!(error instanceof DiskError)) reportError(error);
-      if (error instanceof FencedError && this.options.mayBeSucceeded) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       const isDeleted = error instanceof FencedError && !await this.#isPresent().catch(() => true);
       if (isDeleted) return ErrorCode.NOT_LEADER_OR_FOLLOWER;
       logger.error("cannot open partition", { topic: this.topic, partition: this.index, error: String(error) });
@@ -536,8 +522,6 @@ export class Partitions {
   readonly #topics = new Map<string, Map<number, Partition>>();
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();
-  /** The dropped partitions that awaited a takeover, and since when in monotonic ms; oldest first. */
-  readonly #left = new Map<PartitionAtEpoch, number>();
   #burst = { opens: 0, lastMs: -Infinity };
   readonly #shared: SharedOptions;
 
@@ -607,7 +591,6 @@ export class Partitions {
     const partitions = this.#topics.get(topic);
     const partition = partitions?.get(index);
     if (partition) this.options.backup?.changes.drop(partition);
-    if (partition?.awaitsTakeover) this.#noteLeft(partition);
     partitions?.delete(index);
     if (partitions?.size === 0) this.#topics.delete(topic);
     const key = `${topic}/${index}`;
@@ -623,15 +606,6 @@ export class Partitions {
     return closing.finally(() => {
       if (this.#closing.get(key) === closing) this.#closing.delete(key);
     });
-  }
-
-  #noteLeft({ topic, topicId, index, folder, leaderEpoch }: Partition): void {
-    const nowMs = this.options.clock.monotonicMs();
-    for (const [old, sinceMs] of this.#left) {
-      if (nowMs - sinceMs < SUCCESSOR_LEARNS_MS) break;
-      this.#left.delete(old);
-    }
-    this.#left.set({ topic, topicId, index, folder, leaderEpoch }, nowMs);
   }
 
   /** Stops leading all partitions and closes them concurrently, without writing. */
@@ -650,39 +624,19 @@ export class Partitions {
     await Promise.all([...this.ofTopic(topic)].map((one) => one.unlessHung(this.drop(topic, one.index))));
   }
 
-  /** Relinquishes all partitions, concludes those whose move is unfinished, and returns the failures to relinquish. */
+  /** Relinquishes all partitions and returns the failures. */
   async relinquishAll(): Promise<{ readonly partition: Partition; readonly error: unknown }[]> {
     const failures: { partition: Partition; error: unknown }[] = [];
     await mapLimited([...this.all()], RELINQUISHED_AT_ONCE, async (partition) => {
       try {
+        // The former leader has left the manifest and the producer snapshot to this broker.
+        if (partition.isArriving && partition.handover) await partition.opened();
         if (!await partition.unlessHung(partition.relinquish())) throw new DiskError("hung", "close", partition.folder);
       } catch (error) {
         failures.push({ partition, error });
       }
     });
-    for (const partition of this.all()) if (partition.awaitsTakeover) this.#noteLeft(partition);
-    const unfinished = [...this.#left.keys()];
     this.#topics.clear();
-    this.#left.clear();
-    const { clock } = this.options;
-    const deadlineMs = clock.monotonicMs() + CONCLUDE_MS;
-    await mapLimited(unfinished, RELINQUISHED_AT_ONCE, async (moved) => {
-      if (clock.monotonicMs() >= deadlineMs) return;
-      const options = { ...this.#shared, states: undefined, onStalled: undefined, mayBeSucceeded: true };
-      const partition = new Partition(options, moved, Promise.resolve());
-      await partition.unlessHung(this.#conclude(partition).catch(ignoreDiskError));
-    });
     return failures;
-  }
-
-  /**
-   * Opens and closes a partition, unless a successor has opened it: that one may be stopping too. No record is appended,
-   * and the fence yields to a higher epoch. @throws {DiskError}
-   */
-  async #conclude(partition: Partition): Promise<void> {
-    const entries = await this.options.disk.list(await partition.located());
-    if (entries.some(({ name }) => (parseSegmentFileName(name)?.epoch ?? -1) > partition.leaderEpoch)) return;
-    await partition.opened();
-    await partition.relinquish();
   }
 }

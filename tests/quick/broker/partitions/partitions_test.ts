@@ -505,26 +505,18 @@ Deno.test("A leader that has not heard of its topic's successor does not serve t
   }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
 });
 
-Deno.test("After a stop, the side files are current also where a move was not finished", async () => {
+Deno.test("A stop writes the side files of a partition that was handed over and is not open yet", async () => {
   await withPartitions(async (world) => {
     const { partitions, disk, folder } = world;
-    const all = [0, 1, 2, 3].map((index) => world.lead(index));
-    for (const partition of all) await produce(await opened(partition), batchOf(1));
-    // Partitions 0 and 1 have no successor that opens them. Partition 2 arrives from a broker that has died.
-    for (const index of [0, 1, 3]) await all[index].relinquish({ hasSuccessor: true });
-    await partitions.drop("t", 1);
-    world.lead(2, 2).onOpen = () => {};
-    const options = { leaderEpoch: 2, config: defaultLogConfig, clock: world.clock };
-    const successor = await PartitionLog.takeOver(disk, `${folder}/3`, options);
-    const endOffset = successor.logEndOffset;
+    const former = world.lead(0);
+    await produce(await opened(former), batchOf(1));
+    await former.relinquish({ hasSuccessor: true });
+    const syncedOffset = former.syncedOffset!;
+    Object.assign(world.lead(0, 2), { onOpen() {}, handover: { syncedOffset } });
 
     assert.deepEqual(await partitions.relinquishAll(), []);
-    await produce(successor, batchOf(1));
-    assert.equal(successor.stalled, null);
-    await successor.relinquish();
-    for (const index of [0, 1, 2]) {
-      assert.equal((await readManifest(disk, `${folder}/${index}`)).value?.highWatermark, endOffset);
-      assert.equal((await readSnapshot(disk, `${folder}/${index}`)).value?.offset, endOffset);
-    }
+    const { value: manifest } = await readManifest(disk, `${folder}/0`);
+    assert.deepEqual([manifest?.epoch, manifest?.highWatermark], [2, syncedOffset]);
+    assert.equal((await readSnapshot(disk, `${folder}/0`)).value?.offset, syncedOffset);
   });
 });

@@ -145,3 +145,41 @@ Deno.test("A verification skips a segment that was removed meanwhile, and record
   assert.deepEqual(verification.damages, []);
   assert.deepEqual(verification.gaps, []);
 });
+
+Deno.test("A sealed segment that is missing, shortened or known as damaged is a finding", async () => {
+  const size = batch(0).length;
+  const sealedSizes = Object.fromEntries([0, 2, 4, 6, 8].map((offset) => [log(1, offset), size]));
+  const { disk } = folderDisk({
+    [log(1, 2)]: batches(2),
+    [log(1, 6)]: batches(6).slice(0, -1),
+    [log(1, 8)]: batches(8),
+    [log(1, 10)]: new Uint8Array(0),
+    "manifest.json": json({ epoch: 1, highWatermark: 10, logStartOffset: 2 }),
+    "recovery-checkpoint.json": json({
+      segmentBase: 10,
+      bytePos: 0,
+      highWatermark: 10,
+      sealedSizes,
+      damaged: [log(1, 8)],
+    }),
+  });
+  assert.deepEqual((await inspectPartition(disk, "/data/t/0")).findings, [
+    `a leader has found damage in ${log(1, 8)}`,
+    `${log(1, 4)} is missing`,
+    `${log(1, 6)} had ${size} bytes, and has ${size - 1}`,
+  ]);
+});
+
+Deno.test("A roll during an inspection is no finding", async () => {
+  const files: Record<string, Uint8Array> = { [log(1, 0)]: batches(0) };
+  const { disk } = folderDisk(files);
+  const { list } = disk;
+  disk.list = async (path) => {
+    const entries = await list(path);
+    const segmentBase = 2 * entries.length;
+    files[log(1, segmentBase)] = batches(segmentBase);
+    files["recovery-checkpoint.json"] = json({ segmentBase, bytePos: 0, highWatermark: segmentBase });
+    return entries;
+  };
+  assert.deepEqual((await inspectPartition(disk, "/data/t/0")).findings, []);
+});
