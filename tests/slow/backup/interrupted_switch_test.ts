@@ -48,6 +48,7 @@ class Pair extends Sites {
   async promote(fault?: Fault, at?: string) {
     const requests = new Set<string>();
     let writes = 0;
+    let lastStep = "answer";
     let isDown = false;
     let hasFailed = false;
     const call = async (operation: string, paths: string[], run: () => Promise<unknown>) => {
@@ -59,6 +60,12 @@ class Pair extends Sites {
       }
       const [, folder, suffix] =
         /\/(backups|increments|promotions|data|generations)(?:\/.*?(\.[a-z]+)?)?$/.exec(path) ?? [];
+      // Renewals come at any time, and would give the same request another name in each run.
+      if (operation === "rename" && suffix === ".request") {
+        const step = /"step": ?"(\w+)"/.exec(Deno.readTextFileSync(paths[0]))![1];
+        if (step === lastStep) return await run();
+        lastStep = step;
+      }
       const name = `${writes} ${operation} ${folder}${suffix ?? ""}`;
       if (operation === "link" || operation === "rename") writes++;
       if (folder) requests.add(name);
