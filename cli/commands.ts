@@ -27,12 +27,12 @@ import type { CommandContext, SetExitCode } from "./command_context.ts";
 import { completionCommand } from "./completion/command.ts";
 import { controllerCommand } from "./controller.ts";
 import { healthCommand, perfCommand } from "./diagnosis/commands.ts";
+import { importKafkaCommand } from "./import_kafka/command.ts";
 import { profilesCommand } from "./profiles/command.ts";
 import { consumeCommand, produceCommand } from "./records/commands.ts";
 import { checkVolumeCommand } from "./volume/check_volume.ts";
 import { dumpSegmentCommand } from "./volume/dump_segment.ts";
 import { freeSpaceCommand } from "./volume/free_space.ts";
-import { importKafkaCommand } from "./volume/import_kafka.ts";
 import { inspectPartitionCommand } from "./volume/inspect_partition.ts";
 import { repairCommand } from "./volume/repair.ts";
 

@@ -102,11 +102,15 @@ async function localConnectionOf(context: CommandContext, options: ConnectedOpti
   const given = (environment.KAAS_DATA || environment.KAFKA_LOG_DIRS)?.split(",", 1);
   for (const folder of given ?? USUAL_DATA_FOLDERS) {
     if (await Deno.stat(`${folder}/__cluster`).catch(() => null) === null) continue;
-    const { localBroker } = await import("../../lib/admin/operations/local_broker.ts");
-    const authorities = await Deno.readTextFile(`${secureFolder(folder)}/ca.crt`).then((pem) => [pem], () => []);
-    return await localBroker(folder, authorities);
+    const { brokersOfVolume } = await import("../../lib/admin/operations/volume_brokers.ts");
+    return await brokersOfVolume(folder, await authoritiesOf(folder), { onThisMachine: true });
   }
   return null;
+}
+
+/** Returns the CA that `--secure` has made in a data folder, in PEM, if there is one. */
+export function authoritiesOf(dataFolder: string): Promise<string[]> {
+  return Deno.readTextFile(`${secureFolder(dataFolder)}/ca.crt`).then((pem) => [pem], () => []);
 }
 
 /** Reports whether a flag says which cluster to connect to. */

@@ -29,6 +29,7 @@ import {
 import {
   abortTransactionsHandler,
   cloneTopicHandler,
+  importTopicsHandler,
   listDeletedTopicsHandler,
   mayClone,
   mayPurge,
@@ -208,6 +209,7 @@ export function handlersOf(broker: Broker): GuardedHandler[] {
     guard(purgeTopicHandler(broker), mayPurge),
     guard(undeleteTopicHandler(broker), mayUndelete),
     guard(cloneTopicHandler(broker), mayClone),
+    guard(importTopicsHandler(broker), onCluster("Alter")),
     guard(describeBackupHandler(broker), onCluster("Describe")),
     guard(runBackupHandler(broker), onCluster("Alter")),
     guard(verifyBackupHandler(broker), onCluster("Alter")),

@@ -1,16 +1,22 @@
 /** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
 
 import { type Clock, until } from "../../base/clock.ts";
+import { CommandFailure } from "../../base/command_errors.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { Fence } from "../../volume/fence.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 
 /** A file that is in a data folder while an import writes it. No topic can have this name. */
 export const UNFINISHED_IMPORT = "unfinished import";
+/** Holds the copies that an import from a running cluster has not published yet. */
+export const IMPORT_FOLDER = ".import@kaas";
+/** The role in which such an import owns that folder, while it publishes topics without a broker. */
+export const PUBLISHER_ROLE = "publisher";
 /** A folder that is in a data folder while a restore writes it. */
 export const UNFINISHED_RESTORE = "unfinished restore";
 /** All that a standby keeps in its data folder, and the file that makes the data folder a standby's. */
@@ -33,28 +39,43 @@ interface Setup {
  * @throws {Error} if one does, unless kaas already has a cluster in it; or if an import or restore into one is unfinished
  */
 export async function refuseKafkaFolders({ disk, logger, config }: Setup): Promise<void> {
-  const stat = (path: string) => disk.stat(path).catch(() => null);
   for (const folder of dataFoldersOf(config)) {
-    if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
-      throw new Error(`the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`);
+    if (Fence.ownerEpoch(await listIfExists(disk, `${folder}/${IMPORT_FOLDER}`), PUBLISHER_ROLE) !== null) {
+      throw new Error(`"kaas import-kafka --from" is publishing topics in ${folder}; if it has failed, run it again`);
     }
-    await refuseUnfinishedRestore(disk, folder);
-    // Match files only: a topic may be named `meta.properties`.
-    if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) continue;
-    const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
-      `"kaas admin import-kafka ${folder} --data NEW", and start kaas on that`;
-    if (await stat(`${folder}/__cluster`) === null) throw new Error(problem);
-    logger.warn("Kafka's topics in the data folder are not served", { problem });
+    const problem = await refuseForeignFolder(disk, folder);
+    if (problem !== null) logger.warn("Kafka's topics in the data folder are not served", { problem });
   }
 }
 
-/** @throws {Error} if a restore into the folder is running or has failed, or the folder is a standby's */
+/**
+ * Refuses a data folder that Kafka, a standby, a restore or an import from folders is using. Returns a warning if Kafka
+ * has used the folder and kaas has a cluster in it, and otherwise null.
+ * @throws {CommandFailure}
+ */
+export async function refuseForeignFolder(disk: ReadOnlyDisk, folder: string): Promise<string | null> {
+  const stat = (path: string) => disk.stat(path).catch(() => null);
+  if (await stat(`${folder}/${UNFINISHED_IMPORT}`) !== null) {
+    throw new CommandFailure(
+      `the import into ${folder} has not finished; if it has failed, empty the folder and repeat it`,
+    );
+  }
+  await refuseUnfinishedRestore(disk, folder);
+  // Match files only: a topic may be named `meta.properties`.
+  if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) return null;
+  const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
+    `"kaas admin import-kafka ${folder} --data NEW", and start kaas on that`;
+  if (await stat(`${folder}/__cluster`) === null) throw new CommandFailure(problem);
+  return problem;
+}
+
+/** @throws {CommandFailure} if a restore into the folder is running or has failed, or the folder is a standby's */
 export async function refuseUnfinishedRestore(disk: ReadOnlyDisk, folder: string): Promise<void> {
   if (await disk.stat(`${folder}/${STANDBY_STATE}`).catch(() => null) !== null) {
-    throw new Error(`${folder} belongs to a standby; "kaas promote --data ${folder}" makes it the cluster`);
+    throw new CommandFailure(`${folder} belongs to a standby; "kaas promote --data ${folder}" makes it the cluster`);
   }
   if (await disk.stat(`${folder}/${UNFINISHED_RESTORE}`).catch(() => null) === null) return;
-  throw new Error(`the restore into ${folder} has not finished; if it has failed, run it again`);
+  throw new CommandFailure(`the restore into ${folder} has not finished; if it has failed, run it again`);
 }
 
 /**

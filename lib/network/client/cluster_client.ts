@@ -29,6 +29,8 @@ export interface ClusterClientOptions {
   readonly connect?: Connect | undefined;
   /** For quotas and the audit trail. Default: `kaas-admin`. */
   readonly clientId?: string;
+  /** What to do if no broker answers. Default: a mention of `--bootstrap`. */
+  readonly unreachableAdvice?: string;
 }
 
 const plaintext: Connect = async (address) => ({ socket: await connectTcp(address) });
@@ -162,9 +164,8 @@ export class ClusterClient {
         failures.push(error.message);
       }
     }
-    throw new ConnectionFailure(
-      `${[...new Set(failures)].join("; ")} (is the broker running? --bootstrap HOST:PORT names another one)`,
-    );
+    const { unreachableAdvice = "is the broker running? --bootstrap HOST:PORT names another one" } = this.options;
+    throw new ConnectionFailure(`${[...new Set(failures)].join("; ")} (${unreachableAdvice})`);
   }
 
   async #connectionTo(nodeId: number): Promise<Connection> {

@@ -265,3 +265,7 @@ export const restoreTopicRequest = request(923, "RestoreTopic", {
   timeMs: int64().default(-1),
 });
 export const restoreTopicResponse = response(923, "RestoreTopic", {});
+
+/** Publishes topics that an import has prepared on the volume; see `lib/backup/prepared_topic.ts`. */
+export const importTopicsRequest = request(924, "ImportTopics", { ...job, topics: array(string()) });
+export const importTopicsResponse = response(924, "ImportTopics", {});

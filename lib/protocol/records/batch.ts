@@ -251,6 +251,13 @@ export function setLeaderEpoch(bytes: Uint8Array, start: number, epoch: number):
   writeInt32(bytes, start + 12, epoch);
 }
 
+/** Sets the producer ID, and updates the CRC if that changes it. */
+export function setProducerId(bytes: Uint8Array, start: number, id: number): void {
+  if (producerId(bytes, start) === id) return;
+  writeInt64(bytes, start + 43, id);
+  sealCrc(bytes, start);
+}
+
 /**
  * Sets the base timestamp to the delete horizon (ms) and updates the CRC. The records' timestamp deltas must already be
  * relative to the horizon.

@@ -245,7 +245,7 @@ export class FolderSpace {
   get #isShort(): boolean {
     const { free = Infinity, total = 0 } = this.#inodes ?? {};
     return this.refusal !== null ||
-      this.#headroomBytes < Math.min(MAX_SHORT_BYTES, this.#totalBytes * SHORT_FRACTION) ||
+      this.#headroomBytes < shortBytes(this.#totalBytes) ||
       free < Math.min(MAX_SHORT_INODES, total * SHORT_INODE_FRACTION);
   }
 
@@ -261,6 +261,15 @@ export class FolderSpace {
       logger.error("data folder is full: refusing producers", { folder, reason, ...free });
     }
   }
+}
+
+/** Returns the free space below which snapshots and deleted topics give way. */
+export function keptFreeBytes(config: BrokerConfig, totalBytes: number): number {
+  return reserveOf(config, totalBytes) + shortBytes(totalBytes);
+}
+
+function shortBytes(totalBytes: number): number {
+  return Math.min(MAX_SHORT_BYTES, totalBytes * SHORT_FRACTION);
 }
 
 /** Returns the larger of the configured reserves, or a default that suits the volume's size. */

@@ -1,7 +1,7 @@
 /** Imports of folders that a healthy single Kafka does not write: lagging replicas, damage, and wide gaps. */
 
 import assert from "node:assert/strict";
-import { importKafka } from "../../../lib/admin/import_kafka/import_kafka.ts";
+import { importFolders } from "../../../lib/admin/import_kafka/from_folders/import_folders.ts";
 import { systemClock, systemRandom } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { startBroker } from "../../../lib/broker/start_broker.ts";
@@ -154,7 +154,7 @@ Deno.test("No broker starts on an import that was interrupted", async () => {
   const folder = await Deno.makeTempDir({ prefix: "kaas-import-" });
   const onStart = () => assert.fail("interrupted");
   const options = { disk: realDisk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
-  await assert.rejects(importKafka({ ...options, dataFolder: folder, onStart }), /interrupted/);
+  await assert.rejects(importFolders({ ...options, dataFolder: folder, onStart }), /interrupted/);
   const config = BrokerConfig.of({ "log.dir": folder, listeners: "A://127.0.0.1:0" });
   await assert.rejects(startBroker(config, silentLogger), /has not finished/);
   await Deno.remove(folder, { recursive: true });
@@ -166,7 +166,7 @@ Deno.test("An import leaves the folder to a broker that has started on it meanwh
   disk.hook = (operation) =>
     operation === "makeFolder" ? Deno.mkdir(`${folder}/__cluster`, { recursive: true }) : undefined;
   const options = { disk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
-  await assert.rejects(importKafka({ ...options, dataFolder: folder, onStart: () => () => {} }), /is not empty/);
+  await assert.rejects(importFolders({ ...options, dataFolder: folder, onStart: () => () => {} }), /is not empty/);
   assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["__cluster"]);
   await Deno.remove(folder, { recursive: true });
 });

@@ -50,7 +50,8 @@ const layers: Record<string, readonly string[]> = {
     ".",
   ],
   "lib/kubernetes": [".", "operator"],
-  "lib/admin": [". check_volume http import_kafka operations", "schemas", "console"],
+  "lib/admin": [". check_volume http operations", "import_kafka schemas", "console"],
+  "lib/admin/import_kafka": [".", "from_cluster from_folders"],
   "lib/registry": ["formats", "."],
 };
 
@@ -100,6 +101,7 @@ const packages: Record<string, readonly string[]> = {
     "lib/broker/shards",
     "lib/kubernetes",
     "lib/admin/console/server",
+    "lib/admin/import_kafka",
   ],
   "node:async_hooks": ["lib/base"],
   "node:buffer": ["lib", "cli"],

@@ -1,5 +1,5 @@
 /**
- * Makes topics from deleted topics and from snapshots. Each is a new topic with a new id, whose folder is prepared with
+ * Makes topics from deleted topics, snapshots and imports. Each is a new topic with a new id, whose folder is prepared with
  * hard links and appears by one rename. So an interrupted attempt leaves its source as it was, and can be run again.
  *
  * `install` is the one way by which a topic comes back. It applies `lib/backup/generation.ts` and
@@ -7,6 +7,7 @@
  */
 
 import { topicEpochs } from "../../../backup/generation.ts";
+import { PreparedTopic } from "../../../backup/prepared_topic.ts";
 import {
   type GivenSettings,
   parseGiven,
@@ -47,8 +48,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   ): Promise<readonly string[]>;
   readonly name: string;
   readonly topic: Omit<TopicDefinition, "name" | "topicId">;
-  /** The ID of the topic whose segments these are. */
-  readonly sourceId: string;
+  /** The ID of the topic whose segments these are, if the backup may know that topic. */
+  readonly sourceId?: string;
   readonly configs?: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   /** The topic that has the name now, and is to be deleted. */
@@ -56,6 +57,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   readonly progress?: Progress;
   /** Returns whether the source, from which all has been read, still exists. */
   isIntact?(): Promise<boolean>;
+  /** Called last before the topic appears. */
+  beforeCommit?(topicId: string): Promise<void>;
 }
 
 export interface InstalledTopic extends Topic {
@@ -104,6 +107,7 @@ const INSTALL_MS = 45 * 60_000;
 /** How long transactions stay out of a topic whose replacement fails halfway. */
 const REPLACE_PAUSE_MS = 30_000;
 const AT_ONCE = 4;
+const IMPORTED_AT_ONCE = 32;
 /** The end of the year 9999. */
 const MAX_DATE_MS = 253_402_300_799_000;
 
@@ -285,8 +289,40 @@ export class TopicRecovery {
     };
   }
 
-  /** Makes a topic appear. Its offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
+  /** Publishes topics that an import has prepared. Their retention is the source's, so no limit is lifted. */
+  async import(names: readonly string[], onPublished: (name: string) => void): Promise<void> {
+    const { disk, dataFolder } = this.options;
+    await mapLimited(names, IMPORTED_AT_ONCE, async (name) => {
+      // This also keeps the name from leading out of the import's folder.
+      this.#plan(name, undefined);
+      const prepared = await PreparedTopic.read(disk, dataFolder, name);
+      const { logs, replicationFactor, configs, offsets } = prepared.content;
+      await this.#create({
+        name,
+        topic: { partitionCount: logs.length, replicationFactor, config: {} },
+        configs,
+        offsets,
+        // Hard links cannot lead into another data folder.
+        folders: logs.map(() => null),
+        write: (partition, directory, ending) => prepared.write(partition, directory, ending),
+        beforeCommit: (topicId) => prepared.recordPublication(topicId),
+      });
+      onPublished(name);
+    });
+    await this.options.backups?.()?.catchUp();
+  }
+
+  /** Makes a topic appear, and adds it to the backup. */
   async install(installation: Installation): Promise<InstalledTopic> {
+    const installed = await this.#create(installation);
+    const backups = this.options.backups?.();
+    if (backups) installation.progress?.("adding the topic to the backup");
+    await backups?.catchUp();
+    return installed;
+  }
+
+  /** The topic's offsets come first, so that no waiting consumer starts from `auto.offset.reset`. */
+  async #create(installation: Installation): Promise<InstalledTopic> {
     const { disk, clock, dataFolder, cluster, topics, coordinatorCalls } = this.options;
     const { name, sourceId, offsets, replaces, progress, folders, write, isIntact } = installation;
     const backups = this.options.backups?.();
@@ -311,7 +347,8 @@ export class TopicRecovery {
         if (replaces) refuseIfActive(await coordinatorCalls.activeGroupsOf(replaces));
         else await coordinatorCalls.restoreOffsets({ name, topicId }, offsets, shareGroups);
         await coordinatorCalls.abortTransactionsIn(name, { pauseMs: replaces ? REPLACE_PAUSE_MS : 0 });
-        backups?.noteCopy(topicId, sourceId);
+        if (sourceId !== undefined) backups?.noteCopy(topicId, sourceId);
+        await installation.beforeCommit?.(topicId);
       },
     };
     const plan = () => ({ ...this.#plan(name, replaces), partitionCount, replicationFactor, content });
@@ -323,8 +360,6 @@ export class TopicRecovery {
       // This ends the pause, which a coordinator that has moved meanwhile has not kept.
       await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
     }
-    if (backups) progress?.("adding the topic to the backup");
-    await backups?.catchUp();
     return { ...created, retention: settings.retention };
   }
 

@@ -1,4 +1,4 @@
-/** ListDeletedTopics, PurgeTopic, UndeleteTopic, CloneTopic, RestoreOffsets and AbortTransactions: APIs of kaas. */
+/** The APIs of kaas that list and purge deleted topics, and that make topics appear with records. */
 
 import type { GivenSettings } from "../../../backup/restored_settings.ts";
 import { CoalescedTask } from "../../../base/async/coalesced_task.ts";
@@ -9,6 +9,8 @@ import {
   abortTransactionsResponse,
   cloneTopicRequest,
   cloneTopicResponse,
+  importTopicsRequest,
+  importTopicsResponse,
   listDeletedTopicsRequest,
   listDeletedTopicsResponse,
   purgeTopicRequest,
@@ -115,6 +117,12 @@ export function cloneTopicHandler(broker: Broker) {
       });
     }
     return { ...report, offsets: report.offsets.filter(({ groupId }) => access.sees("group", groupId)) };
+  });
+}
+
+export function importTopicsHandler(broker: Broker) {
+  return jobHandler(broker, importTopicsRequest, importTopicsResponse, async ({ topics }, access) => {
+    await broker.recovery.import(topics, (topic) => access.changed("topic imported", { topic }));
   });
 }
 

@@ -1,14 +1,8 @@
-/** Reads `__transaction_state` and `__consumer_offsets`, and writes the committed offsets to kaas's group journals. */
+/** Reads `__transaction_state` and `__consumer_offsets`. */
 
-import { GROUP_SHARDS, groupShardOf } from "../../cluster/membership/shard_layout.ts";
-import { offsetEntry } from "../../coordinator/groups/group_store.ts";
-import { hasOffsetsTopicRecord } from "../../coordinator/groups/offsets_topic_records.ts";
-import { isControl, isTransactional, producerId, readInt16 } from "../../protocol/records/batch.ts";
-import { readEndTransactionMarker } from "../../protocol/records/control.ts";
-import type { ValueOf } from "../../protocol/schema.ts";
-import { Journal } from "../../storage/journal/journal.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { isControl, isTransactional, producerId, readInt16 } from "../../../protocol/records/batch.ts";
+import { readEndTransactionMarker } from "../../../protocol/records/control.ts";
+import type { ValueOf } from "../../../protocol/schema.ts";
 import { batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import type { Replica } from "./log_folders.ts";
 import { commitKey, commitValue, decodeRecord, transactionValue } from "./record_schemas.ts";
@@ -16,7 +10,7 @@ import { commitKey, commitValue, decodeRecord, transactionValue } from "./record
 const PREPARE_COMMIT = 2;
 
 /** A committed offset of a group. */
-export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue> & { readonly topicId?: string };
+export type Commit = ValueOf<typeof commitKey> & ValueOf<typeof commitValue>;
 
 /**
  * Returns the producers whose commit was decided, and acknowledged, but whose markers may be missing.
@@ -63,23 +57,4 @@ export async function readCommits(
   }
   for (const producer of committing) pending.get(producer)?.forEach(apply);
   return [...latest.values()].flatMap(({ commit }) => commit ?? []);
-}
-
-/** Writes the offsets durably. Their retention starts anew, since the groups have lost their members. */
-export async function writeCommits(disk: Disk, dataFolder: string, commits: readonly Commit[], wallMs: number) {
-  await makeDurableFolder(disk, `${dataFolder}/${GROUP_SHARDS}`);
-  // Compaction may have removed the epoch of an offset, and a consumer would take that for a truncation.
-  const common = { leaderEpoch: -1, committedAtMs: wallMs, expiresAtMs: -1, sequence: 0 };
-  for (const [shard, own] of Map.groupBy(commits, ({ groupId }) => groupShardOf(groupId))) {
-    const folder = `${dataFolder}/${GROUP_SHARDS}/${shard}`;
-    const journal = await Journal.open({
-      disk,
-      folder,
-      epoch: 0,
-      isInFeed: hasOffsetsTopicRecord,
-      wallMs: () => wallMs,
-    });
-    const entries = own.map((one) => offsetEntry(one.groupId, one.topic, one.partition, { ...one, ...common }));
-    await journal.append(entries).finally(() => journal.close());
-  }
 }

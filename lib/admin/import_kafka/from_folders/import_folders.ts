@@ -7,32 +7,34 @@
  * - No broker starts on the data folder before everything in it is durable.
  */
 
-import type { Clock, Random } from "../../base/clock.ts";
-import { isRefusal } from "../../base/errors.ts";
-import { silentLogger } from "../../base/observability/logger.ts";
-import { UNFINISHED_IMPORT } from "../../cluster/controller/startup_checks.ts";
-import { clusterIdOf, uuidText } from "../../cluster/membership/cluster_id.ts";
-import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../cluster/topics/topic_name.ts";
-import { writeTopicFiles } from "../../cluster/topics/topic_store.ts";
-import { BrokerConfig } from "../../config/broker_config.ts";
-import { brokerSetting } from "../../config/settings.ts";
+import type { Clock, Random } from "../../../base/clock.ts";
+import { isRefusal } from "../../../base/errors.ts";
+import { silentLogger } from "../../../base/observability/logger.ts";
+import { UNFINISHED_IMPORT } from "../../../cluster/controller/startup_checks.ts";
+import { clusterIdOf, uuidText } from "../../../cluster/membership/cluster_id.ts";
+import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
+import { brokerSetting } from "../../../config/settings.ts";
 import {
   effectiveSettings,
   KEEP_RECORDS,
   overridesToJson,
   parseOverrides,
   type TopicOverrides,
-} from "../../config/topic_config.ts";
-import { brokerSynonyms } from "../../config/topic_settings.ts";
-import { logConfigOf } from "../../storage/log/log_config.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { createMarker } from "../../volume/disk/marker_file.ts";
-import { type Commit, committingProducers, readCommits, writeCommits } from "./coordinator_state.ts";
+} from "../../../config/topic_config.ts";
+import { brokerSynonyms } from "../../../config/topic_settings.ts";
+import { logConfigOf } from "../../../storage/log/log_config.ts";
+import type { Disk } from "../../../volume/disk/disk.ts";
+import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
+import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
+import { createMarker } from "../../../volume/disk/marker_file.ts";
+import { GroupJournals } from "../group_journals.ts";
+import { ImportError, type ImportReport } from "../outcome.ts";
+import { type Commit, committingProducers, readCommits } from "./coordinator_state.ts";
 import { endOf, type LogReadContext, newestReplica, type ReplicaEnd } from "./kafka_log.ts";
 import { type KafkaTopic, KraftMetadata } from "./kraft_metadata.ts";
-import { ImportError, type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
+import { type LogFolder, METADATA_TOPIC, readLogFolder, type Replica } from "./log_folders.ts";
 import { copyPartition } from "./partition_copy.ts";
 
 export interface ImportOptions {
@@ -48,22 +50,12 @@ export interface ImportOptions {
   onStart(totalBytes: number): (bytes: number, topic: string) => void;
 }
 
-/** The outcome of an import. */
-export interface ImportReport {
-  readonly topics: { readonly topic: string; readonly partitions: number; readonly bytes: number }[];
-  groups: number;
-  /** Records or offsets that are, or may be, missing. */
-  readonly missing: string[];
-  /** What else differs from the Kafka cluster. */
-  readonly notes: string[];
-}
-
 /**
  * Runs the import; durable when it resolves.
  * @throws {ImportError} if the folders cannot be imported; nothing has been written then
  * @throws {DiskError}
  */
-export async function importKafka(options: ImportOptions): Promise<ImportReport> {
+export async function importFolders(options: ImportOptions): Promise<ImportReport> {
   const { disk, sources } = options;
   await assertEmpty(options);
   const folders = await Array.fromAsync(sources, (path) => readLogFolder(disk, path));
@@ -78,7 +70,7 @@ export async function importKafka(options: ImportOptions): Promise<ImportReport>
 
 async function assertEmpty({ disk, dataFolder }: ImportOptions, marker?: string): Promise<void> {
   if ((await listIfExists(disk, dataFolder)).some(({ name }) => name !== marker)) {
-    throw new ImportError(`${dataFolder} is not empty; an import makes a new data folder`);
+    throw new ImportError(`${dataFolder} is not empty; an import from folders makes a new data folder`);
   }
 }
 
@@ -307,7 +299,6 @@ class Import {
   }
 
   async #copyOffsets(logs: readonly Replica[], topics: readonly KafkaTopic[]): Promise<void> {
-    const { disk, clock, dataFolder } = this.options;
     const found: Commit[][] = [];
     for (const log of logs) {
       const read = async (replica: Replica) =>
@@ -315,12 +306,10 @@ class Import {
       await this.#attempt(`${OFFSETS_TOPIC}-${log.partition}`, () => this.#withSpares(log, read));
     }
     const imported = new Set(this.#report.topics.map(({ topic }) => topic));
-    const ids = new Map(topics.map(({ name, topicId }) => [name, topicId]));
-    const commits = found.flat().filter(({ topic }) => imported.has(topic)).map((one) => ({
-      ...one,
-      topicId: ids.get(one.topic),
-    }));
-    await writeCommits(disk, dataFolder, commits, clock.wallMs());
+    const commits = found.flat().filter(({ topic }) => imported.has(topic));
+    const byTopic = Map.groupBy(commits, ({ topic }) => topic);
+    await using journals = new GroupJournals(this.options);
+    for (const topic of topics) await journals.commit(topic, byTopic.get(topic.name) ?? []);
     this.#report.groups = new Set(commits.map(({ groupId }) => groupId)).size;
   }
 }

@@ -1,13 +1,9 @@
 /** Finds the partitions in the log folders of Apache Kafka. Read-only. */
 
-import { parseProperties } from "../../config/properties.ts";
-import { readIfExists } from "../../volume/disk/atomic_replace.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-
-/** What cannot be imported, and why. */
-export class ImportError extends Error {
-  override readonly name = "ImportError";
-}
+import { parseProperties } from "../../../config/properties.ts";
+import { readIfExists } from "../../../volume/disk/atomic_replace.ts";
+import type { Disk } from "../../../volume/disk/disk.ts";
+import { ImportError } from "../outcome.ts";
 
 export const METADATA_TOPIC = "__cluster_metadata";
 

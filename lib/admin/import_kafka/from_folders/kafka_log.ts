@@ -13,12 +13,13 @@ import {
   magic,
   nextOffset,
   sizeInBytes,
-} from "../../protocol/records/batch.ts";
-import { RecordsFault } from "../../protocol/records/fault.ts";
-import { type BatchRecord, recordsOf } from "../../protocol/records/record.ts";
-import { findNextValidBatch, isPlausibleHeader } from "../../storage/segment/batch_scan.ts";
-import type { Disk } from "../../volume/disk/disk.ts";
-import { ImportError, type Replica } from "./log_folders.ts";
+} from "../../../protocol/records/batch.ts";
+import { RecordsFault } from "../../../protocol/records/fault.ts";
+import { type BatchRecord, recordsOf } from "../../../protocol/records/record.ts";
+import { findNextValidBatch, isPlausibleHeader } from "../../../storage/segment/batch_scan.ts";
+import type { Disk } from "../../../volume/disk/disk.ts";
+import { ImportError } from "../outcome.ts";
+import type { Replica } from "./log_folders.ts";
 
 const CHUNK_BYTES = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 /** The records of Kafka's internal logs that an import reads. Tagged fields that it does not need are left out. */
 
-import { decodeIgnoringTrailing, MalformedFrame } from "../../protocol/codec.ts";
-import { recordSchema } from "../../protocol/offsets_topic_schemas.ts";
+import { decodeIgnoringTrailing, MalformedFrame } from "../../../protocol/codec.ts";
+import { recordSchema } from "../../../protocol/offsets_topic_schemas.ts";
 import {
   array,
   int16,
@@ -13,8 +13,8 @@ import {
   string,
   struct,
   uuid,
-} from "../../protocol/schema.ts";
-import { ImportError } from "./log_folders.ts";
+} from "../../../protocol/schema.ts";
+import { ImportError } from "../outcome.ts";
 
 /** Decodes a record from byte `start` on. @throws {ImportError} if its version is unknown or it is malformed */
 export function decodeRecord<Value>(

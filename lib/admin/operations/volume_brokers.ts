@@ -1,5 +1,5 @@
 /**
- * Reaches the cluster from a broker's own machine or container, as the brokers reach each other. The log-in needs the
+ * Reaches the cluster from a machine or container that has its volume, as the brokers reach each other. The log-in needs the
  * cluster's secret, and whoever can read that has the whole volume already.
  */
 
@@ -15,12 +15,13 @@ import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 
 /**
- * Returns how to connect if a broker of this machine serves the data folder, and the folder can be read; else null.
+ * Returns how to connect if a broker may be serving the data folder, and the folder can be read; else null.
  * @param authorities the issuers of the brokers' certificates, in PEM. Only Deno 2.6 needs them
  */
-export async function localBroker(
+export async function brokersOfVolume(
   dataFolder: string,
   authorities: readonly string[],
+  { onThisMachine = false } = {},
 ): Promise<{ bootstrap: HostAndPort[]; connect?: Connect } | null> {
   const folder = brokersFolder(dataFolder);
   const entries = await realDisk.list(folder).catch(ignoreDiskError) ?? [];
@@ -29,7 +30,7 @@ export async function localBroker(
     ({ name }) => new JsonFile(realDisk, `${folder}/${name}`, parseBrokerRecord).read().catch(ignoreDiskError),
   );
   const records = files.flatMap((file) => file?.value ?? []).filter(({ released }) => !released);
-  const own = records.filter(({ process }) => process.host === machineIdentity().host);
+  const own = records.filter(({ process }) => !onThisMachine || process.host === machineIdentity().host);
   const bootstrap = own.flatMap((record) => listenerForBrokers(record) ?? []);
   if (bootstrap.length === 0) return null;
   const { interBroker } = bootstrap[0];

@@ -1,0 +1,145 @@
+/** `kaas import-kafka --from`: copies topics from a running cluster. */
+
+import { resolve, sep } from "node:path";
+import {
+  type ClusterImportOptions,
+  cutOver,
+  discard,
+  type DryRun,
+  dryRun,
+  follow,
+} from "../../lib/admin/import_kafka/from_cluster/import_cluster.ts";
+import { Source } from "../../lib/admin/import_kafka/from_cluster/source.ts";
+import { systemClock, systemRandom } from "../../lib/base/clock.ts";
+import { CommandFailure } from "../../lib/base/command_errors.ts";
+import { counted } from "../../lib/base/counted.ts";
+import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import {
+  authoritiesOf,
+  type ConnectedOptions,
+  connectionOf,
+  hostAndPort,
+  printResult,
+  table,
+} from "../admin/cluster_options.ts";
+import { withState } from "../admin/volume_state.ts";
+import type { CommandContext } from "../command_context.ts";
+import { parsePastTime } from "../records/position.ts";
+import { sizeText } from "../text_table.ts";
+import { dataFolderOf } from "../volume/data_folder.ts";
+import { ProgressDisplay } from "./progress.ts";
+import { failureText, printReport } from "./report.ts";
+
+interface Flags extends ConnectedOptions {
+  readonly from?: string;
+  readonly data?: string;
+  readonly topics?: readonly string[];
+  readonly exclude?: readonly string[];
+  readonly since?: string;
+  readonly rateLimit?: number;
+  readonly dryRun?: true;
+  readonly follow?: true;
+  readonly sample?: true;
+  readonly force?: true;
+  readonly discard?: true;
+  readonly acls: boolean;
+  readonly quotas: boolean;
+}
+
+/** Longer than a failover of Kafka. */
+const DEFAULT_TIMEOUT_S = 60;
+
+export async function importFromCluster(context: CommandContext, flags: Flags): Promise<void> {
+  const dataFolder = resolve(await dataFolderOf(context, flags)).replaceAll(sep, "/");
+  const selection = { topics: flags.topics ?? null, excluded: flags.exclude ?? [] };
+  if (flags.discard) {
+    const topics = await discard({ disk: realDisk, dataFolder }, selection).catch(fail);
+    return printResult(context, flags, { topics }, () => `Removed the copies of ${counted(topics.length, "topic")}.\n`);
+  }
+  const sinceMs = flags.since === undefined ? null : parsePastTime("--since", flags.since, systemClock.wallMs());
+  const client = await sourceClient(context, flags);
+  using _closing = { [Symbol.dispose]: () => client.close() };
+  const authorities = await authoritiesOf(dataFolder);
+  await context.giveUp("env");
+  const stopping = new AbortController();
+  void context.nextStopSignal().then(() => stopping.abort());
+
+  /** Runs `work`, and shows the progress of its copy meanwhile. */
+  const run = <T>(work: (options: ClusterImportOptions) => Promise<T>) =>
+    withState(context, dataFolder, async (state) => {
+      using display = new ProgressDisplay(context.terminal, systemClock, flags.json === true && flags.follow === true);
+      let hasBegun = false;
+      return await work({
+        ...state,
+        random: systemRandom,
+        source: new Source(client, selection),
+        sinceMs,
+        copiesAcls: flags.acls && !flags.sample,
+        copiesQuotas: flags.quotas && !flags.sample,
+        isForced: (flags.force ?? flags.sample) === true,
+        rateLimit: flags.rateLimit ?? Infinity,
+        authorities,
+        timeoutMs: client.timeoutMs,
+        signal: stopping.signal,
+        note: (text) => display.note(text),
+        onCopying(progress) {
+          hasBegun = true;
+          display.start(progress);
+        },
+      }).catch((error) =>
+        fail(error, hasBegun ? "\nWhat has been copied is kept. Run the command again to go on." : "")
+      );
+    });
+
+  if (flags.dryRun) {
+    const found = await run(dryRun);
+    printResult(context, flags, found, dryRunText);
+    if (found.problems.length > 0) throw new CommandFailure(`${counted(found.problems.length, "problem")} found`);
+  } else if (flags.follow) {
+    const { copiedBytes, problems } = await run(follow);
+    context.terminal.err(
+      `Stopped. ${sizeText(copiedBytes)} are copied; without --follow, the command publishes them.\n`,
+    );
+    if (problems.length > 0) throw new CommandFailure(`the copy is not complete: ${problems[0]}`);
+  } else {
+    const report = await run(cutOver);
+    const { acls, quotas, isServed } = report;
+    printReport(context, flags, report, [
+      ...acls + quotas > 0 ? [`Added ${counted(acls, "ACL")} and ${counted(quotas, "quota")}.`] : [],
+      isServed ? "kaas serves the topics now." : `To serve the topics, start kaas:\n  kaas broker --data ${dataFolder}`,
+    ]);
+  }
+}
+
+/** The log-in flags are for the source. For kaas's own brokers, the volume has the secret. */
+async function sourceClient(context: CommandContext, flags: Flags): Promise<ClusterClient> {
+  // Checked here, so that an error names the right flag.
+  for (const address of flags.from!.split(",")) hostAndPort(address.trim(), "--from");
+  const timeout = flags.timeout ?? DEFAULT_TIMEOUT_S;
+  const connection = await connectionOf(context, { ...flags, bootstrap: flags.from, timeout });
+  const unreachableAdvice = "is the source running, and reachable at --from and at its advertised listeners?";
+  return new ClusterClient({ ...connection, clientId: "kaas-import", unreachableAdvice });
+}
+
+function fail(error: unknown, advice = ""): never {
+  throw new CommandFailure(failureText(error) + advice);
+}
+
+function dryRunText({ topics, published, groups, acls, quotas, roomBytes, problems, notes }: DryRun): string {
+  const rows = topics.map((
+    { topic, partitions, bytes, copiedBytes },
+  ) => [topic, partitions, bytes === null ? null : sizeText(bytes), sizeText(copiedBytes)]);
+  const isSized = topics.every(({ bytes }) => bytes !== null);
+  const size = isSized ? sizeText(topics.reduce((sum, { bytes }) => sum + bytes!, 0)) : "unknown size";
+  return [
+    table(["TOPIC", "#PARTITIONS", "#SIZE", "#COPIED"], rows),
+    `Would import ${counted(topics.length, "topic")} (${size}), the offsets of ${counted(groups, "group")}, ` +
+    `${counted(acls, "ACL")} and ${counted(quotas, "quota")}.`,
+    ...roomBytes < Infinity ? [`The volume has room for ${sizeText(roomBytes)}.`] : [],
+    ...published.length > 0 ? [`Published before: ${published.join(", ")}.`] : [],
+    ...notes,
+    ...problems.map((text) => `Problem: ${text}.`),
+    "",
+  ].join("\n");
+}

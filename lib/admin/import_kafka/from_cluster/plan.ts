@@ -1,0 +1,138 @@
+/** Looks at the source and the data folder before an import, and changes neither. */
+
+import type { Publication } from "../../../backup/prepared_topic.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import { parsePartitionKey, partitionKey } from "../../../base/topic_partition.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
+import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
+import { describeClusterRequest, describeClusterResponse } from "../../../protocol/messages/describe_cluster.ts";
+import { operationBits } from "../../../security/authorization/acl.ts";
+import { folderOf } from "../../../volume/disk/atomic_replace.ts";
+import { type Disk, ignoreNotFound } from "../../../volume/disk/disk.ts";
+import { keptFreeBytes } from "../../../volume/isolation/folder_space.ts";
+import { type AccessChoice, readAccess, type SourceAccess } from "./access.ts";
+import { isSourceFailure, type Source, type SourcePartition, SourceProblem, type SourceTopic } from "./source.ts";
+import { copiedTopics, examineCopy, FILES_AT_ONCE, standingsOf, type Volume } from "./topic_copy.ts";
+
+export interface PlanOptions extends Volume, AccessChoice {
+  readonly source: Source;
+  /** The time from which records are copied, in ms since 1970; null for all records. */
+  readonly sinceMs: number | null;
+}
+
+export interface PlannedTopic {
+  readonly topic: string;
+  readonly partitions: number;
+  /** What the copy will take; null if the source does not tell. Without tiered records, and an estimate with `sinceMs`. */
+  readonly bytes: number | null;
+  readonly copiedBytes: number;
+}
+
+export interface Plan {
+  /** Of the source. */
+  readonly clusterId: string;
+  /** The topics that are still to be published. */
+  readonly topics: readonly PlannedTopic[];
+  /** The selected topics that an earlier cut-over has published. */
+  readonly published: ReadonlyMap<string, Publication>;
+  readonly sizes: ReadonlyMap<string, number> | null;
+  /** What the import may take of the volume. */
+  readonly roomBytes: number;
+  readonly access: SourceAccess;
+  /** What stops a cut-over. */
+  readonly problems: readonly string[];
+  /** What stops a cut-over unless it is forced. */
+  readonly risks: readonly string[];
+  /** What will differ from the source. */
+  readonly notes: readonly string[];
+}
+
+/** @throws {KafkaError} @throws {CommandFailure} @throws {DiskError} */
+export async function planImport(options: PlanOptions): Promise<Plan> {
+  const { source, disk, dataFolder, sinceMs } = options;
+  const { clusterId, topics: all } = await source.metadata();
+  const listed = new Set(all.map(({ name }) => name));
+  const standings = await standingsOf(options, [...listed]);
+  const free = all.filter(({ name }) => standings.get(name)!.kind === "free");
+  const named = source.selection.topics?.filter((name) => !name.endsWith("*") && !listed.has(name)) ?? [];
+  const [absent, settings, unreadable, sizes, access, seesAllGroups, copies, copied, roomBytes] = await Promise.all([
+    source.whyAbsent(named),
+    source.settingsOf(free.map(({ name }) => name)),
+    unreadableTopics(source, free),
+    // Sizes only serve estimates, so a broker that is down must not stop the import here.
+    source.sizes().catch((error) => isSourceFailure(error) ? null : Promise.reject(error)),
+    readAccess(source, [...listed], options),
+    mayDescribeCluster(source),
+    mapLimited(free, FILES_AT_ONCE, (topic) => examineCopy({ ...options, clusterId }, topic)),
+    copiedTopics(options, source.selection),
+    roomAt(disk, dataFolder),
+  ]);
+  const shareOf = sinceMs === null ? () => 1 : await sharesSince(source, free, sinceMs);
+  const bytesOf = (key: SourcePartition) => Math.round((sizes!.get(partitionKey(key)) ?? 0) * shareOf(key));
+  const topics = free.map(({ name, partitions }, at) => ({
+    topic: name,
+    partitions: partitions.length,
+    bytes: sizes && partitions.reduce((sum, key) => sum + bytesOf(key), 0),
+    copiedBytes: copies[at].bytes,
+  }));
+  const neededBytes = topics.reduce((sum, { bytes, copiedBytes }) => sum + Math.max(0, (bytes ?? 0) - copiedBytes), 0);
+  const stored = new Set(sizes?.keys().map((key) => parsePartitionKey(key).topic));
+  const hidden = [...stored.difference(listed)].filter((name) => source.isSelected(name) && !name.startsWith("__"));
+  const published = new Map<string, Publication>();
+  const problems = [...absent, ...unreadable, ...copies.flatMap(({ mismatch }) => mismatch ?? []), ...access.problems];
+  const notes = copied.filter((name) => !listed.has(name))
+    .map((name) => `Not imported: ${name}, which the source no longer lists. --discard removes its copy.`);
+  for (const [name, standing] of standings) {
+    if (standing.kind === "published") published.set(name, standing.publication);
+    if (standing.kind === "refused") problems.push(standing.why);
+  }
+  for (const [name, found] of settings) {
+    if (found instanceof SourceProblem) problems.push(found.text);
+    else if (found.dropped.length > 0) notes.push(`Not imported: ${found.dropped.join(", ")} of the topic ${name}.`);
+  }
+  if (listed.size + named.length === 0) problems.push("the source shows this user no topic that is selected");
+  const risks = [
+    ...hidden.map((name) => `${name}: this user lacks the right Describe on the topic at the source`),
+    ...seesAllGroups
+      ? []
+      : ["the source may hide groups and topics: this user lacks the right Describe on its cluster"],
+    ...neededBytes > roomBytes ? [`the volume has room for ${roomBytes} bytes, and the copy needs ${neededBytes}`] : [],
+  ];
+  return { clusterId, topics, published, sizes, roomBytes, access, problems, risks, notes };
+}
+
+/** Tries a fetch from each topic, since no other request needs the right Read. */
+async function unreadableTopics(source: Source, topics: readonly SourceTopic[]): Promise<string[]> {
+  const answers = await source.fetch(topics.map(({ partitions }) => partitions[0]), () => Number.MAX_SAFE_INTEGER, 1);
+  return [...answers.values()].flatMap((answer) =>
+    answer instanceof SourceProblem && !answer.isTransient ? answer.text : []
+  );
+}
+
+/** Returns true also for brokers before Kafka 2.8, which do not tell. */
+async function mayDescribeCluster({ client }: Source): Promise<boolean> {
+  if (!await client.serves((await client.nodeIds())[0], describeClusterRequest)) return true;
+  const request = { includeClusterAuthorizedOperations: true };
+  const { clusterAuthorizedOperations } = await client.any(describeClusterRequest, describeClusterResponse, request);
+  return (clusterAuthorizedOperations & operationBits("Describe")) !== 0;
+}
+
+/** Returns a function that gives the fraction of a partition's offsets from a time on. */
+async function sharesSince(source: Source, topics: readonly SourceTopic[], sinceMs: number) {
+  const keys = topics.flatMap(({ partitions }) => partitions);
+  const answers = await Promise.all([EARLIEST, sinceMs, LATEST].map((time) => source.offsetsAt(keys, time)));
+  return (key: SourcePartition): number => {
+    const [start, first, end] = answers.map((all) => all.get(key)).map((one) =>
+      one && "offset" in one ? one.offset : -1
+    );
+    return first < 0 || end <= start ? 0 : (end - first) / (end - start);
+  };
+}
+
+/** The folder need not exist yet. */
+async function roomAt(disk: Disk, folder: string): Promise<number> {
+  const space = await disk.space(folder).catch(ignoreNotFound);
+  if (space === undefined) return await roomAt(disk, folderOf(folder));
+  if (space.totalBytes === 0) return Infinity;
+  return Math.max(0, Math.floor(space.freeBytes - keptFreeBytes(BrokerConfig.of(), space.totalBytes)));
+}

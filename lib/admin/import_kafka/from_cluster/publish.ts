@@ -1,0 +1,104 @@
+/**
+ * Makes prepared topics appear, each by one rename and after its groups' offsets. A running cluster does that itself, as
+ * it does for a restored topic. Without one, this process does it, and no broker starts meanwhile.
+ */
+
+import { topicEpochs } from "../../../backup/generation.ts";
+import { PreparedTopic } from "../../../backup/prepared_topic.ts";
+import { parseGiven } from "../../../backup/restored_settings.ts";
+import { mapLimited } from "../../../base/async/map_limited.ts";
+import type { Random } from "../../../base/clock.ts";
+import { isRefusal } from "../../../base/errors.ts";
+import { IMPORT_FOLDER, PUBLISHER_ROLE } from "../../../cluster/controller/startup_checks.ts";
+import { readClusterId } from "../../../cluster/membership/cluster_id.ts";
+import { brokersFolder } from "../../../cluster/membership/membership.ts";
+import { Topics } from "../../../cluster/topics/topic_registry.ts";
+import { FolderTopicStore } from "../../../cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
+import { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { ConnectionFailure } from "../../../network/client/connection.ts";
+import { importTopicsRequest, importTopicsResponse } from "../../../protocol/messages/snapshots.ts";
+import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
+import { Fence } from "../../../volume/fence.ts";
+import type { StateOptions } from "../../../volume/state/state_file.ts";
+import { runJob } from "../../operations/jobs.ts";
+import { brokersOfVolume } from "../../operations/volume_brokers.ts";
+import { readVolume } from "../../operations/volume.ts";
+import { GroupJournals } from "../group_journals.ts";
+import { ImportError } from "../outcome.ts";
+
+export interface TargetOptions extends StateOptions {
+  readonly random: Random;
+  /** See {@link brokersOfVolume}. */
+  readonly authorities: readonly string[];
+  readonly timeoutMs: number;
+}
+
+const TOPICS_AT_ONCE = 32;
+const unreachableAdvice = "run the import where kaas's inter-broker listener can be reached";
+
+/**
+ * Returns a client of the brokers that serve the data folder, which the caller must close; null if no broker runs.
+ * @throws {ImportError} if brokers run and cannot be reached
+ */
+export async function connectToTarget(options: TargetOptions): Promise<ClusterClient | null> {
+  const { dataFolder, authorities, timeoutMs } = options;
+  const brokers = await brokersOfVolume(dataFolder, authorities);
+  const client = brokers && new ClusterClient({ ...brokers, timeoutMs, unreachableAdvice });
+  let problem = "they have just started";
+  try {
+    const [answered, { inFile }] = await Promise.all([
+      client?.metadata([]),
+      readClusterId(options.disk, `${dataFolder}/__cluster`),
+    ]);
+    // A crashed broker's address may be that of another cluster by now, even that of the source.
+    if (answered?.clusterId === inFile) return client;
+  } catch (error) {
+    if (!(error instanceof ConnectionFailure)) throw error;
+    problem = error.message;
+  }
+  client?.close();
+  if (!await hasRunningBroker(options)) return null;
+  throw new ImportError(`the brokers of ${dataFolder} are running, but cannot be reached: ${problem}`);
+}
+
+/** Has the controller publish the topics, and add them to the backup. @throws {KafkaError} @throws {CommandFailure} */
+export async function publishThroughBrokers(target: ClusterClient, topics: readonly string[]): Promise<void> {
+  await runJob(target, importTopicsRequest, importTopicsResponse, { topics }, { subject: "kaas" });
+}
+
+/** Publishes the topics in a data folder that no broker serves. @throws {ImportError} @throws {DiskError} */
+export async function publishOnVolume(options: TargetOptions, names: readonly string[]): Promise<void> {
+  const { disk, clock, random, logger, dataFolder } = options;
+  await using fence = await Fence.acquire(disk, `${dataFolder}/${IMPORT_FOLDER}`, { role: PUBLISHER_ROLE, epoch: 0 });
+  await using journals = new GroupJournals(options);
+  const store = new FolderTopicStore(options);
+  const topics = await Topics.load({ store, clock, random, logger, config: BrokerConfig.of() });
+  const epochAfter = await topicEpochs(options);
+  if (await hasRunningBroker(options)) throw new ImportError(`a broker has just started on ${dataFolder}`);
+  await mapLimited(names, TOPICS_AT_ONCE, async (name) => {
+    const prepared = await PreparedTopic.read(disk, dataFolder, name);
+    const { logs, replicationFactor, configs, offsets } = prepared.content;
+    const overrides = parseGiven(configs);
+    const content = {
+      overrides: () => overrides,
+      async write(partition: number, directory: string) {
+        await prepared.write(partition, directory, { epochAfter, nowMs: clock.wallMs() });
+      },
+      async beforeCommit(topicId: string) {
+        await journals.commit({ name, topicId }, offsets);
+        await prepared.recordPublication(topicId);
+        await fence.check();
+      },
+    };
+    const plan = { name, partitionCount: logs.length, replicationFactor, overrides, leaders: new Map(), content };
+    const created = await topics.create(name, () => plan, Infinity);
+    if (isRefusal(created)) throw new ImportError(`${name} was not published: ${created.message}`);
+  });
+}
+
+/** Takes a session timeout if a broker has crashed. */
+async function hasRunningBroker({ disk, dataFolder }: StateOptions): Promise<boolean> {
+  if ((await listIfExists(disk, brokersFolder(dataFolder))).length === 0) return false;
+  return (await readVolume(dataFolder, { watch: true })).brokers.some(({ state }) => state === "up");
+}

@@ -1,0 +1,98 @@
+/**
+ * What `kaas import-kafka --from` hands to the cluster: a topic whose segments are on the volume, ready to be published
+ * like a restored topic. The files are in the topic's folder under `DATA/.import@kaas/topics/`.
+ *
+ *     prepared.json               the topic's settings, its groups' offsets, and an image of each partition
+ *     published-<topic id>.json   where each partition ended. Written just before a topic with that ID appears
+ */
+
+import * as z from "zod";
+import { ErrorCode, KafkaError } from "../base/errors.ts";
+import { IMPORT_FOLDER } from "../cluster/controller/startup_checks.ts";
+import type { GroupOffset } from "../cluster/topics/deleted_topics.ts";
+import { type DetachOptions, type LogImage, type SegmentImage, writeLog } from "../storage/image/log_image.ts";
+import type { Replacement } from "../volume/disk/atomic_replace.ts";
+import { linkOrCopy } from "../volume/disk/copy_file.ts";
+import type { Disk, ReadOnlyDisk } from "../volume/disk/disk.ts";
+import { JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import type { GivenSettings } from "./restored_settings.ts";
+
+export interface PreparedLog extends LogImage {
+  /** A segment's files have `prefix` in front of their names. */
+  readonly segments: readonly (SegmentImage & { readonly prefix: string })[];
+}
+
+export interface Preparation {
+  readonly replicationFactor: number;
+  readonly configs: GivenSettings;
+  readonly offsets: readonly GroupOffset[];
+  readonly logs: readonly PreparedLog[];
+  /** Whether the source was expected to get no more records. */
+  readonly isFinal: boolean;
+}
+
+const preparation = z.object({
+  replicationFactor: z.int().positive(),
+  configs: z.array(z.object({ name: z.string(), value: z.string() })),
+  offsets: z.custom<readonly GroupOffset[]>(Array.isArray),
+  logs: z.custom<readonly PreparedLog[]>(Array.isArray),
+  isFinal: z.boolean(),
+});
+const publication = z.object({ endOffsets: z.array(z.int()), isFinal: z.boolean() });
+export type Publication = z.infer<typeof publication>;
+
+export const PREPARED_NAME = "prepared.json";
+export const PUBLISHED_PREFIX = "published-";
+
+/** Returns the folder that has a folder for each topic of an import. */
+export function importedTopicsFolder(dataFolder: string): string {
+  return `${dataFolder}/${IMPORT_FOLDER}/topics`;
+}
+
+/** Returns `prepared.json` for the topic's folder. */
+export function preparedFiles(disk: ReadOnlyDisk, folder: string, value: Preparation): Replacement[] {
+  return preparedFile(disk, folder).replacements(value);
+}
+
+/** Returns the file that says that the topic with this ID was made from the copy in `folder`. */
+export function publicationFile(disk: ReadOnlyDisk, folder: string, topicId: string): JsonFile<Publication> {
+  return new JsonFile(disk, `${folder}/${PUBLISHED_PREFIX}${topicId}.json`, publication.parse, { isCompact: true });
+}
+
+function preparedFile(disk: ReadOnlyDisk, folder: string): JsonFile<Preparation> {
+  return new JsonFile(disk, `${folder}/${PREPARED_NAME}`, preparation.parse, { isCompact: true, hasInt64: true });
+}
+
+/** Every method resolves when its change is durable, and throws `DiskError`. */
+export class PreparedTopic {
+  private constructor(private readonly disk: Disk, private readonly folder: string, readonly content: Preparation) {}
+
+  /** @param name a valid topic name @throws {KafkaError} if the topic is not prepared @throws {DamagedFileError} */
+  static async read(disk: Disk, dataFolder: string, name: string): Promise<PreparedTopic> {
+    const folder = `${importedTopicsFolder(dataFolder)}/${name}`;
+    const content = await preparedFile(disk, folder).readOrThrow();
+    if (content !== null) return new PreparedTopic(disk, folder, content);
+    throw new KafkaError(ErrorCode.RESOURCE_NOT_FOUND, `no import has prepared a topic in ${folder}`);
+  }
+
+  /**
+   * Fills the empty directory of a partition with hard links. Open transactions abort, the source's producers are
+   * forgotten, and the log goes on with a leader epoch above all of the source's.
+   */
+  write(partition: number, directory: string, ending: Pick<DetachOptions, "epochAfter" | "nowMs">): Promise<string[]> {
+    const { disk, folder } = this;
+    const log = this.content.logs[partition];
+    const prefixes = new Map(log.segments.map(({ baseOffset, prefix }) => [baseOffset, prefix]));
+    return writeLog(disk, directory, log, {
+      place: ({ baseOffset }, name, path) => linkOrCopy(disk, `${folder}/${prefixes.get(baseOffset)}${name}`, path),
+      detachment: { ...ending, committing: new Set() },
+    });
+  }
+
+  /** Lets an import that was interrupted tell its own topic from another topic of that name. */
+  recordPublication(topicId: string): Promise<void> {
+    const { logs, isFinal } = this.content;
+    const endOffsets = logs.map(({ logEndOffset }) => logEndOffset);
+    return publicationFile(this.disk, this.folder, topicId).write(unfenced(this.disk), { endOffsets, isFinal });
+  }
+}
