@@ -50,8 +50,8 @@ export class ProgressDisplay implements Disposable {
     for (const text of fresh.slice(0, MAX_SHOWN_PROBLEMS)) this.note(`Problem: ${text}.`);
     this.#shownProblems = new Set(status.problems);
     this.#ticks++;
-    if (this.terminal.errIsTerminal) this.terminal.err(CLEAR_LINE + statusText(status));
-    else if (this.#ticks % TICKS_PER_LINE === 2) this.note(statusText(status));
+    if (this.terminal.errIsTerminal) this.terminal.err(CLEAR_LINE + statusText(status, this.clock.wallMs()));
+    else if (this.#ticks % TICKS_PER_LINE === 2) this.note(statusText(status, this.clock.wallMs()));
   }
 
   #statusOf(progress: CopyProgress): CopyStatus {
@@ -70,13 +70,14 @@ export class ProgressDisplay implements Disposable {
 }
 
 /** Formats a status: `Copied 1.5 GiB of 2 topics at 80 MiB/s; lag 120,000 (3 GiB), 40 s left`. */
-function statusText(status: CopyStatus): string {
+function statusText(status: CopyStatus, nowMs: number): string {
   const { topics, copiedBytes, bytesPerSecond, problems } = status;
   const copied = `Copied ${sizeText(copiedBytes)} of ${counted(topics, "topic")} at ${sizeText(bytesPerSecond)}/s`;
-  return `${copied}; ${lagText(status)}${problems.length > 0 ? `; ${counted(problems.length, "problem")}` : ""}`;
+  return `${copied}; ${lagText(status, nowMs)}${problems.length > 0 ? `; ${counted(problems.length, "problem")}` : ""}`;
 }
 
-function lagText({ lag, lagBytes, ageMs, secondsLeft, problems }: CopyStatus): string {
+function lagText({ lag, lagBytes, completeAsOfMs, secondsLeft, problems }: CopyStatus, nowMs: number): string {
+  const ageMs = nowMs - completeAsOfMs;
   if (lag === null) return "lag not known yet";
   if (lag === 0 && ageMs > RECENT_MS) return `up to date as of ${secondsText(ageMs / 1000)} ago`;
   if (lag === 0) return problems.length > 0 ? "no lag" : "up to date";

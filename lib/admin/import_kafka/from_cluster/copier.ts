@@ -37,8 +37,8 @@ export interface CopyProgress {
   readonly lag: number | null;
   /** An estimate. */
   readonly lagBytes: number;
-  /** The copy has all that the source had so many ms ago. Meaningful only without lag. */
-  readonly ageMs: number;
+  /** The copy has all that the source had at this time, in ms since 1970. Meaningful only without lag. */
+  readonly completeAsOfMs: number;
   readonly problems: readonly string[];
 }
 
@@ -83,7 +83,6 @@ export class Copier implements AsyncDisposable {
 
   get progress(): CopyProgress {
     const { partitions } = this;
-    const nowMs = this.#clock.wallMs();
     const sum = (of: (partition: PartitionCopy) => number) => partitions.reduce((sum, one) => sum + of(one), 0);
     const copiedBytes = sum(({ log }) => log.bytes);
     const usualBytesPerOffset = copiedBytes / Math.max(1, sum(({ log }) => log.endOffset - log.startOffset));
@@ -96,7 +95,7 @@ export class Copier implements AsyncDisposable {
         ? sum(({ lag }) => lag)
         : null,
       lagBytes: Math.round(sum((one) => one.lag * (this.#bytesPerOffset(one) ?? usualBytesPerOffset))),
-      ageMs: partitions.reduce((oldest, { completeAsOfMs }) => Math.max(oldest, nowMs - completeAsOfMs), 0),
+      completeAsOfMs: partitions.reduce((oldest, one) => Math.min(oldest, one.completeAsOfMs), this.#clock.wallMs()),
       problems: this.#problemsOf(partitions).map(({ text }) => text),
     };
   }

@@ -202,7 +202,8 @@ async function copyUntilQuiet(
     // The clients may have stopped while the copy was being made, so the source gets a second chance.
     await copier.catchUp();
     for (const { producers } of copier.partitions) producers.clear();
-    [before, after] = [after, await lookAfter(after)];
+    before = after;
+    after = await lookAfter(before);
     await copier.catchUp();
   }
   refuseUnlessForced(options, await activeClients(source.client, copier.topics, [before, after]));

@@ -1,0 +1,564 @@
+/** `kaas import-kafka --from`, with another kaas as the source. */
+
+import assert from "node:assert/strict";
+import { cpSync, existsSync } from "node:fs";
+import { systemClock } from "../../../lib/base/clock.ts";
+import { ErrorCode } from "../../../lib/base/errors.ts";
+import type { StaticSettings } from "../../../lib/config/broker_config.ts";
+import { leaderEpoch, producerId } from "../../../lib/protocol/records/batch.ts";
+import { admin, archived, pathsIn, temporaryFolder, valuesOf, write } from "../../support/backup/support.ts";
+import { batchesOf, batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
+import {
+  assertSameTopics,
+  clientAt,
+  contentOf,
+  groupOffsetsAt,
+  topicsAt,
+} from "../../support/clients/cluster_content.ts";
+import { LooseClient, plainUsers } from "../../support/clients/loose_client.ts";
+import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+import {
+  assertImportFails,
+  type Ends,
+  imported,
+  ImportProcess,
+  tryImport,
+} from "../../support/processes/import_process.ts";
+import { freePort } from "../../support/processes/ports.ts";
+import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
+
+interface World {
+  /** Keeps its port when it restarts. */
+  readonly source: WireBroker;
+  readonly target: WireBroker;
+  readonly ends: Ends;
+  readonly cleanup: AsyncDisposableStack;
+  /** Compares all batches, apart from the producer IDs and the CRCs that cover those. */
+  assertSame(...topics: string[]): Promise<void>;
+}
+
+function importTest(
+  name: string,
+  settings: { readonly source?: StaticSettings; readonly target?: StaticSettings; readonly ignore?: boolean },
+  test: (world: World) => Promise<void>,
+): void {
+  Deno.test(name, { ignore: settings.ignore }, async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const listeners = [`PLAINTEXT://127.0.0.1:${freePort()}`];
+    const source = cleanup.use(await WireBroker.start({ listeners, ...settings.source }));
+    const target = cleanup.use(await WireBroker.start(settings.target));
+    const assertSame = (...topics: string[]) =>
+      assertSameTopics(
+        { source: source.port, copy: target.port },
+        topics,
+        (batch) => batch.fill(0, 17, 21).fill(0, 43, 51),
+      );
+    await test({ source, target, ends: { port: source.port, folder: target.folder }, cleanup, assertSame });
+  });
+}
+
+async function transactional(wire: WireBroker, id: string): Promise<TransactionalClient> {
+  const client = new TransactionalClient(
+    {
+      clock: systemClock,
+      at: () => wire.client,
+      topicIdOf: () => wire.topicId(""),
+    },
+    id,
+    2,
+  );
+  await succeeds(() => client.init({ timeoutMs: 600_000 }));
+  return client;
+}
+
+function succeeds(request: () => Promise<number>): Promise<void> {
+  return until(async () => await request() === ErrorCode.NONE, `${request}`);
+}
+
+function commit(wire: WireBroker, groupId: string, name: string, committedOffset: number): Promise<void> {
+  const request = {
+    groupId,
+    generationIdOrMemberEpoch: -1,
+    topics: [{ name, partitions: [{ committedOffset, committedMetadata: "m" }] }],
+  };
+  const client = new LooseClient(wire.client);
+  return succeeds(async () => (await client.call("OffsetCommit", request, 8)).topics[0].partitions[0].errorCode);
+}
+
+/** Runs `step` again and again, until the result is disposed of. */
+function keepDoing(step: (count: number) => Promise<unknown>): AsyncDisposable {
+  let isStopped = false;
+  const running = (async () => {
+    for (let count = 0; !isStopped; count++) await step(count);
+  })();
+  return { [Symbol.asyncDispose]: () => (isStopped = true, running) };
+}
+
+/** Leaves a copy of the source's present records, and publishes nothing. */
+async function followUntilUpToDate(ends: Ends, partitions: number): Promise<string> {
+  await using follower = new ImportProcess(ends);
+  await follower.untilUpToDate(partitions);
+  assert.equal(await follower.stop(), 0, follower.err);
+  return follower.err;
+}
+
+const copyFiles = (folder: string, pattern = /./) => pathsIn(`${folder}/.import@kaas`, pattern);
+
+importTest("Topics arrive beside those of a running cluster, with offsets, settings and outcomes", {
+  source: { "log.retention.hours": 2000, "message.max.bytes": 2_000_000 },
+  target: { "log.retention.ms": 1000 },
+}, async ({ source, target, ends, assertSame }) => {
+  await target.createTopic("own", { "retention.ms": "-1" });
+  await write(target, "own", "o");
+  await source.createTopic("plain", { "segment.bytes": "200000" }, 2);
+  for (const compression of [0, 1, 2, 3, 4] as const) {
+    await source.append("plain", { compression, records: [{ value: "a" }, { key: "k", value: "b" }] }, {
+      partition: 1,
+    });
+  }
+  await write(source, "plain", "abcdefghijklmnop", 30_000);
+  await source.deleteRecords("plain", 7);
+  for (const name of ["empty", "emptied", "paid"]) await source.createTopic(name);
+  await write(source, "emptied", "ab");
+  await source.deleteRecords("emptied", -1);
+  const payer = await transactional(source, "payer");
+  for (const outcome of ["committed", "aborted", "committed"]) {
+    await succeeds(() => payer.produce("paid", 0, [outcome]));
+    await succeeds(() => payer.end(outcome === "committed"));
+  }
+  await commit(source, "reader", "plain", 9);
+
+  const dry = JSON.parse(await imported(ends, "--dry-run --json"));
+  assert.deepEqual(dry.topics.map(({ topic }: { topic: string }) => topic), ["emptied", "empty", "paid", "plain"]);
+  assert.ok(dry.topics[3].bytes > 9 * 30_000 && dry.groups === 1);
+  assert.ok(!existsSync(`${target.folder}/.import@kaas`));
+
+  assert.match(await imported(ends), /Imported 4 topics and the offsets of 1 group[^]*serves the topics now/);
+  await assertSame("plain", "empty", "emptied", "paid");
+  assert.deepEqual(await groupOffsetsAt(target.port), ["reader plain/0 9 m"]);
+  assert.deepEqual((await admin("topics describe plain", target))[0].configs, {
+    "cleanup.policy": "delete",
+    "max.message.bytes": "2000000",
+    "retention.bytes": "-1",
+    "retention.ms": String(2000 * 3_600_000),
+    "segment.bytes": "200000",
+  });
+  assert.deepEqual(await valuesOf(target, "own"), ["o"]);
+  assert.equal(await target.append("emptied", batchOf(["c"])), 2);
+  assert.deepEqual(copyFiles(target.folder, /^(?!.*published-)/), []);
+  assert.match(await imported(ends), /Imported 0 topics[^]*Published before: emptied, empty, paid, plain/);
+  await target.restart(async () => {
+    for (const key of ["plain/0", "plain/1", "paid/0"]) {
+      const { code, out } = await run(["inspect-partition", key, "--verify", "--data", target.folder]);
+      assert.equal(code, 0, out);
+    }
+  });
+});
+
+importTest("Topics arrive one by one in an empty folder, and in that of a stopped cluster", {}, async (world) => {
+  const { source, target, ends, assertSame } = world;
+  for (const name of ["a", "b", "c"]) {
+    await source.createTopic(name);
+    await write(source, name, "xyz");
+    await commit(source, "g", name, 2);
+  }
+  await target.restart(async () => {
+    await Deno.remove(target.folder, { recursive: true });
+    assert.match(await imported(ends, "--topics a"), /start kaas/);
+    await imported(ends, "--topics b*");
+  });
+  assert.deepEqual(await topicsAt(target.port), ["a", "b"]);
+  await commit(target, "g", "a", 3);
+  await target.restart(async () => void await imported(ends));
+  await assertSame("a", "b", "c");
+  assert.deepEqual(await groupOffsetsAt(target.port), ["g a/0 3 m", "g b/0 2 m", "g c/0 2 m"]);
+});
+
+importTest(
+  "An open transaction is aborted, and no producer or leader epoch is taken for the cluster's own",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    await source.createTopic("t");
+    for (let restarts = 0; restarts < 3; restarts++) await source.restart();
+    const theirs = await transactional(source, "x");
+    await succeeds(() => theirs.produce("t", 0, ["committed"]));
+    await succeeds(() => theirs.end(true));
+    await succeeds(() => theirs.produce("t", 0, ["open"]));
+    assert.match(await imported(ends), /t: aborted 1 open transaction, of the transactional ID x/);
+
+    // Without the snapshot, the broker learns the producers from the batches.
+    await target.restart(() => Deno.remove(`${target.folder}/t/0/producer-state.snapshot`));
+    await target.opened("t");
+    const { producerId: sameId, producerEpoch } = theirs.identity;
+    assert.equal(await target.append("t", batchOf(["own"], { producerId: sameId, producerEpoch, baseSequence: 0 })), 4);
+    const [{ batches, committed }] = await contentOf(target.port, "t");
+    assert.deepEqual(committed.map((line) => line.split("=")[1]), ["committed", "own"]);
+    assert.ok(batches.slice(0, -1).every((batch) => producerId(batch) < 2 ** 39));
+    using client = clientAt(source.port);
+    assert.ok(leaderEpoch(batches.at(-1)!) > (await client.metadata(["t"])).topics[0].partitions[0].leaderEpoch);
+  },
+);
+
+importTest(
+  "A cut-over names those who still write or commit, and reports records that come too late",
+  {},
+  async (world) => {
+    const { source, target, ends, assertSame } = world;
+    for (const name of ["busy", "read", "quiet"]) await source.createTopic(name);
+    const payer = await transactional(source, "payer");
+    {
+      await using _clients = keepDoing(async (count) => {
+        await succeeds(() => payer.produce("busy", 0, ["v"]));
+        await succeeds(() => payer.end(true));
+        await commit(source, "billing", "read", count);
+      });
+      const reasons = /busy is still being written, by the transactional ID payer\n +the group billing still commits/;
+      await assertImportFails(reasons, ends);
+      assert.deepEqual(await topicsAt(target.port), []);
+      await imported(ends, "--topics quiet");
+    }
+    await imported(ends);
+    await assertSame("busy", "read", "quiet");
+    assert.deepEqual(await groupOffsetsAt(target.port), await groupOffsetsAt(source.port));
+    await write(source, "quiet", "ab");
+    await assertImportFails(/quiet\/0 has grown at the source since its cut-over: kaas lacks offsets 0 to 1/, ends);
+  },
+);
+
+importTest("A member stops a cut-over only while its group has records left to read", {}, async (world) => {
+  const { source, ends } = world;
+  await source.createTopic("t");
+  await write(source, "t", "ab");
+  await commit(source, "g", "t", 1);
+  const member = new LooseClient(await source.connect());
+  const joining = { groupId: "g", memberId: "m", memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
+  const nothing = { instanceId: null, rackId: null, serverAssignor: null, subscribedTopicRegex: null };
+  const joined = await member.call("ConsumerGroupHeartbeat", { ...joining, ...nothing, subscribedTopicNames: ["t"] });
+  await assertImportFails(/the group g has members and records left to read \(.* at 127\.0\.0\.1\)/, ends);
+  const topics = [{ name: "t", partitions: [{ committedOffset: 2 }] }];
+  await member.call("OffsetCommit", {
+    groupId: "g",
+    memberId: "m",
+    generationIdOrMemberEpoch: joined.memberEpoch,
+    topics,
+  }, 9);
+  assert.match(await imported(ends), /The group g has members at the source/);
+});
+
+importTest("A follower goes along with the source's changes, and leaves a topic to its cut-over", {}, async (world) => {
+  const { source, target, ends, cleanup, assertSame } = world;
+  for (const name of ["grown", "trimmed", "again", "gone"]) {
+    await source.createTopic(name, { "segment.bytes": "100" });
+    await write(source, name, "abc");
+  }
+  const follower = cleanup.use(new ImportProcess(ends));
+  await follower.untilUpToDate(4);
+  assert.deepEqual(await topicsAt(target.port), []);
+
+  await new LooseClient(source.client).call("CreatePartitions", {
+    topics: [{ name: "grown", count: 2, assignments: null }],
+    timeoutMs: 30_000,
+  });
+  await source.append("grown", batchOf(["second"]), { partition: 1 });
+  await source.deleteRecords("trimmed", 2);
+  for (const name of ["again", "gone"]) await source.deleteTopic(name);
+  for (const name of ["again", "new"]) {
+    await source.createTopic(name);
+    await write(source, name, "wxyz");
+  }
+  await source.restart(() => follower.until("the source to be missed", ({ problems }) => problems.length > 0));
+  await write(source, "new", "z");
+  await follower.untilUpToDate(5);
+  assert.match(follower.err, /again: the topic was deleted and created again/);
+  assert.match(follower.err, /gone: the source no longer lists the topic/);
+  await until(() => copyFiles(target.folder, /trimmed.*\.log$/).length === 1, "trimmed segments to be removed");
+
+  // A cut-over that fails gives the topic back.
+  {
+    await using _writer = keepDoing(() => write(source, "new", "n"));
+    await assertImportFails(/new is still being written, by a producer without idempotence/, ends, "--topics new");
+  }
+  await write(source, "new", "z");
+  await follower.untilUpToDate(5);
+  await imported(ends, "--topics new,again");
+  await write(source, "grown", "d");
+  await follower.untilUpToDate(3);
+  assert.match(await imported(ends), /Not imported: gone, which the source no longer lists/);
+  await assertSame("grown", "trimmed", "again", "new");
+  assert.match((await run(["import-kafka", "--discard", "--data", target.folder])).out, /copies of 1 topic/);
+  assert.deepEqual(copyFiles(target.folder, /\.log$/), []);
+});
+
+importTest("A copy drops what the source has lost or deleted while no import ran", {}, async (world) => {
+  const { source, ends, cleanup, assertSame } = world;
+  const earlier = cleanup.use(temporaryFolder());
+  const topics = ["shorter", "same", "longer", "overtaken"];
+  for (const name of topics) await source.createTopic(name);
+  for (const name of topics) await write(source, name, "a");
+  await source.restart(() => Promise.resolve(cpSync(source.folder, earlier.path, { recursive: true })));
+  for (const name of topics.slice(0, 3)) await write(source, name, "bc");
+  await followUntilUpToDate(ends, 4);
+
+  // The source comes back from a snapshot of its disk, so even its leader epochs repeat.
+  await source.restart(async () => {
+    await Deno.remove(source.folder, { recursive: true });
+    cpSync(earlier.path, source.folder, { recursive: true });
+  });
+  for (const [at, letters] of ["x", "xy", "xyz", "xyz"].entries()) await write(source, topics[at], letters);
+  await source.deleteRecords("overtaken", 3);
+  const said = await imported(ends);
+  for (const name of topics.slice(0, 3)) {
+    assert.match(said, new RegExp(`${name}/0: the source no longer has the records`));
+  }
+  assert.match(said, /overtaken\/0: the source has deleted offsets 1 to 2 before they were copied/);
+  await assertSame(...topics);
+});
+
+importTest("Any file of a copy may be missing, damaged, cut short or stale", {}, async (world) => {
+  const { source, target, ends, cleanup, assertSame } = world;
+  const stale = cleanup.use(temporaryFolder());
+  const whole = cleanup.use(temporaryFolder());
+  await source.createTopic("t", { "segment.bytes": "100000" });
+  const payer = await transactional(source, "payer");
+  const folder = `${target.folder}/.import@kaas/topics/t`;
+  const fill = async () => {
+    for (const commits of [false, true, false]) {
+      await succeeds(() => payer.produce("t", 0, ["v".repeat(40_000)]));
+      await succeeds(() => payer.end(commits));
+    }
+  };
+  {
+    await using follower = new ImportProcess(ends);
+    await fill();
+    await follower.untilUpToDate(1);
+    await until(() => copyFiles(target.folder, /\.txnindex$/).length === 2, "a checkpoint");
+    await follower.untilUpToDate(1);
+    cpSync(folder, stale.path, { recursive: true, filter: (path) => !/\.(tmp)$|\.owner/.test(path) });
+    await fill();
+    await follower.untilUpToDate(1);
+    assert.equal(await follower.stop(), 0);
+  }
+  cpSync(folder, whole.path, { recursive: true });
+  const harms = {
+    missing: (path: string) => Deno.removeSync(path),
+    flipped(path: string) {
+      const bytes = Deno.readFileSync(path);
+      Deno.writeFileSync(path, bytes.with(bytes.length >> 1, bytes[bytes.length >> 1] ^ 0x10));
+    },
+    short: (path: string) => Deno.truncateSync(path, Deno.statSync(path).size >> 1),
+    stale(path: string) {
+      const former = path.replace(folder, stale.path);
+      if (existsSync(former)) Deno.copyFileSync(former, path);
+    },
+  };
+  const paths = pathsIn(folder, /./);
+  assert.deepEqual(
+    new Set(paths.map((path) => path.split(".").at(-1))),
+    new Set(["json", "log", "index", "timeindex", "txnindex"]),
+  );
+  const times = (await contentOf(source.port, "t"))[0].committed.map((line) => Number(line.split(" ")[1]));
+  for (const path of paths) {
+    for (const [name, harm] of Object.entries(harms)) {
+      await Deno.remove(folder, { recursive: true });
+      cpSync(whole.path, folder, { recursive: true });
+      harm(path);
+      try {
+        await imported(ends, "--force");
+        await assertSame("t");
+        for (const time of times) {
+          assert.equal((await target.listOffset("t", time)).offset, (await source.listOffset("t", time)).offset);
+        }
+      } catch (cause) {
+        throw new Error(`${path} ${name}`, { cause });
+      }
+      await target.deleteTopic("t");
+    }
+  }
+});
+
+importTest(
+  "A damaged batch, an unreachable source and a name that is taken each stop the import",
+  {},
+  async (world) => {
+    const { source, target, ends, cleanup, assertSame } = world;
+    await source.createTopic("t");
+    await write(source, "t", "abc", 1000);
+    await source.restart();
+    const [segment] = pathsIn(`${source.folder}/t/0`, /\.log$/);
+    const intact = Deno.readFileSync(segment);
+    Deno.writeFileSync(segment, intact.with(2500, 0));
+    await assertImportFails(/t\/0: the source (has a damaged batch at offset 2|answers CORRUPT)[^]*is kept/, ends);
+    await source.restart(async () => {
+      await assertImportFails(/cannot reach 127\.0\.0\.1.*is the source running/, ends);
+      Deno.writeFileSync(segment, intact);
+    });
+    const [{ copiedBytes }] = JSON.parse(await imported(ends, "--dry-run --json")).topics;
+    assert.equal(copiedBytes, 2 * batchesOf(intact)[0].length);
+
+    const other = cleanup.use(await WireBroker.start());
+    await other.createTopic("t");
+    await assertImportFails(/t: its copy is from the cluster/, { ...ends, port: other.port });
+    await assertImportFails(/nope: the source has no such topic/, ends, "--topics t,nope");
+    await source.createTopic("a.b");
+    await target.createTopic("a_b");
+    await assertImportFails(/a\.b: kaas already has a topic a_b/, ends);
+    assert.deepEqual(await topicsAt(target.port), ["a_b"]);
+    await imported(ends, "--exclude a.b");
+    await assertSame("t");
+  },
+);
+
+const secured = { ...plainUsers("alice"), listeners: ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"] };
+
+importTest("Each right that the import lacks is named; ACLs and quotas are added, and none is replaced", {
+  source: secured,
+  target: secured,
+}, async ({ source, target, assertSame }) => {
+  for (const name of ["t", "u"]) await source.createTopic(name);
+  await write(source, "t", "ab");
+  await commit(source, "g", "t", 1);
+  const atSource = new LooseClient(source.client);
+  const atTarget = new LooseClient(target.client);
+  await atSource.grant({ principal: "User:bob", name: "u" }, { principal: "User:bob", name: "t", permission: "Deny" });
+  await atTarget.grant({ principal: "User:carol" });
+  await admin("quotas alter --user bob --set producer_byte_rate=1000 --set consumer_byte_rate=2000", source);
+  await admin("quotas alter --user bob --set producer_byte_rate=5", target);
+  await run(["users", "add", "dave", "--generate", "--bootstrap", `127.0.0.1:${source.port}`]);
+
+  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
+  const asAlice = [ends, "--topics t --username alice --sasl-mechanism PLAIN", {
+    KAAS_CLIENT_PASSWORD: "secret",
+  }] as const;
+  await assertImportFails(/cannot log in/, ends, asAlice[1], { KAAS_CLIENT_PASSWORD: "wrong" });
+  const steps = [
+    [/t: this user lacks the right Describe on the topic/, { operation: "Describe" }],
+    [/t\/0: this user lacks the right Read/, { operation: "Read" }],
+    [/t: this user lacks the right DescribeConfigs/, { operation: "DescribeConfigs" }],
+    [/ACLs needs the right Describe on its cluster/, { type: "cluster", operation: "Describe" }],
+    [/quotas needs the right DescribeConfigs/, { type: "cluster", operation: "DescribeConfigs" }],
+    [/lacks the right Describe on the group g/, { type: "group", name: "g", operation: "Describe" }],
+  ] as const;
+  for (const [message, acl] of steps) {
+    await assertImportFails(message, ...asAlice);
+    await assertImportFails(message, ends, `${asAlice[1]} --dry-run`, asAlice[2]);
+    if (acl.operation === "Describe" && "type" in acl && acl.type === "cluster") {
+      await assertImportFails(/may hide groups/, ends, `${asAlice[1]} --no-acls --no-quotas`, asAlice[2]);
+    }
+    await atSource.grant(acl);
+  }
+  await assertImportFails(
+    /u: this user lacks the right Describe/,
+    ends,
+    "--username alice --sasl-mechanism PLAIN",
+    asAlice[2],
+  );
+  const said = await imported(...asAlice);
+  assert.match(said, /quota producer_byte_rate of user bob: kaas already has 5/);
+  assert.match(said, /the passwords of dave[^]*Added 7 ACLs and 1 quota/);
+  await assertSame("t");
+  const acls: { principal: string; name: string }[] = await admin("acls list", target);
+  assert.deepEqual(
+    acls.filter(({ principal }) => principal !== "User:alice").map((one) => one.principal + one.name).sort(),
+    [
+      "User:bobt",
+      "User:carolt",
+    ],
+  );
+  assert.deepEqual((await admin("quotas list", target)).map(({ value }: { value: number }) => value), [2000, 5]);
+});
+
+importTest("A sample has the chosen topics from a time on, though the source is in use", {}, async (world) => {
+  const { source, target, ends } = world;
+  const hourAgo = (hours: number) => Date.now() - hours * 3_600_000;
+  for (const name of ["t", "old", "other"]) await source.createTopic(name);
+  for (const hours of [5, 4, 1]) await source.append("t", batchOf([`${hours}h`], { timestamp: hourAgo(hours) }));
+  await source.append("old", batchOf(["5h"], { timestamp: hourAgo(5) }));
+  await commit(source, "g", "t", 1);
+  await admin("quotas alter --user bob --set producer_byte_rate=1000", source);
+  {
+    await using follower = new ImportProcess(ends, "--follow --json --topics t --since 2h");
+    await follower.untilUpToDate(1);
+    await follower.stop();
+  }
+  await assertImportFails(/t: its copy begins at .*; give that to --since/, ends);
+  await using _writer = keepDoing(() => write(source, "t", "n"));
+  await imported(ends, "--sample --topics t,old --since 2h");
+  assert.deepEqual(await topicsAt(target.port), ["old", "t"]);
+  const [{ startOffset, committed }] = await contentOf(target.port, "t");
+  const [old] = await contentOf(target.port, "old");
+  assert.deepEqual([startOffset, old.startOffset, old.endOffset], [2, 1, 1]);
+  assert.match(committed[0], /^2 .*=1h$/);
+  assert.deepEqual(await groupOffsetsAt(target.port), ["g t/0 2 m"]);
+  assert.deepEqual(await admin("quotas list", target), []);
+});
+
+importTest("The rate limit holds, and the status tells the lag and the time left", {}, async (world) => {
+  const { source, ends, assertSame } = world;
+  await source.createTopic("t");
+  await write(source, "t", "x".repeat(100), 10_000);
+  const startMs = performance.now();
+  await using follower = new ImportProcess(ends, "--follow --json --rate-limit 20kB");
+  await follower.until("an estimate", ({ lag, secondsLeft, fetchedBytes }) => {
+    assert.ok(fetchedBytes <= 20 * (performance.now() - startMs + 1000));
+    return lag !== null && lag > 0 && secondsLeft !== null && secondsLeft > 10;
+  });
+  await imported(ends);
+  await assertSame("t");
+});
+
+importTest("A volume that fills up stops the import before the brokers' reserve, and the copy goes on later", {
+  ignore: !await mayMount(),
+}, async ({ source, cleanup }) => {
+  const volume = cleanup.use((await mountImage(128 << 20))!);
+  const target = cleanup.use(await WireBroker.start({ "log.dir": volume.folder }));
+  const ends = { port: source.port, folder: volume.folder };
+  await source.createTopic("t");
+  await write(source, "t", "x".repeat(40), 1_000_000);
+  await Deno.writeFile(`${volume.folder}/large file`, new Uint8Array(50 << 20));
+  await assertImportFails(/the volume has room for/, ends);
+  await assertImportFails(/nearly full[^]*is kept/, ends, "--force");
+  await target.createTopic("own");
+  await write(target, "own", "o");
+  assert.ok(JSON.parse((await tryImport(ends, "--dry-run --json")).out).topics[0].copiedBytes > 0);
+  await Deno.remove(`${volume.folder}/large file`);
+  await imported(ends);
+  await assertSameTopics({ source: source.port, copy: target.port }, ["t"]);
+});
+
+Deno.test("An imported topic reaches the backup, with its groups' offsets", async () => {
+  using store = temporaryFolder();
+  using restored = temporaryFolder();
+  await using source = await WireBroker.start();
+  await using target = await WireBroker.start({ "backup.url": store.url });
+  await source.createTopic("t", { "segment.bytes": "100" });
+  await write(source, "t", "abc");
+  await commit(source, "g", "t", 2);
+  await archived(target);
+  await imported({ port: source.port, folder: target.folder });
+  await archived(target);
+  await admin(`restore ${store.url} --data ${restored.path} --drill`);
+  await using drill = await WireBroker.start({ "log.dir": restored.path });
+  await assertSameTopics({ source: source.port, copy: drill.port }, ["t"]);
+  assert.deepEqual(await groupOffsetsAt(drill.port), ["g t/0 2 m"]);
+});
+
+Deno.test("Flags that do not go together are refused", async () => {
+  const lines = [
+    ["", /name either/],
+    ["folder --from a:1", /name either/],
+    ["folder --follow", /--follow: only for an import with --from/],
+    ["--from a:1 --unclean", /--unclean: only for an import from folders/],
+    ["--from a:1 --follow --sample", /cannot be used with/],
+    ["--from a:b", /--from: "a:b" is not accepted/],
+    ["--from a:1 --since tomorrow", /--since/],
+    ["--from a:1 --rate-limit fast", /Expected a size/],
+  ] as const;
+  for (const [line, message] of lines) {
+    const { code, err } = await run(["import-kafka", ...line.split(" ").filter(Boolean)]);
+    assert.match(err, message);
+    assert.equal(code, 2);
+  }
+});
