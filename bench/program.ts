@@ -6,6 +6,7 @@ import { compactionBenchmark } from "./benchmarks/compaction.ts";
 import { compareBenchmark } from "./benchmarks/compare.ts";
 import { groupsBenchmark } from "./benchmarks/groups.ts";
 import { idleGroupsBenchmark } from "./benchmarks/idle_groups.ts";
+import { importBenchmark } from "./benchmarks/import.ts";
 import { lostLeadersBenchmark } from "./benchmarks/lost_leaders.ts";
 import { movesBenchmark } from "./benchmarks/moves.ts";
 import { nfsBenchmark } from "./benchmarks/nfs.ts";
@@ -30,6 +31,7 @@ const benchmarks = [
   snapshotsBenchmark,
   backupBenchmark,
   standbyBenchmark,
+  importBenchmark,
   schemasBenchmark,
 ];
 

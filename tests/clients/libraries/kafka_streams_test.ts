@@ -7,57 +7,14 @@ import assert from "node:assert/strict";
 import { createTopic } from "../../support/clients/client_suite.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { committed } from "../../support/clients/read_committed.ts";
+import { Application, countsOf, GROUPS } from "../../support/clients/streams_application.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { brokersAreOwned, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 
 const RECORDS = 100_000;
-const GROUPS = 250;
 const PARTITIONS = 2;
-
-/** The application; it writes to stderr only. */
-class Application {
-  #child: Deno.ChildProcess;
-  readonly #said: string[] = [];
-
-  constructor(
-    private readonly bootstrap: string,
-    private readonly folder: string,
-    private readonly protocol: string,
-    private readonly host = "first",
-  ) {
-    this.#child = this.#start();
-  }
-
-  #start(): Deno.ChildProcess {
-    const [program, ...args] = clientCommand("kafka-streams")!;
-    const child = new Deno.Command(program, {
-      args: [...args, this.bootstrap, `${this.folder}/${this.host}`, String(GROUPS), this.protocol, `${this.host}:1`],
-      stdout: "null",
-      stderr: "piped",
-    }).spawn();
-    void this.#listen(child);
-    return child;
-  }
-
-  async #listen({ stderr }: Deno.ChildProcess): Promise<void> {
-    for await (const text of stderr.pipeThrough(new TextDecoderStream())) this.#said.push(text);
-  }
-
-  async kill(): Promise<void> {
-    this.#child.kill("SIGKILL");
-    await this.#child.status;
-  }
-
-  restart(): void {
-    this.#child = this.#start();
-  }
-
-  get said(): string {
-    return this.#said.join("");
-  }
-}
 
 /** Adds a second process to a streams group, and then manages the group with the tools of Kafka and kaas. */
 async function scaleAndManage(bootstrap: string, first: Application, second: Application): Promise<void> {
@@ -132,7 +89,7 @@ for (const protocol of ["classic", "streams"]) {
           if (victim !== "application") await broker.restart();
           if (victim !== "broker") app.restart();
         }
-        const counts = new Map<string, number>();
+        let counts = new Map<string, number>();
         let seen = 0;
         // Markers and aborted records have offsets, too: the end of the log says only that it may be complete.
         for (let end = RECORDS; seen < RECORDS; end++) {
@@ -146,12 +103,7 @@ for (const protocol of ["classic", "streams"]) {
             untilPosition: end,
             timeoutMs: 60_000,
           }).result;
-          counts.clear();
-          for (const [, key] of records) {
-            const [group, count] = key.split("=");
-            assert.equal(Number(count), (counts.get(group) ?? 0) + 1, `group ${group}`);
-            counts.set(group, Number(count));
-          }
+          counts = countsOf(records.map(([, key]) => key));
           seen = records.length;
         }
         assert.equal(seen, RECORDS);

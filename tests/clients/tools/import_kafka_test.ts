@@ -2,16 +2,13 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { systemClock } from "../../../lib/base/clock.ts";
 import { findCoordinatorRequest, findCoordinatorResponse } from "../../../lib/protocol/messages/find_coordinator.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/messages/offset_fetch.ts";
-import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { kcat } from "../../support/clients/kcat.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
-import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 
@@ -23,9 +20,6 @@ const settings = {
   "metadata.log.max.record.bytes.between.snapshots": "2000",
 };
 const topics = ["plain", "compacted", "paid", "again", "empty"];
-
-/** Repeats a request while Kafka is still loading a coordinator or ending a transaction. */
-const succeeds = (request: () => Promise<number>) => until(async () => await request() === 0, `${request}`, 60_000);
 
 async function admin({ bootstrap }: BrokerProcess, ...args: string[]) {
   const { code, out, err } = await run(["admin", ...args, "--bootstrap", bootstrap, "--json"]);
@@ -67,29 +61,13 @@ async function fill(kafka: BrokerProcess): Promise<void> {
       (await client.call(findCoordinatorRequest, findCoordinatorResponse, 3, request)).errorCode
     );
   }
-  const producer = new TransactionalClient(
-    { clock: systemClock, at: () => client, topicIdOf: () => ZERO_UUID },
-    "x",
-    2,
-  );
-  await succeeds(() => producer.init({ timeoutMs: 600_000 }));
+  const producer = await transactionalAt(wire, "x");
   for (const [at, outcome] of ["committed", "aborted", "open"].entries()) {
     await succeeds(() => producer.produce("paid", 0, [outcome]));
     await succeeds(() => producer.commitOffset("payer", "plain", 0, 4 + at));
     if (outcome !== "open") await succeeds(() => producer.end(outcome === "committed"));
   }
-  await succeeds(async () => {
-    const { topics } = await client.call(offsetCommitRequest, offsetCommitResponse, 8, {
-      groupId: "reader",
-      memberId: "",
-      topics: [{
-        name: "plain",
-        topicId: ZERO_UUID,
-        partitions: [{ partitionIndex: 0, committedOffset: 5, committedMetadata: "m" }],
-      }],
-    });
-    return topics[0].partitions[0].errorCode;
-  });
+  await commitOffset(wire, "reader", "plain", 5);
 }
 
 /** Returns the committed records of a topic. */

@@ -2,8 +2,6 @@
 
 import assert from "node:assert/strict";
 import { cpSync, existsSync } from "node:fs";
-import { systemClock } from "../../../lib/base/clock.ts";
-import { ErrorCode } from "../../../lib/base/errors.ts";
 import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { leaderEpoch, producerId } from "../../../lib/protocol/records/batch.ts";
 import { admin, archived, pathsIn, temporaryFolder, valuesOf, write } from "../../support/backup/support.ts";
@@ -16,7 +14,7 @@ import {
   topicsAt,
 } from "../../support/clients/cluster_content.ts";
 import { LooseClient, plainUsers } from "../../support/clients/loose_client.ts";
-import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import {
@@ -24,6 +22,7 @@ import {
   type Ends,
   imported,
   ImportProcess,
+  keepDoing,
   tryImport,
 } from "../../support/processes/import_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
@@ -59,43 +58,6 @@ function importTest(
   });
 }
 
-async function transactional(wire: WireBroker, id: string): Promise<TransactionalClient> {
-  const client = new TransactionalClient(
-    {
-      clock: systemClock,
-      at: () => wire.client,
-      topicIdOf: () => wire.topicId(""),
-    },
-    id,
-    2,
-  );
-  await succeeds(() => client.init({ timeoutMs: 600_000 }));
-  return client;
-}
-
-function succeeds(request: () => Promise<number>): Promise<void> {
-  return until(async () => await request() === ErrorCode.NONE, `${request}`);
-}
-
-function commit(wire: WireBroker, groupId: string, name: string, committedOffset: number): Promise<void> {
-  const request = {
-    groupId,
-    generationIdOrMemberEpoch: -1,
-    topics: [{ name, partitions: [{ committedOffset, committedMetadata: "m" }] }],
-  };
-  const client = new LooseClient(wire.client);
-  return succeeds(async () => (await client.call("OffsetCommit", request, 8)).topics[0].partitions[0].errorCode);
-}
-
-/** Runs `step` again and again, until the result is disposed of. */
-function keepDoing(step: (count: number) => Promise<unknown>): AsyncDisposable {
-  let isStopped = false;
-  const running = (async () => {
-    for (let count = 0; !isStopped; count++) await step(count);
-  })();
-  return { [Symbol.asyncDispose]: () => (isStopped = true, running) };
-}
-
 /** Leaves a copy of the source's present records, and publishes nothing. */
 async function followUntilUpToDate(ends: Ends, partitions: number): Promise<string> {
   await using follower = new ImportProcess(ends);
@@ -123,12 +85,12 @@ importTest("Topics arrive beside those of a running cluster, with offsets, setti
   for (const name of ["empty", "emptied", "paid"]) await source.createTopic(name);
   await write(source, "emptied", "ab");
   await source.deleteRecords("emptied", -1);
-  const payer = await transactional(source, "payer");
+  const payer = await transactionalAt(source, "payer");
   for (const outcome of ["committed", "aborted", "committed"]) {
     await succeeds(() => payer.produce("paid", 0, [outcome]));
     await succeeds(() => payer.end(outcome === "committed"));
   }
-  await commit(source, "reader", "plain", 9);
+  await commitOffset(source, "reader", "plain", 9);
 
   const dry = JSON.parse(await imported(ends, "--dry-run --json"));
   assert.deepEqual(dry.topics.map(({ topic }: { topic: string }) => topic), ["emptied", "empty", "paid", "plain"]);
@@ -162,7 +124,7 @@ importTest("Topics arrive one by one in an empty folder, and in that of a stoppe
   for (const name of ["a", "b", "c"]) {
     await source.createTopic(name);
     await write(source, name, "xyz");
-    await commit(source, "g", name, 2);
+    await commitOffset(source, "g", name, 2);
   }
   await target.restart(async () => {
     await Deno.remove(target.folder, { recursive: true });
@@ -170,7 +132,7 @@ importTest("Topics arrive one by one in an empty folder, and in that of a stoppe
     await imported(ends, "--topics b*");
   });
   assert.deepEqual(await topicsAt(target.port), ["a", "b"]);
-  await commit(target, "g", "a", 3);
+  await commitOffset(target, "g", "a", 3);
   await target.restart(async () => void await imported(ends));
   await assertSame("a", "b", "c");
   assert.deepEqual(await groupOffsetsAt(target.port), ["g a/0 3 m", "g b/0 2 m", "g c/0 2 m"]);
@@ -183,7 +145,7 @@ importTest(
     const { source, target, ends } = world;
     await source.createTopic("t");
     for (let restarts = 0; restarts < 3; restarts++) await source.restart();
-    const theirs = await transactional(source, "x");
+    const theirs = await transactionalAt(source, "x");
     await succeeds(() => theirs.produce("t", 0, ["committed"]));
     await succeeds(() => theirs.end(true));
     await succeeds(() => theirs.produce("t", 0, ["open"]));
@@ -208,12 +170,12 @@ importTest(
   async (world) => {
     const { source, target, ends, assertSame } = world;
     for (const name of ["busy", "read", "quiet"]) await source.createTopic(name);
-    const payer = await transactional(source, "payer");
+    const payer = await transactionalAt(source, "payer");
     {
       await using _clients = keepDoing(async (count) => {
         await succeeds(() => payer.produce("busy", 0, ["v"]));
         await succeeds(() => payer.end(true));
-        await commit(source, "billing", "read", count);
+        await commitOffset(source, "billing", "read", count);
       });
       const reasons = /busy is still being written, by the transactional ID payer\n +the group billing still commits/;
       await assertImportFails(reasons, ends);
@@ -232,7 +194,7 @@ importTest("A member stops a cut-over only while its group has records left to r
   const { source, ends } = world;
   await source.createTopic("t");
   await write(source, "t", "ab");
-  await commit(source, "g", "t", 1);
+  await commitOffset(source, "g", "t", 1);
   const member = new LooseClient(await source.connect());
   const joining = { groupId: "g", memberId: "m", memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
   const nothing = { instanceId: null, rackId: null, serverAssignor: null, subscribedTopicRegex: null };
@@ -322,7 +284,7 @@ importTest("Any file of a copy may be missing, damaged, cut short or stale", {},
   const stale = cleanup.use(temporaryFolder());
   const whole = cleanup.use(temporaryFolder());
   await source.createTopic("t", { "segment.bytes": "100000" });
-  const payer = await transactional(source, "payer");
+  const payer = await transactionalAt(source, "payer");
   const folder = `${target.folder}/.import@kaas/topics/t`;
   const fill = async () => {
     for (const commits of [false, true, false]) {
@@ -419,14 +381,14 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
 }, async ({ source, target, assertSame }) => {
   for (const name of ["t", "u"]) await source.createTopic(name);
   await write(source, "t", "ab");
-  await commit(source, "g", "t", 1);
+  await commitOffset(source, "g", "t", 1);
   const atSource = new LooseClient(source.client);
   const atTarget = new LooseClient(target.client);
   await atSource.grant({ principal: "User:bob", name: "u" }, { principal: "User:bob", name: "t", permission: "Deny" });
   await atTarget.grant({ principal: "User:carol" });
   await admin("quotas alter --user bob --set producer_byte_rate=1000 --set consumer_byte_rate=2000", source);
   await admin("quotas alter --user bob --set producer_byte_rate=5", target);
-  await run(["users", "add", "dave", "--generate", "--bootstrap", `127.0.0.1:${source.port}`]);
+  await admin(`users create dave --client-file ${source.folder}/dave.properties`, source);
 
   const ends = { port: source.broker.listeners[1].port, folder: target.folder };
   const asAlice = [ends, "--topics t --username alice --sasl-mechanism PLAIN", {
@@ -476,7 +438,7 @@ importTest("A sample has the chosen topics from a time on, though the source is 
   for (const name of ["t", "old", "other"]) await source.createTopic(name);
   for (const hours of [5, 4, 1]) await source.append("t", batchOf([`${hours}h`], { timestamp: hourAgo(hours) }));
   await source.append("old", batchOf(["5h"], { timestamp: hourAgo(5) }));
-  await commit(source, "g", "t", 1);
+  await commitOffset(source, "g", "t", 1);
   await admin("quotas alter --user bob --set producer_byte_rate=1000", source);
   {
     await using follower = new ImportProcess(ends, "--follow --json --topics t --since 2h");
@@ -535,7 +497,7 @@ Deno.test("An imported topic reaches the backup, with its groups' offsets", asyn
   await using target = await WireBroker.start({ "backup.url": store.url });
   await source.createTopic("t", { "segment.bytes": "100" });
   await write(source, "t", "abc");
-  await commit(source, "g", "t", 2);
+  await commitOffset(source, "g", "t", 2);
   await archived(target);
   await imported({ port: source.port, folder: target.folder });
   await archived(target);

@@ -98,3 +98,19 @@ export class ImportProcess implements AsyncDisposable {
     await this.stop("SIGKILL");
   }
 }
+
+/** The load beside an import: runs `step` again and again, until the result is disposed of. */
+export function keepDoing(step: (count: number) => Promise<unknown>): AsyncDisposable {
+  let isStopped = false;
+  const running = (async () => {
+    for (let count = 0; !isStopped; count++) await step(count);
+  })();
+  // The disposal reports a failure.
+  running.catch(() => {});
+  return {
+    async [Symbol.asyncDispose]() {
+      isStopped = true;
+      await running;
+    },
+  };
+}
