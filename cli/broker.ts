@@ -40,7 +40,11 @@ export function brokerCommand(context: CommandContext, endWith: SetExitCode) {
     .description("Serve Kafka clients. A single broker is a complete system.")
     .usage("[--secure] [--data DIR] [--listen [NAME=]HOST:PORT]... [--set NAME=VALUE]...");
   return withSettingOptions(command, shortNames)
-    .option("--secure", "TLS, log-ins and ACLs, with an administrator and a client file (environment: KAAS_SECURE)")
+    .option(
+      "--secure",
+      "enable TLS, authentication and ACLs; creates an administrator and a client properties file (environment: " +
+        "KAAS_SECURE)",
+    )
     .addHelpText(
       "after",
       `
@@ -201,5 +205,5 @@ function openListenersWarning({ listeners }: RunningBroker, { config }: StartSet
   const open = listeners.filter(({ name, host }) =>
     !isLoopback(host) && new ListenerSecurity(config, name).admitsAnonymous
   ).map(({ name }) => name).join(" or ");
-  return open === "" ? {} : { warning: `anyone on the network can use listener ${open} without logging in` };
+  return open === "" ? {} : { warning: `anyone on the network can use listener ${open} without authentication` };
 }

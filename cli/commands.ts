@@ -70,7 +70,7 @@ export function addCommands(
       forgetCommand,
       rebalanceCommand,
     ],
-    "Copies and imports:": [snapshotsCommand, backupCommand, restoreCommand, importKafkaCommand, importStrimziCommand],
+    "Backups and imports:": [snapshotsCommand, backupCommand, restoreCommand, importKafkaCommand, importStrimziCommand],
     "A second site:": [standbyCommand, promoteCommand, divergedCommand],
     "The volume:": [
       checkVolumeCommand,

@@ -41,7 +41,9 @@ export async function startProcess(): Promise<never> {
 function nextStopSignal(parentPid: number): Promise<string> {
   let firstMs: number | undefined;
   return new Promise((resolve) => {
-    if (parentPid) setInterval(() => Deno.ppid !== parentPid && resolve("the end of its parent"), PARENT_CHECK_MS);
+    if (parentPid) {
+      setInterval(() => Deno.ppid !== parentPid && resolve("the exit of its parent process"), PARENT_CHECK_MS);
+    }
     for (const signal of stopSignals) {
       Deno.addSignalListener(signal, () => {
         firstMs ??= performance.now();

@@ -11,10 +11,10 @@ export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
   const adding = (permission: "Allow" | "Deny") =>
     subcommand(permission.toLowerCase(), `${permission} a user operations on resources.`)
       .argument("<USER>", USER)
-      .option("--prefix", "the names are prefixes")
+      .option("--prefix", "treat the resource names as prefixes")
       .action(async (user, options) => (await actions()).add(context, user, permission, options));
   return new Command("acls")
-    .description("Show, change and try out ACLs.")
+    .description("List, change and test ACLs.")
     .addCommand(
       subcommand("list", "Show the ACLs, or those that cover the given resources.")
         .argument("[USER]", USER)
@@ -25,12 +25,15 @@ export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
     .addCommand(
       subcommand("remove", "Remove a user's Allow rules: all, or those with the given resources and operations.")
         .argument("<USER>", USER)
-        .option("--prefix", "the names are prefixes")
+        .option("--prefix", "treat the resource names as prefixes")
         .option("--deny", "remove Deny rules instead")
         .action(async (user, options) => (await actions()).remove(context, user, options)),
     )
     .addCommand(
-      subcommand("test", "Say which rule decides. Exits with 1 if anything is denied.")
+      subcommand(
+        "test",
+        "Test whether a user is authorized, and show the ACL that decides. Exits with 1 if anything is denied.",
+      )
         .argument("<USER>", "a name, or User:NAME")
         .action(async (user, options) => endWith(await (await actions()).test(context, user, options))),
     )

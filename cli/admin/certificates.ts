@@ -7,14 +7,14 @@ import { collect, integerFrom } from "./cluster_options.ts";
 export function certificatesCommand(context: CommandContext) {
   const actions = () => import("./actions/certificates_actions.ts");
   return new Command("certificates")
-    .description("Create certificates for trying out TLS, and show which user a certificate is.")
+    .description("Create certificates for trying out TLS, and show the principal of a certificate.")
     .addCommand(
       new Command("create")
-        .description("Create an authority, and key pairs for brokers and clients. Existing files are kept.")
+        .description("Create a CA, and key pairs for brokers and clients. Existing files are kept.")
         .argument("<DIR>", "folder for the files")
         .option("--host <HOST>", "name or address of a broker (repeatable; default: localhost)", collect)
-        .option("--client <NAME>", "also a key pair for the user CN=NAME (repeatable)", collect)
-        .option("--days <N>", "how long they are valid", integerFrom(1), 365)
+        .option("--client <NAME>", "also create a key pair for the user CN=NAME (repeatable)", collect)
+        .option("--days <N>", "days for which the certificates are valid", integerFrom(1), 365)
         .action(async (folder, options) => (await actions()).create(context, folder, options)),
     )
     .addCommand(

@@ -63,7 +63,11 @@ export function partitionsCommand(context: CommandContext) {
 export function drainCommand(context: CommandContext) {
   return waiting(new Command("drain").description("Move all partitions and coordinators off a broker."))
     .argument("<ID>", "node id of the broker", integerFrom(0, 2 ** 31 - 1))
-    .option("--timeout <DURATION>", "how long to wait until it leads nothing (default: 60s)", secondsFrom(0))
+    .option(
+      "--timeout <DURATION>",
+      "how long to wait until the broker leads no partitions (default: 60s)",
+      secondsFrom(0),
+    )
     .option(
       "--partition-timeout <DURATION>",
       "how long to wait for a partition to close before moving the next (default: 10s)",
@@ -91,7 +95,7 @@ the command prints the reason and exits with 1; the drain continues.`,
 
 export function forgetCommand(context: CommandContext) {
   return withClusterOptions(
-    new Command("forget").description("Forget a broker that is gone for good. No data is lost."),
+    new Command("forget").description("Unregister a broker that has been removed permanently. No data is lost."),
   )
     .argument("<ID>", "node id of a broker that is stopped or down", integerFrom(0, 2 ** 31 - 1))
     .action(async (nodeId, options) => {

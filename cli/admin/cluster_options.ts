@@ -52,7 +52,7 @@ export function withConnectionOptions<Args extends unknown[], Opts extends Recor
       "-b, --bootstrap <HOST:PORT>",
       `comma-separated bootstrap brokers (default: ${DEFAULT_BOOTSTRAP}; environment: KAAS_BOOTSTRAP)`,
     )
-    .option("--profile <NAME>", "a saved address and log-in (environment: KAAS_PROFILE)")
+    .option("--profile <NAME>", "use a saved address and credentials (environment: KAAS_PROFILE)")
     .option("--cluster <NAME>", "find this cluster's brokers through Kubernetes (default: the only cluster)")
     .option("--namespace <NAME>", "namespace of the cluster (default: the kubeconfig's, or the pod's)")
     .option("--kube-context <NAME>", "context of the kubeconfig (default: its current one)");

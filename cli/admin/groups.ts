@@ -6,7 +6,7 @@ import { collect, integerFrom, withClusterOptions } from "./cluster_options.ts";
 
 export function groupsCommand(context: CommandContext) {
   return new Command("groups")
-    .description("List and describe groups and queues, reset their offsets, delete them.")
+    .description("List, describe and delete consumer, share and streams groups, and reset their offsets.")
     .addCommand(
       withClusterOptions(new Command("list").description("List the groups of all brokers."))
         .option("--state <STATE>", "only groups in this state, such as Stable or Empty (repeatable)", collect)
@@ -65,7 +65,9 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
         .option("--execute", "write the records (default: dry run)")
         .addHelpText(
           "after",
-          "\nEvery reader of those topics sees the records again. A second run sends only newer letters.\n\n  kaas admin groups redrive workers --execute",
+          "\nEvery consumer of those topics sees the records again. A second run sends only newer dead letters." +
+            "\n" +
+            "\n  kaas admin groups redrive workers --execute",
         )
         .action(async (group, options) => {
           const { redriveDeadLetters } = await import("./actions/groups_actions.ts");

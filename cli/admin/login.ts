@@ -15,18 +15,18 @@ import { processTerminal } from "../terminal.ts";
 /** Flag, description and environment variable of each option. */
 const loginFlags = {
   commandConfig: ["--command-config <FILE>", "Kafka's client.properties", "CONFIG"],
-  username: ["--username <NAME>", "log in as this user", "USERNAME"],
+  username: ["--username <NAME>", "authenticate as this user", "USERNAME"],
   loginPasswordFile: [
     "--login-password-file <FILE>",
-    "that user's password; else KAAS_CLIENT_PASSWORD, or it is asked for",
+    "file with that user's password (default: KAAS_CLIENT_PASSWORD, or a prompt)",
     "PASSWORD_FILE",
   ],
   saslMechanism: ["--sasl-mechanism <NAME>", "SCRAM-SHA-512 by default, SCRAM-SHA-256 or PLAIN", "SASL_MECHANISM"],
-  tokenFile: ["--token-file <FILE>", "log in with this OAuth token", "TOKEN_FILE"],
+  tokenFile: ["--token-file <FILE>", "authenticate with the OAuth token in this file", "TOKEN_FILE"],
   tls: ["--tls", "use TLS; the other --tls flags imply it", "TLS"],
-  tlsCa: ["--tls-ca <FILE>", "also trust these certificate authorities", "TLS_CA"],
+  tlsCa: ["--tls-ca <FILE>", "also trust the CA certificates in this file", "TLS_CA"],
   tlsCert: ["--tls-cert <FILE>", "client certificate and its key, PEM", "TLS_CERT"],
-  tlsKey: ["--tls-key <FILE>", "the key, if it has a file of its own", "TLS_KEY"],
+  tlsKey: ["--tls-key <FILE>", "the client's private key, if it is in a separate file", "TLS_KEY"],
 } as const;
 
 export type LoginOptions = { readonly [K in keyof typeof loginFlags]?: string | true };
@@ -34,7 +34,7 @@ export type LoginOptions = { readonly [K in keyof typeof loginFlags]?: string | 
 /** Adds the options to a command. */
 export function addLoginOptions(command: { addOption(option: Option): unknown }): void {
   for (const [flag, doc, variable] of Object.values(loginFlags)) {
-    command.addOption(new Option<"">(flag as "", `${doc} (KAAS_CLIENT_${variable})`).helpGroup("Logging in:"));
+    command.addOption(new Option<"">(flag as "", `${doc} (KAAS_CLIENT_${variable})`).helpGroup("Authentication:"));
   }
 }
 
@@ -57,7 +57,7 @@ export async function loginOf(
     const { secureConnector } = await import("../../lib/admin/operations/security.ts");
     return { settings, connect: await secureConnector(settings) };
   } catch (error) {
-    throw new UsageError([`cannot log in: ${errorText(error, { forPeople: true })}`]);
+    throw new UsageError([`cannot authenticate: ${errorText(error, { forPeople: true })}`]);
   }
 }
 

@@ -14,8 +14,8 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
     .description("List, register, check, compare, delete and import schemas.")
     .addCommand(
       subcommand("list", "List subjects with their latest versions.")
-        .argument("[PREFIX]", "only the subjects that begin with this")
-        .option("--deleted", "include what is soft-deleted")
+        .argument("[PREFIX]", "only the subjects that begin with this prefix")
+        .option("--deleted", "include soft-deleted subjects")
         .action(async (prefix, options) => await (await actions()).list(context, prefix, options)),
     )
     .addCommand(
@@ -50,7 +50,7 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
     )
     .addCommand(
       subcommand("compatibility", "Show or change a compatibility level.")
-        .argument("[SUBJECT]", "without it, the default of all subjects")
+        .argument("[SUBJECT]", "the subject (default: the global level, for all subjects)")
         .option("--set <LEVEL>", "NONE, or BACKWARD, FORWARD or FULL, each also with _TRANSITIVE")
         .action(async (subject, options) => await (await actions()).compatibility(context, subject ?? "", options)),
     )
@@ -68,7 +68,7 @@ export function schemasCommand(context: CommandContext, endWith: SetExitCode) {
       subcommand("import", "Copy another registry, with its IDs. A second run adds what is new.")
         .argument(
           "<URL|FILE>",
-          "such as https://USER:PASSWORD@registry.example, or a file of diverged --export",
+          "such as https://USER:PASSWORD@registry.example, or a file written by diverged --export",
         )
         .option("--context <NAME>", "copy into this context, which has IDs of its own")
         .action(async (source, options) => await (await actions()).importRegistry(context, source, options)),
@@ -84,16 +84,16 @@ function withSchemaFile(name: string, description: string) {
     .argument("<SUBJECT>", SUBJECT_HELP)
     .argument("<FILE>", "the schema; - for standard input")
     .addOption(
-      new Option("--type <TYPE>", "the format (default: by the ending .avsc, .proto or .json)").choices(
+      new Option("--type <TYPE>", "the format (default: from the file extension .avsc, .proto or .json)").choices(
         ["avro", "protobuf", "json"] as const,
       ),
     )
     .option(
       "--reference <NAME=SUBJECT[:VERSION]>",
-      "a type, import or $ref that another subject has (repeatable)",
+      "a reference to a type, import or $ref that is registered under another subject (repeatable)",
       addReference,
     )
-    .option("--normalize", "even out order and spelling");
+    .option("--normalize", "normalize the schema, so that differences in order and notation are ignored");
 }
 
 function addReference(text: string, previous: Reference[] | undefined): Reference[] {

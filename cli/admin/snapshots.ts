@@ -11,7 +11,9 @@ export function snapshotsCommand(context: CommandContext) {
   return new Command("snapshots")
     .description("Create, list, delete and schedule snapshots.")
     .addCommand(
-      withClusterOptions(new Command("create").description("Take a consistent snapshot, by hard links."))
+      withClusterOptions(
+        new Command("create").description("Take a consistent snapshot on the volume, using hard links."),
+      )
         .argument("[NAME]", "a name to use instead of the snapshot's ID")
         .option("--topics <TOPICS>", `${TOPICS_HELP} (default: the whole cluster)`, commaSeparated)
         .action(async (name, options) => await (await actions()).create(context, name ?? null, options)),

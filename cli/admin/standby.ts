@@ -10,16 +10,22 @@ const DATA_HELP = "(default: ./data; environment: KAAS_DATA)";
 
 export function standbyCommand(context: CommandContext) {
   return new Command("standby")
-    .description("Follow a cluster's backups onto a second volume. Serves no clients, and only reads the store.")
+    .description(
+      "Continuously copy a cluster's backups to a second volume. Serves no clients, and only reads the object store.",
+    )
     .argument("<URL>", `the cluster's backup.url: ${URL_HELP}`, parseStoreUrl)
     .option("--data <DIR>", `an empty folder, or that of the old site after a promotion ${DATA_HELP}`)
     .option(
       "--health-listen <HOST:PORT>",
       "serve /livez, /readyz, /healthz and /metrics (environment: KAAS_HEALTH_LISTEN)",
     )
-    .option("--interval <DURATION>", "between looks at the store; a promotion reads the rest itself", "5s")
+    .option(
+      "--interval <DURATION>",
+      "interval between polls of the object store; a promotion always reads the latest changes",
+      "5s",
+    )
     .option("--once", "catch up, and exit")
-    .option(ACCEPT_DATA_LOSS, "give up the records and schemas that only this folder has")
+    .option(ACCEPT_DATA_LOSS, "discard the records and schemas that only this folder has")
     // For the chart: stays up, unready, if that flag is needed, so that kaas diverged can run in the same container.
     .addOption(new Option("--hold").hideHelp())
     .action(async (url, options) => await (await actions()).standby(context, url, options));
@@ -27,10 +33,16 @@ export function standbyCommand(context: CommandContext) {
 
 export function promoteCommand(context: CommandContext) {
   const command = new Command("promote")
-    .description("Make a standby's folder the cluster. An old site that answers is stopped first, and nothing is lost.")
+    .description(
+      "Promote a standby's folder to the active cluster. If the old site responds, it is stopped first, and " +
+        "nothing is lost.",
+    )
     .option("--data <DIR>", `the standby's folder; the standby may be running ${DATA_HELP}`)
-    .option("--drill <DIR>", "make a separate cluster in this empty folder, and leave both sites alone")
-    .addOption(new Option("--cancel", "call an interrupted promotion off, at both sites").conflicts("drill"));
+    .option(
+      "--drill <DIR>",
+      "test the promotion: create a separate cluster in this empty folder, and leave both sites unchanged",
+    )
+    .addOption(new Option("--cancel", "cancel an interrupted promotion at both sites").conflicts("drill"));
   return withSwitchOptions(command)
     .addHelpText("after", "\nThen start the brokers on the folder. An interrupted promotion can be run again.")
     .action(async (options) => await (await actions()).promoteStandby(context, options));
@@ -39,7 +51,7 @@ export function promoteCommand(context: CommandContext) {
 export function divergedCommand(context: CommandContext) {
   return new Command("diverged")
     .description("After a promotion, list the records and schemas that only the old site has.")
-    .argument("[URL]", "the store (default: where the old site has made its backups)", parseStoreUrl)
+    .argument("[URL]", "the object store (default: where the old site has made its backups)", parseStoreUrl)
     .option("--data <DIR>", `the old site's folder, on which no broker runs ${DATA_HELP}`)
     .option(
       "--export <FILE>",

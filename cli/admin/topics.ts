@@ -55,7 +55,10 @@ export function topicsCommand(context: CommandContext) {
       withClusterOptions(new Command("delete").description("Delete topics. They can be undeleted for a while."))
         .argument("<TOPIC...>", "names of topics")
         .option("--if-exists", "do nothing if the topic does not exist")
-        .option("--purge", "free the space now, also that of topics of this name that were deleted earlier")
+        .option(
+          "--purge",
+          "free the space now, including that of earlier deleted topics with this name; this cannot be undone",
+        )
         .option("--yes", "do not ask for confirmation")
         .action(async (topics, options) => {
           const { deleteTopics } = await import("./actions/topics_actions.ts");
@@ -79,9 +82,12 @@ function recoveryCommands(context: CommandContext) {
         )
           .argParser((text) => text === "backup" ? text : parseStoreUrl(text)).conflicts(["snapshot", "groups"]),
       )
-      .option("--backup <ID>", "with --from: exactly this backup, or this backup and the changes up to --to-datetime")
-      .option(ACCEPT_DATA_LOSS, "with --from: go on without the records that the command has named as lost")
-      .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect);
+      .option(
+        "--backup <ID>",
+        "with --from: use this base backup; with --to-datetime, also the incremental backups up to that time",
+      )
+      .option(ACCEPT_DATA_LOSS, "with --from: continue without the records that the command has reported as lost")
+      .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect);
   return [
     withClusterOptions(new Command("deleted").description("List the deleted topics that can be undeleted."))
       .action(async (options) => await (await actions()).deleted(context, options)),
@@ -89,17 +95,17 @@ function recoveryCommands(context: CommandContext) {
       new Command("undelete").description("Bring a deleted topic back, with its settings and its groups' offsets."),
     )
       .argument("<NAME>", "name of the deleted topic")
-      .option("--id <ID>", "which one, if several had that name")
+      .option("--id <ID>", "topic ID, if several deleted topics had that name")
       .option("--as <NAME>", "give it another name")
-      .option("--replace", "delete the topic that has taken the name, in the same step")
-      .option("--config <NAME=VALUE>", "a setting of the topic, over its former settings (repeatable)", collect)
+      .option("--replace", "if the topic has been recreated, delete the recreated topic in the same step")
+      .option("--config <NAME=VALUE>", "override one of the topic's former settings (repeatable)", collect)
       .action(async (topic, options) => await (await actions()).undelete(context, topic, options)),
     fromThePast("clone", "Make a new topic that shares the files of another.")
       .argument("<TOPIC>", "the source")
       .argument("<NEW>", "name of the clone")
       .option("--groups <GROUPS>", "copy the offsets of these comma-separated groups", commaSeparated)
       .action(async (topic, newName, options) => await (await actions()).clone(context, topic, newName, options)),
-    fromThePast("restore", "Take a topic back to a point in time, a snapshot or a backup.")
+    fromThePast("restore", "Restore a topic to a point in time, a snapshot or a backup.")
       .argument("<TOPIC>", "name of the topic")
       .option("--execute", "restore it (default: show what would happen)")
       .action(async (topic, options) => await (await actions()).restore(context, topic, options)),

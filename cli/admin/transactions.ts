@@ -6,7 +6,7 @@ import { collect, integerFrom, secondsFrom, withClusterOptions } from "./cluster
 
 export function transactionsCommand(context: CommandContext) {
   return new Command("transactions")
-    .description("List, describe and abort transactions, and find those that hang.")
+    .description("List, describe and abort transactions, and find hanging transactions.")
     .addCommand(
       withClusterOptions(new Command("list").description("List the transactional ids of all coordinators."))
         .option("--state <STATE>", "only those in this state, such as Ongoing (repeatable)", collect)

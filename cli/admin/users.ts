@@ -8,17 +8,17 @@ export function usersCommand(context: CommandContext) {
   const actions = () => import("./actions/users_actions.ts");
   const command = (name: string, description: string) =>
     withClusterOptions(new Command(name).description(description))
-      .option("--data <DIR>", "work on this data folder, without a broker and without logging in");
+      .option("--data <DIR>", "work on this data folder, without a broker and without authentication");
   const withPassword = (name: "create" | "set-password", description: string) =>
     command(name, description)
       .argument("<NAME>", "name of the user")
       .option("--password-file <FILE>", "the new password; - for stdin (default: ask)")
       .action(async (user, options) => (await actions()).setPassword(context, options, user, name === "create"));
   return new Command("users")
-    .description("Manage the users that log in with SCRAM or PLAIN.")
+    .description("Manage the users that authenticate with SCRAM or PLAIN.")
     .addCommand(command("list", "List users.").action(async (options) => (await actions()).list(context, options)))
     .addCommand(
-      withPassword("create", "Create a user, optionally with rights and a client file.")
+      withPassword("create", "Create a user, optionally with ACLs and a client.properties file.")
         .option("--produce <TOPIC>", "may write to this topic, which is created if missing (repeatable)", collect)
         .option("--consume <TOPIC>", "may read this topic, which is created if missing (repeatable)", collect)
         .option(

@@ -6,7 +6,9 @@ import { integerFrom, secondsFrom, withClusterOptions } from "../admin/cluster_o
 import type { CommandContext, SetExitCode } from "../command_context.ts";
 
 export function healthCommand(context: CommandContext, endWith: SetExitCode) {
-  return withClusterOptions(new Command("health").description("Judge the cluster, and give the reasons."))
+  return withClusterOptions(
+    new Command("health").description("Check the health of the cluster, and list its problems."),
+  )
     .option(
       "--bundle <FILE>",
       "also write a support bundle: JSON with settings, metrics and warnings, but no secrets or records",
@@ -22,9 +24,9 @@ Exit codes: 0 healthy; 1 degraded: clients are served, but something needs atten
 
 export function perfCommand(context: CommandContext) {
   return withClusterOptions(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
-    .option("--duration <DURATION>", "for each way of writing", secondsFrom(0.001), 5)
+    .option("--duration <DURATION>", "duration of each write test", secondsFrom(0.001), 5)
     .option("--record-size <SIZE>", "size of each record", size, 1024)
-    .option("--max-size <SIZE>", "write about this much at most", size, 2 ** 30)
+    .option("--max-size <SIZE>", "approximate limit of the data to write", size, 2 ** 30)
     .option("--partitions <N>", "partitions of the topic", integerFrom(1), 6)
     .option("--rate <N>", "write only keyed records, this many a second, over all partitions", integerFrom(1))
     .addHelpText(

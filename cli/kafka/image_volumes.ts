@@ -24,8 +24,8 @@ export async function requireVolumeUsed(machine: Machine, folder: string): Promi
   const [volume] = await mountedFolders(machine);
   if (volume === undefined || await deviceAbove(machine, folder) !== await machine.deviceOf("/")) return;
   throw new UsageError([
-    `the data folder ${folder} is on no volume, so its records would be lost with the container; ` +
-    `set KAFKA_LOG_DIRS=${volume}, where a volume is mounted, or mount that volume at ${folder}`,
+    `the data folder ${folder} is not on a mounted volume, so its records would be lost with the container; set ` +
+    `KAFKA_LOG_DIRS=${volume}, where a volume is mounted, or mount that volume at ${folder}`,
   ]);
 }
 

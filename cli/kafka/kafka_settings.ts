@@ -60,7 +60,7 @@ type Reasons = readonly (readonly [names: RegExp, reason: string])[];
 /** Settings for TLS and SASL that have no bearing on who is admitted. */
 const harmless: Reasons = [
   [/^(security\.protocol|sasl\.mechanism)$/, "it is a setting of clients, which Kafka's brokers ignore too"],
-  [/\bsasl\.oauthbearer\.jwt\.retriever\./, "brokers log in with a secret on the volume"],
+  [/\bsasl\.oauthbearer\.jwt\.retriever\./, "brokers authenticate to each other with a secret on the volume"],
 ];
 
 /** Values that name Kafka's default implementation, which kaas follows. */
@@ -69,7 +69,10 @@ const standard = /^(PKIX|SunX509|SunJSSE|org\.apache\.kafka\.[\w.]+\.Default\w+)
 /** Explanations for the settings that Kafka has removed, and for variables that are not settings. */
 const reasons: Reasons = [
   ...harmless,
-  [/^(inter\.broker|controller)\.(user|password)(\.file)?$/, "brokers log in with a secret on the volume"],
+  [
+    /^(inter\.broker|controller)\.(user|password)(\.file)?$/,
+    "brokers authenticate to each other with a secret on the volume",
+  ],
   [/^ssl\.(key|keystore|truststore)\.credentials$/, "its file in /etc/kafka/secrets is unreadable or empty"],
   [/^client\.listener\.name$/, "all listeners serve clients"],
   [/^(advertised\.)?(port|host\.name)$/, "listeners and advertised.listeners replace it"],
@@ -77,7 +80,10 @@ const reasons: Reasons = [
   [/^inter\.broker\.protocol\.version$/, "brokers need no common protocol version"],
   [/^log\.message\.(format\.version|downconversion\.enable)$/, "records are stored in format 2, for all clients"],
   [/^(broker\.id\.generation\.enable|reserved\.broker\.max\.id)$/, "a broker without node.id chooses its own id"],
-  [/^controlled\.shutdown\.(max\.retries|retry\.backoff\.ms)$/, "a stopping broker hands over for up to a minute"],
+  [
+    /^controlled\.shutdown\.(max\.retries|retry\.backoff\.ms)$/,
+    "a stopping broker hands its partitions over for up to a minute",
+  ],
   [/^leader\.imbalance\.per\.broker\./, "the controller keeps the leaders balanced"],
   [/^offsets\.commit\.required\.acks$/, "a commit is acknowledged when it is durable"],
   [/^quota\.(producer|consumer)\.default$/, "set default quotas with kafka-configs instead"],

@@ -17,7 +17,7 @@ export function profilesCommand(context: CommandContext) {
       throw error instanceof UsageError ? error : new CommandFailure(error.message);
     });
   return new Command("profiles")
-    .description("Save the address and log-in of a cluster under a name.")
+    .description("Save the address and credentials of a cluster under a name.")
     .addCommand(
       withConnectionOptions(
         new Command("create").description("Save a profile, with its password, in a file that only you can read."),

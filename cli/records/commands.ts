@@ -15,7 +15,7 @@ export function produceCommand(context: CommandContext) {
     .addOption(new Option("-f, --format <FORMAT>", "layout of the input (default: '%v\\n')").conflicts("json"))
     .addOption(new Option("--whole", "each file is one record").conflicts(["format", "json"]))
     .option("--schema <SUBJECT[:VERSION]>", "the values are JSON; encode them with this registered schema")
-    .option("--key-schema <SUBJECT[:VERSION]>", "the same for keys")
+    .option("--key-schema <SUBJECT[:VERSION]>", "the keys are JSON; encode them with this registered schema")
     .option("--message <NAME>", "the Protobuf message of the values (default: the first)")
     .option("-Z, --tombstones", "write empty values as null")
     .addOption(
@@ -49,7 +49,10 @@ export function consumeCommand(context: CommandContext) {
     .option("-g, --group <GROUP>", "join this group, begin at its offsets if it has any, and commit what is printed")
     .addOption(new Option("-f, --format <FORMAT>", "layout of the output (default: '%v\\n')").conflicts("json"))
     .addOption(
-      new Option("--share-group <GROUP>", "take records from this queue, and accept what is printed").conflicts([
+      new Option(
+        "--share-group <GROUP>",
+        "consume as a member of this share group, and acknowledge the printed records",
+      ).conflicts([
         "group",
         "until",
         "uncommitted",

@@ -82,7 +82,9 @@ export async function consume(context: CommandContext, names: readonly string[],
         await member?.keepUp();
         if (reader.ranges.length === 0) {
           if (clock.monotonicMs() > assignedByMs) {
-            throw new CommandFailure(`group ${groupId} has no partition to spare`);
+            throw new CommandFailure(
+              `group ${groupId} assigned no partition to this consumer; stop another member, or use another group`,
+            );
           }
           await sleep(clock, UNASSIGNED_PAUSE_MS);
           continue;

@@ -65,7 +65,7 @@ async function encoding(
           ),
         };
       } catch (error) {
-        throw new SyntaxError(`the ${part} does not fit ${subject}: ${(error as Error).message}`);
+        throw new SyntaxError(`the ${part} does not match the schema of ${subject}: ${(error as Error).message}`);
       }
     },
   };

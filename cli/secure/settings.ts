@@ -43,12 +43,13 @@ export function secureSettings(given: GivenValues["given"]): Map<SettingTarget, 
 /** Returns the settings that contradict `--secure`. */
 export function secureProblems(config: BrokerConfig): string[] {
   const problems = listenerSecurities(config).filter((one) => !one.hasTls || one.admitsAnonymous)
-    .map(({ name, protocol }) => `--secure: listener ${name} uses ${protocol}, expected TLS and a log-in`);
+    .map(({ name, protocol }) => `--secure: listener ${name} uses ${protocol}, expected TLS and authentication`);
   const isOpen = config.get("authorizer.class.name") === "" || config.get("allow.everyone.if.no.acl.found") ||
     config.get("authorizer.trial.enable");
   if (isOpen) {
     problems.push(
-      "--secure: authorizer.class.name, authorizer.trial.enable or allow.everyone.if.no.acl.found lifts the ACLs",
+      "--secure: authorizer.class.name, authorizer.trial.enable or allow.everyone.if.no.acl.found is set so that " +
+        "ACLs are not enforced; remove that setting",
     );
   }
   return problems;
@@ -58,5 +59,8 @@ export function secureProblems(config: BrokerConfig): string[] {
 export async function refuseIfSecured(config: BrokerConfig, dataFolder: string): Promise<void> {
   const folder = secureFolder(dataFolder);
   if (config.get("authorizer.class.name") !== "" || await Deno.stat(folder).catch(() => null) === null) return;
-  throw new Error(`${dataFolder} was set up with --secure; give that flag, or remove ${folder} to serve everybody`);
+  throw new Error(
+    `${dataFolder} was set up with --secure; give that flag, or remove ${folder} to serve clients without ` +
+      "authentication",
+  );
 }

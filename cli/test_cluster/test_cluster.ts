@@ -45,7 +45,7 @@ export class TestCluster {
     if (!Number.isInteger(brokers) || brokers < 1) throw new Error("brokers must be a positive integer");
     const addresses: string[] = [];
     while (addresses.length < brokers) addresses.push(await this.#startBroker(addresses.length, settings));
-    await this.#until("the brokers to meet", ({ cluster }) => cluster.nodeIds().length === brokers);
+    await this.#until("the brokers to form a cluster", ({ cluster }) => cluster.nodeIds().length === brokers);
     await Promise.all(topics.map((topic) => this.createTopic(topic)));
     return { brokers: addresses, registryUrl: this.#registryUrl ?? "" };
   }

@@ -29,7 +29,7 @@ export function checkVolumeCommand(context: CommandContext, endWith: SetExitCode
     .argument("<DIR>", "an existing folder on the volume, such as the data folder")
     .option("--second-mount <DIR2>", "the same folder through another mount of the volume, with a cache of its own")
     .option("--peer <HOST:PORT>", "test against another machine, which runs this command with --serve")
-    .option("--serve <HOST:PORT>", "be the peer of one check from another machine")
+    .option("--serve <HOST:PORT>", "act as the peer for one run of check-volume --peer on another machine")
     .option("--seconds <N>", "approximate run time", integerFrom(1), DEFAULT_SECONDS)
     .option("--json", "print one JSON object instead of tables")
     .addHelpText(
@@ -46,7 +46,7 @@ Works in a temporary folder in DIR and removes it. Exits with 1 when the volume 
         options[flag] === undefined ? undefined : hostAndPort(options[flag], `--${flag}`)
       );
       if ([peer, serve, secondMount].filter(Boolean).length > 1) {
-        throw new UsageError(["--peer, --serve and --second-mount exclude each other"]);
+        throw new UsageError(["--peer, --serve and --second-mount are mutually exclusive"]);
       }
       await giveUp("env", ...peer || serve ? [] : ["net"] as const);
       const { connectToPeer, serveAsPeer } = await import("./check_peer.ts");

@@ -14,7 +14,8 @@ export function freeSpaceCommand(context: CommandContext) {
   const { terminal, confirm } = context;
   return new Command("free-space")
     .description(
-      "Make room in a data folder that is too full for brokers to start. Purges deleted topics and scheduled snapshots.",
+      "Free space in a data folder that is too full for brokers to start. Purges deleted topics and scheduled " +
+        "snapshots.",
     )
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .option("--delete-topic <NAME>", "also delete this topic, with all its records")
@@ -25,7 +26,7 @@ export function freeSpaceCommand(context: CommandContext) {
       const { readVolume } = await import("../../lib/admin/operations/volume.ts");
       const { withVolumeState } = await import("../admin/volume_state.ts");
       if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "up")) {
-        throw new CommandFailure("a broker is running: make room with kaas admin topics delete, or a lower retention");
+        throw new CommandFailure("a broker is running: free space with kaas admin topics delete, or a lower retention");
       }
       await withVolumeState(context, data, async (state) => {
         const volume = await FullVolume.open(state, systemRandom);

@@ -142,9 +142,8 @@ function sayText(
     `folder          ${inspection.folder}`,
     `leader          ${leaderText(inspection)}`,
     `epoch           ${inspection.epoch ?? "none"}`,
-    `segments        ${live} live (${sizeText(inspection.liveBytes)}), ` +
-    `${inspection.segments.length - live} dead (${sizeText(inspection.deadBytes)}), ` +
-    `${inspection.foreign.length} foreign names`,
+    `segments        ${live} live (${sizeText(inspection.liveBytes)}), ${inspection.segments.length - live} dead ` +
+    `(${sizeText(inspection.deadBytes)}), ${inspection.foreign.length} unrecognized files`,
     `log start       ${inspection.logStartOffset}`,
     `high watermark  ${inspection.highWatermark ?? "not known"} (manifest)`,
     ...inspection.wal ? [`newest records  may be only in the write-ahead log ${inspection.wal}`] : [],

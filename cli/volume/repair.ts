@@ -33,7 +33,9 @@ export function repairCommand({ terminal, environment, giveUp, confirm }: Comman
           throw new CommandFailure("nothing was changed: confirm at the prompt or use --yes");
         }
         for (const repair of repairs) await repair();
-        if (repairs.length < damages.length) throw new CommandFailure("damage remains; its way out is named above");
+        if (repairs.length < damages.length) {
+          throw new CommandFailure("some damage remains; follow the instructions above");
+        }
         const needsRestart = damages.some(({ needsRestart }) => needsRestart);
         terminal.out(
           `Repaired. ${needsRestart ? "Now restart the brokers" : "Running brokers continue by themselves"}.\n`,

@@ -35,7 +35,8 @@ interface Search {
 }
 
 const STARTS_EMPTY =
-  "The partition starts empty, or with what the latest backup has, and may use offsets again: reset the offsets of its groups.";
+  "The partition starts empty, or with what the latest backup has, and may reuse offsets: reset the offsets of " +
+  "its groups.";
 
 const SHARE_LOSS = "Share groups may get records again, or go to share.auto.offset.reset.";
 const JOURNAL_LOSSES = {
@@ -98,8 +99,9 @@ async function lostSettings<T>(disk: Disk, file: JsonFile<T>, substitute: T): Pr
   if (!await isLost()) return [];
   return [{
     files: file.paths,
-    effect: "They get values that delete no records and grant no rights; then set yours again. " +
-      "A broker that ran before the loss still has them, and any change through that broker writes them back instead.",
+    effect: "The lost settings get safe values, which delete no records and grant no permissions; set your own again " +
+      "afterwards. A broker that has been running since before the loss still has the settings in memory: to write " +
+      "them back instead, make any change through that broker.",
     async repair() {
       await makeDurableFolder(disk, folderOf(file.path));
       if (await isLost()) await file.write(unfenced(disk), substitute);

@@ -50,7 +50,9 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
   if (waiting.length > 0) {
     damages.push({
       files: waiting,
-      effect: "Their lost records are back, or given up. Restart their brokers to apply that.",
+      effect:
+        "The lost records of these partitions have been recovered or given up. Restart their brokers to apply the " +
+        "change.",
     });
   }
   for (const dataFolder of folders.paths) damages.push(...await vanishedTopics(disk, folders.home, dataFolder));
@@ -85,7 +87,7 @@ function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   if (isAwaited(pointer)) {
     return {
       files,
-      effect: `${lost} The repair instead gives them up for good: after that restart, consumers pass the gaps.`,
+      effect: `${lost} Repairing instead gives them up permanently: after that restart, consumers skip the gaps.`,
       needsRestart: true,
       repair: () => giveUp(disk, losses),
     };

@@ -227,11 +227,11 @@ class Search {
     }
     const [newestId] = start.ids;
     const lacksNewest = backup.id < newestId && (point.latestBackupId ?? "") < newestId &&
-      `backup ${newestId} cannot be read, and no increment leads up to that backup`;
+      `base backup ${newestId} cannot be read, and no incremental backup leads up to it`;
     const isLatest = query.id === undefined && query.timeMs === undefined && query.topic === undefined;
     const movedTo = isLatest && !query.expected && this.#timeline.heartbeat?.movedTo;
-    const hasMoved = movedTo && `the cluster, or a copy of its folder, has gone on in ${movedTo}`;
-    const expiry = start.later && loss?.problem === "missing" ? " (increments expire after a day)" : "";
+    const hasMoved = movedTo && `the cluster, or a copy of its folder, has continued its backups in ${movedTo}`;
+    const expiry = start.later && loss?.problem === "missing" ? " (incremental backups expire after a day)" : "";
     const lostChanges = (!hasExpired && loss && loss.message + expiry) || lacksNewest || hasMoved || undefined;
     const topics = point.topics.filter(({ topicId }) => topicId === (start.topicId ?? topicId));
     const names = new Set(topics.map(({ name }) => name));

@@ -284,7 +284,13 @@ export class BackupKeeper {
     const basis = { ids: held.state.backups.map(({ id }) => id), timeline: held.state.timeline, dataFolders, before };
     const plan = url === null ? emptyPlan() : await this.#withAllFolders(() => stores.planSweep(url, basis, progress));
     await noteLost(held, plan.lost);
-    if (plan.unreadable) throw new StoreError("damaged", plan.unreadable, "nothing is deleted while it is in use");
+    if (plan.unreadable) {
+      throw new StoreError(
+        "damaged",
+        plan.unreadable,
+        "garbage collection deletes nothing while this object is in use",
+      );
+    }
     // The claim comes a sweep before the deletion, so a twin has time to pin what it needs.
     const findsUnused = plan.findings.keys.length + plan.trimmed.length > 0;
     if (findsUnused && !await this.#ownership.claim(held, url!)) return { ...emptyPlan(), url: null };
@@ -505,7 +511,7 @@ export class BackupKeeper {
     // The store's thread finds out first whether the volume hangs.
     if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
     if (beginsAnew) return await makeDurableFolder(disk, fileURLToPath(url));
-    const advice = `mount its volume, or begin anew with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
+    const advice = `mount its volume, or start over with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
     throw new StoreError("unavailable", url, `the folder is gone; ${advice}`);
   }
 

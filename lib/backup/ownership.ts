@@ -149,7 +149,7 @@ export class RepositoryOwnership {
       await file.write(held.fence, promotion);
       const decision = await stores.decide(url, promotion);
       if (decision?.id !== promotion.id) {
-        throw new StoreError("unavailable", url, "another switch has just been decided");
+        throw new StoreError("unavailable", url, "another promotion has just been committed");
       }
     }
     await this.#requestStop(url, promotion);

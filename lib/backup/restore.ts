@@ -185,7 +185,7 @@ export async function requireEmpty(
   const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys &&
     !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);
-  throw new CommandFailure(`${dataFolder} is not empty; a restore makes a new data folder`);
+  throw new CommandFailure(`${dataFolder} is not empty; restore into a new or empty data folder`);
 }
 
 /** Marks the folder as this attempt's, and removes the files and pins of earlier attempts. */

@@ -21,7 +21,7 @@ export function omissionLines({ gaps, lostJournals, lostChanges }: Omissions): s
       ? "all schemas"
       : "the outcomes of the last transactions";
   return [
-    ...lostChanges ? [`all later changes are lacking: ${lostChanges}`] : [],
+    ...lostChanges ? [`all later changes are missing: ${lostChanges}`] : [],
     ...lostJournals.map((path) => `${path} is lost, with ${contentOf(path)}`),
     ...gaps.map(gapText),
   ];
@@ -40,11 +40,15 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
   if (lines.length > 0) {
     return [`Not everything can be restored. The last consistent point is ${time}:`, ...listOf(lines)];
   }
-  const despite = losses.length > 0 ? `, though the store has lost ${counted(losses.length, "object")}` : "";
+  const despite = losses.length > 0 ? `, though the object store has lost ${counted(losses.length, "object")}` : "";
   const isDamaged = losses.some(({ problem }) => problem === "damaged");
   return [
     `Everything up to ${time} can be restored${despite}.`,
-    ...isDamaged ? ["A large restore finds the damage, and so the good copy, only with --verify."] : [],
+    ...isDamaged
+      ? [
+        "Restore with --verify: without it, a large restore does not detect the damage and fall back to the intact copy.",
+      ]
+      : [],
     ...unreadLines(best.unreadBytes),
   ];
 }
@@ -71,7 +75,7 @@ export function verifiedStore(found: Assessment): VerifiedStore {
 export function unreadLines(unreadBytes: number): string[] {
   const size = `${Math.ceil(unreadBytes / 2 ** 20)} MiB`;
   return unreadBytes > 0
-    ? [`The store lists ${size} of records that were not read; "kaas backup verify" reads them.`]
+    ? [`The object store lists ${size} of records that were not read; "kaas backup verify" reads them.`]
     : [];
 }
 
@@ -79,7 +83,9 @@ export function unreadLines(unreadBytes: number): string[] {
 export function requirePoint(found: Assessment, acceptsLosses: boolean | undefined): RecoveryPoint {
   if (typeof found.best === "string") throw new CommandFailure(found.best);
   if (acceptsLosses || isComplete(found.best)) return found.best;
-  throw new CommandFailure([...verdictLines(found), `Add ${ACCEPT_DATA_LOSS} to go on without that`].join("\n"));
+  throw new CommandFailure(
+    [...verdictLines(found), `Add ${ACCEPT_DATA_LOSS} to continue without the missing data`].join("\n"),
+  );
 }
 
 /** Returns the lines of a list, of which only the first are shown. */

@@ -23,7 +23,7 @@ import {
 const accepted = { effect: "accepted" } as const;
 const perBroker = { effect: "accepted", update: "per-broker" } as const;
 const byContent = "No effect: PEM, PKCS#12 and JKS are recognized by their content.";
-const bySecret = "No effect: brokers identify each other by a secret on the volume.";
+const bySecret = "No effect: brokers authenticate to each other with a secret on the volume.";
 const anyRenewal = "No effect: a renewed certificate may have other names.";
 
 /** The SASL mechanisms for clients. */
@@ -39,7 +39,8 @@ const listenerSettings = named({
   "connections.max.reauth.ms": long(
     0,
     atLeast(0),
-    "Time after which a SASL client must authenticate again (KIP-368); 0 for no limit but a token's expiry.",
+    "Time after which a SASL client must authenticate again (KIP-368); with 0, only the expiry of a token ends a " +
+      "session.",
   ),
   "sasl.enabled.mechanisms": list(
     ["SCRAM-SHA-256", "SCRAM-SHA-512"],
@@ -55,11 +56,15 @@ const listenerSettings = named({
     false,
     "Whether sasl.oauthbearer.expected.issuer may be unset, so that tokens with any issuer are accepted.",
   ),
-  "sasl.oauthbearer.clock.skew.seconds": int(30, atLeast(0), "Tolerance for the times in an OAuth token."),
+  "sasl.oauthbearer.clock.skew.seconds": int(
+    30,
+    atLeast(0),
+    "Allowed clock skew when the timestamps of an OAuth token are checked.",
+  ),
   "sasl.oauthbearer.expected.audience": list(
     [],
     null,
-    "An OAuth token must be for one of these. Required for OAUTHBEARER.",
+    "Accepted audiences of OAuth tokens. Required for OAUTHBEARER.",
   ),
   "sasl.oauthbearer.expected.issuer": optionalString(null, "Issuer of OAuth tokens. Required for OAUTHBEARER."),
   "sasl.oauthbearer.expected.scope": list([], null, "An OAuth token must have all these scopes. Not a Kafka setting."),
@@ -90,16 +95,22 @@ const listenerSettings = named({
     ),
     type: "class" as const,
   },
-  "sasl.server.max.receive.size": int(524288, atLeast(1), "Maximum size of a request before the client has logged in."),
+  "sasl.server.max.receive.size": int(
+    524288,
+    atLeast(1),
+    "Maximum size of a request before the client has authenticated.",
+  ),
   "ssl.cipher.suites": list(
     [],
     null,
-    "If not empty, only the TLS versions of these suites are offered, and a client that prefers another suite is refused.",
+    "Allowed cipher suites. If not empty, only the TLS versions of these suites are offered, and a client that " +
+      "prefers another suite is refused.",
   ),
   "ssl.client.auth": string(
     "none",
     oneOf("none", "requested", "required"),
-    "Whether clients present certificates. As in Kafka, a SASL_SSL listener follows only a value set for it by name.",
+    "Whether clients present certificates. As in Kafka, a SASL_SSL listener uses only a value with its " +
+      "listener.name prefix.",
   ),
   "ssl.crl.location": optionalString(
     null,
@@ -128,10 +139,10 @@ const listenerSettings = named({
     null,
     "Rules that turn a certificate's subject into a user name. A certificate that matches none is refused.",
   ),
-  "ssl.truststore.certificates": password("The authorities of client certificates as PEM text, instead of a file."),
+  "ssl.truststore.certificates": password("The trusted CAs for client certificates as PEM text, instead of a file."),
   "ssl.truststore.location": optionalString(
     null,
-    "File of the authorities of client certificates, PEM, PKCS#12 or JKS. Reloaded when it changes.",
+    "File of the trusted CAs for client certificates, PEM, PKCS#12 or JKS. Reloaded when it changes.",
   ),
   "ssl.truststore.password": password("Password of a PKCS#12 or JKS trust store."),
   "ssl.truststore.type": string("JKS", null, byContent, accepted),
@@ -146,9 +157,13 @@ export const authenticationSettings = {
     "connection.authentication.timeout.ms": int(
       30000,
       atLeast(1),
-      "Time that a client has for its TLS handshake and log-in. Not a Kafka setting.",
+      "Timeout for a client's TLS handshake and authentication. Not a Kafka setting.",
     ),
-    "connection.failed.authentication.delay.ms": int(100, atLeast(0), "Delay of the response to a failed log-in."),
+    "connection.failed.authentication.delay.ms": int(
+      100,
+      atLeast(0),
+      "Delay of the response to a failed authentication.",
+    ),
     "delegation.token.expiry.check.interval.ms": long(
       3600000,
       atLeast(1),
@@ -169,18 +184,20 @@ export const authenticationSettings = {
     "max.failed.authentication.rate": int(
       1,
       atLeast(1),
-      "Wrong passwords per second that one address may send to a worker, on all ports, after ten times as many at once. Not a Kafka setting.",
+      "Failed password authentications per second that each worker allows from one address, over all ports. " +
+        "Bursts of ten times as many are allowed. Not a Kafka setting.",
     ),
     "max.unauthenticated.connections": int(
       8192,
       atLeast(1),
-      "Connections of a listener that may be logging in at once. Beyond it, the address with the most loses the one that has waited longest. " +
-        "Not a Kafka setting.",
+      "Maximum number of unauthenticated connections per listener. Beyond it, the broker closes the " +
+        "longest-waiting connection of the address that has the most. Not a Kafka setting.",
     ),
     "sasl.mechanism.controller.protocol": string("GSSAPI", null, bySecret, accepted),
     "sasl.mechanism.inter.broker.protocol": string("GSSAPI", null, bySecret, perBroker),
     "sasl.users": password(
-      'Additional users for SCRAM and PLAIN, as user_NAME="PASSWORD" options. A stored user of that name wins. Not a Kafka setting.',
+      'Additional users for SCRAM and PLAIN, as user_NAME="PASSWORD" options. A stored user of that name takes ' +
+        "precedence. Not a Kafka setting.",
     ),
     "security.inter.broker.protocol": string(
       "PLAINTEXT",

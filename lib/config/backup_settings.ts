@@ -26,52 +26,67 @@ const internal = { isInternal: true };
 export const backupSettings = named({
   "backup.url": optionalString(
     storeUrl,
-    "Where backups and tiered segments go: s3://BUCKET[/PREFIX], or file:///FOLDER on a second volume. " +
-      "The same for all brokers.",
+    "The object store for backups and tiered segments: s3://BUCKET[/PREFIX], or file:///FOLDER on a second " +
+      "volume. Must be the same on all brokers.",
     { importance: "high" },
   ),
   "backup.interval.ms": long(
     1000,
     atLeast(0),
-    "Interval at which changes go to the store. With 0, backups are made only on request.",
+    "Interval at which changes are backed up to the object store, which determines the RPO. With 0, backups are " +
+      "made only on request.",
     dynamic,
   ),
   "backup.max.lag.ms": long(
     0,
     atLeast(0),
-    "A broker refuses producers with NOT_ENOUGH_REPLICAS while it has older records that are not in the store. " +
-      "With 0, there is no bound. Use several times backup.interval.ms.",
+    "Enforces a maximum RPO: a broker refuses producers with NOT_ENOUGH_REPLICAS while it has records older than " +
+      "this that are not in the object store. 0 means no limit. Use several times backup.interval.ms.",
     dynamic,
   ),
   "backup.retention.ms": long(
     604800000,
     atLeast(0),
-    "For how much of the cluster's running time a backup is kept after the next one was made. Older backups are thinned. " +
-      "For 24 hours of that time, any second can be restored.",
+    "How long a base backup is kept after the next one was made. Time during which the cluster is stopped does " +
+      "not count. Older base backups are kept at wider intervals. Point-in-time restore to any second covers 24 " +
+      "hours of that time.",
   ),
   "backup.restore.urls": list(
     [],
     null,
-    "The repositories of other clusters, or the URLs above them, from which `topics restore --from` may read.",
+    "The backup repositories of other clusters, or their parent URLs, from which `topics restore --from` may read.",
   ),
-  "backup.base.interval.ms": long(300_000, atLeast(1), "Least interval between backups.", { ...dynamic, ...internal }),
-  "backup.increment.retention.ms": long(86_400_000, atLeast(0), "How long increments are kept at most.", internal),
-  "backup.sweep.interval.ms": optionalLong(atLeast(1), "Interval between sweeps of the store.", internal),
-  "backup.request.timeout.ms": int(30_000, atLeast(1), "How long the store may take for a large request.", internal),
+  "backup.base.interval.ms": long(300_000, atLeast(1), "Minimum interval between base backups.", {
+    ...dynamic,
+    ...internal,
+  }),
+  "backup.increment.retention.ms": long(
+    86_400_000,
+    atLeast(0),
+    "Maximum time for which incremental backups are kept.",
+    internal,
+  ),
+  "backup.sweep.interval.ms": optionalLong(
+    atLeast(1),
+    "Interval between garbage collections in the object store.",
+    internal,
+  ),
+  "backup.request.timeout.ms": int(30_000, atLeast(1), "Timeout of a large request to the object store.", internal),
   "remote.fetch.max.wait.ms": int(
     500,
     atLeast(1),
-    "How long a Fetch request waits for the store before it is answered with what is there.",
+    "How long a Fetch request waits for the object store before it is answered with the records that are available.",
     dynamic,
   ),
   "remote.log.storage.system.enable": boolean(
     false,
-    "Whether topics may set remote.storage.enable. backup.url implies true, and a broker needs backup.url for true.",
+    "Whether topics may set remote.storage.enable. Setting backup.url enables this, and it cannot be enabled " +
+      "without backup.url.",
   ),
   "remote.log.manager.task.interval.ms": long(
     30000,
     atLeast(1),
-    "Interval at which leaders move segments to or from the store.",
+    "Interval at which leaders move segments to or from the object store.",
   ),
   "restore.waived.settings": list(
     [],

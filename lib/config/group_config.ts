@@ -76,7 +76,7 @@ export const groupSettings = named({
   "errors.deadletterqueue.topic.name": string(
     "",
     matching(/^(?!__)/, "a name that does not begin with __"),
-    "The topic that gets a dead letter for each record that the share group gives up.",
+    "The dead-letter topic, for records that the share group rejects or that reach the delivery limit.",
   ),
   "errors.deadletterqueue.copy.record.enable": boolean(false, "Whether a dead letter has its record's key and value."),
 });

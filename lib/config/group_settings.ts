@@ -88,9 +88,14 @@ export const groupBrokerSettings = named({
     "Whether the dead-letter topic of a share group is created when it is first needed.",
     { update: "cluster-wide" },
   ),
-  "errors.deadletterqueue.topic.name.prefix": string("dlq.", null, "How the names of dead-letter topics must begin.", {
-    update: "cluster-wide",
-  }),
+  "errors.deadletterqueue.topic.name.prefix": string(
+    "dlq.",
+    null,
+    "Required prefix of the names of dead-letter topics.",
+    {
+      update: "cluster-wide",
+    },
+  ),
   ...timesOf("streams"),
   "group.streams.assignors": list(["sticky"], someOf("sticky"), "The task assignor of streams groups."),
   "group.streams.initial.rebalance.delay.ms": int(
@@ -130,14 +135,18 @@ export const groupBrokerSettings = named({
     "share",
     "delivery.count.limit",
     [2, 10],
-    int(5, between(2, 10), "How often a share group is given a record before it gives the record up."),
+    int(5, between(2, 10), "Maximum number of delivery attempts for a record in a share group."),
     [between(2, 5), between(5, 25)],
   ),
   ...withBounds(
     "share",
     "partition.max.record.locks",
     [100, 4000],
-    int(2000, between(100, 10000), "How far a share group may read past its oldest unfinished record in a partition."),
+    int(
+      2000,
+      between(100, 10000),
+      "Maximum number of in-flight records of a share group in a partition, counted from its oldest unfinished record.",
+    ),
     [between(100, 2000), between(2000, 10000)],
   ),
   ...withBounds(

@@ -66,7 +66,7 @@ export class ListenerSecurity {
       needs.push(`one of ${protocols.join(", ")} in listener.security.protocol.map`);
     }
     if (this.#namedProtocol === null && this.#mayBeMeantSecure()) {
-      needs.push("an entry in listener.security.protocol.map, since the settings speak of TLS or SASL");
+      needs.push("an entry in listener.security.protocol.map, since other settings configure TLS or SASL");
     }
     if (this.hasTls) need("", "ssl.keystore.location", "ssl.keystore.key");
     if (this.hasTls) need("", "ssl.enabled.protocols");

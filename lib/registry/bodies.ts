@@ -20,7 +20,7 @@ const rules = z.object({ name: name.optional() }).catchall(z.union([z.string(), 
   .array();
 const ruleSet = z.object({ migrationRules: rules, domainRules: rules, encodingRules: rules, enableAt: name }).partial();
 
-const NO_TAGS = "kaas changes no tags; write them into the schema, or into metadata.tags";
+const NO_TAGS = "kaas does not support changing tags; write them into the schema, or into metadata.tags";
 
 /** Other fields are ignored, since clients send back the versions that they have read. */
 const schemaBody = z.object({
@@ -44,7 +44,7 @@ const configBody = z.strictObject({
   compatibility: word(LEVELS),
   /** The name in responses, which some clients send back. */
   compatibilityLevel: word(LEVELS),
-  compatibilityPolicy: z.literal("STRICT", "kaas has only STRICT"),
+  compatibilityPolicy: z.literal("STRICT", "kaas supports only STRICT"),
   compatibilityGroup: name,
   alias: name,
   normalize: z.boolean(),

@@ -68,7 +68,7 @@ export class RestCall {
   require(operation: AclOperation, subject?: string): void {
     const topic = subject && topicOfSubject(subject);
     if (this.access.allows(operation, topic ? "topic" : "cluster", topic)) return;
-    refuseCall("DENIED", `This needs the right ${operation} on ${topic ? `the topic ${topic}` : "the cluster"}`);
+    refuseCall("DENIED", `This needs the permission ${operation} on ${topic ? `the topic ${topic}` : "the cluster"}`);
   }
 
   sees(subject: string): boolean {
@@ -121,7 +121,7 @@ export class RestCall {
     if (visible.length > 0) return visible;
     // The audit trail names the subject, and the refusal does not.
     this.access.allows("Describe", "topic", topicOfSubject(versions[0].subject));
-    return refuseCall("DENIED", `This needs the right Describe on a subject of schema ${id}`);
+    return refuseCall("DENIED", `This needs the permission Describe on a subject of schema ${id}`);
   }
 
   submission(subject: string): Submission {

@@ -262,7 +262,7 @@ async function latestWithMetadata(call: RestCall): Promise<string> {
 async function register(call: RestCall): Promise<string> {
   const submission = call.submission(call.subject("Write"));
   if (call.flag("force")) {
-    refuseCall("BAD_REQUEST", "kaas forces no registration; set the level NONE, or the mode IMPORT");
+    refuseCall("BAD_REQUEST", "kaas does not support forced registration; set the level NONE, or the mode IMPORT");
   }
   // A chosen ID can use up the IDs of all subjects.
   if ((submission.body.id ?? 0) > 0) call.require("AlterConfigs");

@@ -327,7 +327,7 @@ async function depose(disk: Disk, folder: string, role: string, select: (all: En
     for (const path of owners) await new OwnerFolder(disk, path).revoke();
     for (const path of temporaries) await disk.remove(path).catch(ignoreGone);
   }
-  throw new DiskError("io", "depose the owners of", folder);
+  throw new DiskError("io", "fence the former owners of", folder);
 }
 
 function uniqueSuffix(disk: Disk): string {

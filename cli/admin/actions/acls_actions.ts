@@ -45,7 +45,7 @@ export async function add(context: CommandContext, user: string, permission: Acl
     throw new UsageError(["--host: expected an IP address or a CIDR range"]);
   }
   if (acls.some(({ name }) => name.includes(WILDCARD) && (name !== WILDCARD || options.prefix))) {
-    problems.push("* is a wildcard only on its own; for names with a common start, give that start and --prefix");
+    problems.push("* is a wildcard only on its own; to match names by prefix, give the prefix and --prefix");
   }
   if (problems.length > 0) throw new UsageError([...new Set(problems)]);
   await withAcls(context, options, (source) => source.create(acls));
@@ -80,7 +80,7 @@ export async function test(context: CommandContext, user: string, options: AclOp
   if (policy === null) note("the brokers' super.users and allow.everyone.if.no.acl.found are not known here");
   if (policy?.isTrial) note("the brokers are in trial mode, and allow what the ACLs deny");
   if (!options.host && acls.some(({ host }) => host !== WILDCARD)) {
-    note("rules for particular hosts count only with --host");
+    note("ACLs for specific hosts were ignored; add --host to include them");
   }
   const rules = new AclTable(acls, policy ?? { superUsers: [], allowsWithoutAcl: false });
   const verdicts = acts.map(({ operation, type, name }) => ({

@@ -63,7 +63,7 @@ export async function status(context: CommandContext, from: string | undefined, 
   const found = await withCluster(context, options, (client) => backupHealth(client, { assesses: true }));
   const { url, intervalMs, ageMs, problems, neededUrls } = found;
   const verdict = url === null
-    ? "The brokers make no backups: they have no backup.url, or are a drill."
+    ? "The brokers make no backups: backup.url is not set, or this cluster was restored with --drill."
     : ageMs === null
     ? "There is no backup yet."
     : problems.length > 0
@@ -78,7 +78,9 @@ export async function status(context: CommandContext, from: string | undefined, 
       ...running,
       ...neededUrls.map((other) => `still needs ${other}`),
       ...formerUrls.filter((other) => !neededUrls.includes(other)).map((other) => `no longer uses ${other}`),
-      ...pins.map((pin) => `another cluster keeps objects from expiring: ${pin}`),
+      ...pins.map((pin) =>
+        `another cluster still needs objects here, and protects them from garbage collection: ${pin}`
+      ),
       backups.length > 0 ? `\n${backupTable(backups)}` : "",
     ].join("\n"));
   if (url === null) throw new CommandFailure("the brokers have no backup.url");
@@ -104,7 +106,7 @@ async function storeStatus(context: CommandContext, from: string, options: Optio
 }
 
 function requireIntact({ isComplete, losses }: VerifiedStore): void {
-  if (losses.length > 0) throw new CommandFailure(`the store has lost ${counted(losses.length, "object")}`);
+  if (losses.length > 0) throw new CommandFailure(`the object store has lost ${counted(losses.length, "object")}`);
   if (!isComplete) throw new CommandFailure("not every record can be read back");
 }
 
@@ -146,7 +148,7 @@ export async function remove(
         [`${url} is still needed:`, ...listOf(needs), `Add ${ACCEPT_DATA_LOSS} to delete it`].join("\n"),
       );
     }
-    if (!yes && !context.confirm(`Delete ${url} and all backups in it, for good?`)) {
+    if (!yes && !context.confirm(`Permanently delete ${url} and all backups in it?`)) {
       throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
     }
     await deleteRepository(stores, url);
@@ -162,18 +164,21 @@ export function reportText(
 ): string {
   const lacking = omissionLines(lacks);
   return [
-    `${verdict} as of ${new Date(takenMs).toISOString()}${lacking.length > 0 ? ", but not everything is there:" : "."}`,
+    `${verdict} as of ${new Date(takenMs).toISOString()}${lacking.length > 0 ? ", but some data is missing:" : "."}`,
     ...listOf(lacking),
     ...lacks.gaps.length > 0 ? ["Transactions that wrote to these partitions may be incomplete."] : [],
     ...unreadLines(unreadBytes),
-    ...pinProblem === null ? [] : [`Until the brokers can write to the store, ${pinProblem}`],
+    ...pinProblem === null ? [] : [`Until the brokers can write to the object store, ${pinProblem}`],
     ...generationProblem
-      ? [`The store has no record of this restore; the next needs a correct clock: ${generationProblem}`]
+      ? [
+        "This restore could not be recorded in the object store, so the next restore needs a correct clock: " +
+        `${generationProblem}`,
+      ]
       : [],
     "",
     table(["TOPIC", "#PARTITIONS", "RETENTION"], topics.map((one) => [one.topic, one.partitions, limitsText(one)])),
     ...liftedRetentionLines(topics),
-    `The records come from backup ${id}, and the changes after that.`,
+    `The records come from base backup ${id} and the incremental backups after it.`,
     ...advice,
     "",
   ].join("\n");

@@ -23,7 +23,9 @@ export async function create(
   },
 ): Promise<void> {
   const unfit = client.find((name) => !/^\w[\w.@-]*$/.test(name) || name === "ca" || name === "broker");
-  if (unfit !== undefined) throw new UsageError([`--client: ${JSON.stringify(unfit)} cannot be the name of its file`]);
+  if (unfit !== undefined) {
+    throw new UsageError([`--client: ${JSON.stringify(unfit)} cannot be used as a file name; choose another name`]);
+  }
   await context.giveUp("env", "net", "sys");
   const nowMs = Date.now();
   /** Returns the content of a file, and creates it first if it is missing. */
@@ -44,7 +46,7 @@ export async function create(
   try {
     await Deno.mkdir(folder, { recursive: true });
     const authority = identityIn(
-      await ensure("ca.pem", "the authority with its key", issue("kaas trial CA", null)),
+      await ensure("ca.pem", "the CA certificate with its private key", issue("kaas trial CA", null)),
       null,
       nowMs,
     );

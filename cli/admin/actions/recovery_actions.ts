@@ -170,7 +170,10 @@ function restoreText(report: CloneReport): string {
     snapshot !== null && `The records come from snapshot ${snapshot}.\n`,
     olderRecordsText(report),
     retentionText(report),
-    topicId === null && "A limit that would delete records at once becomes -1, unless --config names it.\n",
+    topicId === null &&
+    "A retention limit that would delete the restored records immediately is set to -1, unless you set it with " +
+      "--config." +
+      "\n",
     activeGroups.length > 0 && `Stop these groups first: ${activeGroups.map((id) => JSON.stringify(id)).join(", ")}\n`,
     topicId === null ? "Nothing was changed. Add --execute to restore the topic.\n" : `topic ${topic} restored\n`,
   ].filter(Boolean).join("\n");

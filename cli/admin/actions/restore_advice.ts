@@ -31,12 +31,14 @@ export async function restoreAdvice(
   const restored = { kaas: context.invocation ?? "kaas", dataFolder, settings, isSecure };
   const { mechanisms } = await withState(context, dataFolder, storedUsers);
   return [
-    ...isDrill ? ["This is a drill: it makes no backups in that store, and can be thrown away at any time."] : [],
+    ...isDrill
+      ? ["This is a drill: it makes no backups in that object store, and can be thrown away at any time."]
+      : [],
     `Every broker needs ${url.startsWith("file:") ? `${url} at the same path` : "this command's AWS_* variables"}.`,
     "",
     ...isLossless ? [] : [
       "Topics, records, group offsets, settings, quotas, users, passwords, tokens and ACLs went back to that time.",
-      "Repeat later changes: a deleted user, an old password or a revoked right is valid again.",
+      "Repeat later changes: a deleted user, an old password or a revoked permission is valid again.",
       "",
     ],
     ...startAdvice(restored),
@@ -55,7 +57,7 @@ function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string
       isSecure ? `${command} --secure` : command,
     ];
   }
-  const lines = ["Brokers inherit these settings unless they are given others, and need the files that these name:"];
+  const lines = ["Brokers inherit these settings unless you override them. Any files that they refer to must exist:"];
   for (const [name, text] of Object.entries(settings.values)) lines.push(`- ${name}=${text}`);
   if (settings.secrets.length > 0) {
     lines.push("A backup holds no secrets. A broker refuses to start until it is given these again:");
@@ -71,7 +73,8 @@ function startAdvice({ kaas, dataFolder, settings, isSecure }: Restored): string
 /** @param users those who have a stored password */
 function loginAdvice({ kaas, dataFolder, settings, isSecure }: Restored, users: readonly string[]): string[] {
   const logIn = (user: string, flags: string) => [
-    `Former passwords and client files work. If the password of ${user} is lost, set a new one, and log in:`,
+    `Former passwords and client files work. If the password of ${user} is lost, set a new one, and authenticate ` +
+    "with it:",
     `  ${kaas} admin users ${users.includes(user) ? "set-password" : "create"} ${shellWord(user)} ` +
     `--data ${shellWord(dataFolder)}`,
     `  ${kaas} admin topics list ${flags} --username ${shellWord(user)}`,
@@ -80,7 +83,7 @@ function loginAdvice({ kaas, dataFolder, settings, isSecure }: Restored, users: 
   const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));
   const superUsers = settings?.values["super.users"]?.split(";").map((principal) => principal.trim());
   const user = users.find((name) => superUsers?.includes(`User:${name}`));
-  if (listener === undefined || user === undefined) return ["Clients connect and log in as before."];
+  if (listener === undefined || user === undefined) return ["Clients connect and authenticate as before."];
   const address = formatAddress({ host: isWildcard(listener.host) ? "localhost" : listener.host, port: listener.port });
   const lines = logIn(user, `--bootstrap ${shellWord(address)}${listener.protocol === "SASL_SSL" ? " --tls" : ""}`);
   return [...lines, "Add the --tls-ca, --tls-cert or --sasl-mechanism that your clients use."];

@@ -19,7 +19,8 @@ export function liftedRetentionLines(topics: readonly RestoredTopic[]): string[]
     return flags.length > 0 ? `  kaas admin topics alter ${topic} ${flags.join(" ")}` : [];
   });
   return commands.length === 0 ? [] : [
-    "Limits that would have deleted records at once are now -1. Set them again when those records may go:",
+    "Retention limits that would have deleted records immediately are now -1. Set them again once those records " +
+    "may be deleted:",
     ...commands,
   ];
 }

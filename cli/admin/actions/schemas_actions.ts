@@ -74,7 +74,7 @@ export async function check(context: CommandContext, options: FileOptions): Prom
   const hasVersions = versions !== undefined;
   const verdict = hasVersions
     ? `${file} is ${isCompatible ? "" : "not "}compatible with ${subject}.`
-    : `${subject} has no versions, so ${file} was compared with nothing.`;
+    : `${subject} has no versions, so there is nothing to compare ${file} with.`;
   printResult(
     context,
     options,
@@ -166,7 +166,7 @@ async function readExported({ streams }: CommandContext, file: string): Promise<
   const [line] = Buffer.concat(read).toString().split("\n", 1);
   const found = await Promise.try(() => JSON.parse(line).schemas).catch(() => null);
   if (Array.isArray(found) && found.every((one) => typeof one?.subject === "string" && one.id > 0)) return found;
-  throw new CommandFailure(`${file} is not a file of kaas diverged --export that has schemas`);
+  throw new CommandFailure(`${file} contains no schemas, or was not written by kaas diverged --export`);
 }
 
 async function textOf({ streams }: CommandContext, file: string): Promise<string> {

@@ -48,7 +48,7 @@ export async function deleteSnapshots(
   names: string[],
   options: ConnectedOptions & { readonly yes?: true | undefined },
 ): Promise<void> {
-  if (!options.yes && !context.confirm(`Delete ${names.join(", ")} for good?`)) {
+  if (!options.yes && !context.confirm(`Permanently delete ${names.join(", ")}?`)) {
     throw new CommandFailure("nothing was deleted: confirm at the prompt or use --yes");
   }
   const deleted: { id: string }[] = [];
@@ -96,7 +96,11 @@ export async function warnOfRemainingCopies(
   if (topics.length === 0 || !backup?.url || backup.erasureMs < 0) return;
   const { url, intervalMs, erasureMs, neededUrls, formerUrls, pins } = backup;
   const condition = intervalMs === 0 ? ", if you run kaas admin backup run now" : "";
-  terminal.err(`The last copy leaves ${url} by ${timeText(Date.now() + intervalMs + erasureMs)}${condition}.\n`);
+  terminal.err(
+    `The last backup copy will be deleted from ${url} by ` +
+      `${timeText(Date.now() + intervalMs + erasureMs)}${condition}.` +
+      "\n",
+  );
   const others = [...new Set([...neededUrls, ...formerUrls, ...pins])];
   if (others.length > 0) terminal.err(`Until you delete them, these may keep a copy: ${others.join(" ")}\n`);
 }

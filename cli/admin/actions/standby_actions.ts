@@ -45,7 +45,7 @@ const STANDARD_OUTPUT = 1;
 const VERDICTS = {
   stopped: "The old site has stopped. This folder has its records",
   silent: "Took over from an old site that did not answer. This folder has its records",
-  unasked: "Took over without the store, so the old site was not stopped. This folder has its records",
+  unasked: "Took over without the object store, so the old site was not stopped. This folder has its records",
   untouched: "Made a separate cluster, and left the old site alone. It has the records",
 };
 
@@ -135,14 +135,15 @@ export async function promoteStandby(
     return options.drill === undefined ? promote(order) : drill(order, target);
   });
   if (report === undefined) {
-    const text = "No switch is under way any more. An old site that had stopped goes on, and so does the standby.\n";
+    const text =
+      "No promotion is in progress any more. If the old site had stopped, it resumes, and so does the standby.\n";
     return printResult(context, options, { isCancelled: true }, () => text);
   }
   if (options.cancel && !options.json) {
-    context.terminal.out("It was too late to cancel: the switch had been decided.\n");
+    context.terminal.out("It was too late to cancel: the promotion had already been committed.\n");
   }
   await printReport(context, options, target, report);
-  if (options.cancel) throw new CommandFailure("this folder is the cluster, so start its brokers");
+  if (options.cancel) throw new CommandFailure("this folder is already the active cluster; start its brokers");
 }
 
 export async function restoreCluster(
@@ -193,8 +194,8 @@ async function printReport(
     ? "Switched without loss: the old site has stopped, and this folder has all that it acknowledged,"
     : VERDICTS[oldSite ?? "untouched"];
   const laterRecords = [
-    "An old site that is cut off from the store still acknowledges: keep the clients away from it.",
-    "If its volume is left, kaas diverged --data DIR lists and exports the later records there.",
+    "An old site that cannot reach the object store still acknowledges writes: keep clients away from it.",
+    "If its volume has survived, kaas diverged --data DIR lists and exports the later records there.",
   ];
   const advice = [
     ...oldSite && oldSite !== "stopped" ? laterRecords : [],
@@ -231,8 +232,10 @@ export async function diverged(
       ...versions.length > 0 ? [table(["SUBJECT", "#VERSION", "#SCHEMA ID"], versions)] : [],
     ];
     if (tables.length === 0) return "The new site has all records and schemas that this site has acknowledged.\n";
-    const parted = takenMs > 0 ? ` The sites parted at ${timeText(takenMs)}.` : "";
-    return `This site has records or schemas that the store cannot give back.${parted}\n\n${tables.join("\n")}`;
+    const parted = takenMs > 0 ? ` The sites diverged at ${timeText(takenMs)}.` : "";
+    return `This site has records or schemas that cannot be restored from the object store.${parted}\n\n${
+      tables.join("\n")
+    }`;
   });
 }
 

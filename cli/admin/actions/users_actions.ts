@@ -80,7 +80,7 @@ export function setPassword(
       { user, clientFile, ...acls.length > 0 && { acls } },
       () =>
         `${isNew ? "Created user" : "Changed the password of"} ${user}.\n` + (acls.length > 0 ? aclTable(acls) : "") +
-        (clientFile === undefined ? "" : `Log in with --command-config ${clientFile}\n`),
+        (clientFile === undefined ? "" : `Authenticate with --command-config ${clientFile}\n`),
     );
   });
 }

@@ -111,8 +111,8 @@ export const linksCheck: Check = {
     }
     await disk.remove(`${folder}/first`);
     return (await disk.readFile(`${folder}/second`)).length === 1
-      ? { verdict: "pass", finding: "a file's second name outlasts its first" }
-      : { verdict: "fail", finding: "a file loses its content with its first name" };
+      ? { verdict: "pass", finding: "a hard link keeps its content after the original is removed" }
+      : { verdict: "fail", finding: "a hard link loses its content when the original is removed" };
   },
 };
 

@@ -94,22 +94,26 @@ export const renamedFolderCheck: Check = {
   meaning: "After a topic was deleted and created again, a broker could write to the deleted topic.",
   timeFraction: 0.05,
   run: (context) =>
-    names(context, "a folder that took the name of another", async ({ own: { disk, folder }, other }, round) => {
-      await disk.makeFolder(`${folder}/next`);
-      await writeNew(disk, `${folder}/next/id`, contentOf(round));
-      if (round > 1) await disk.rename(`${folder}/topic`, `${folder}/deleted-${round}`);
-      await disk.rename(`${folder}/next`, `${folder}/topic`);
-      return await delayUntil(
-        context,
-        () => other.disk.refresh(other.folder).then(() => sees(other, "topic/id", round)),
-      );
-    }),
+    names(
+      context,
+      "a folder that was recreated under the same name",
+      async ({ own: { disk, folder }, other }, round) => {
+        await disk.makeFolder(`${folder}/next`);
+        await writeNew(disk, `${folder}/next/id`, contentOf(round));
+        if (round > 1) await disk.rename(`${folder}/topic`, `${folder}/deleted-${round}`);
+        await disk.rename(`${folder}/next`, `${folder}/topic`);
+        return await delayUntil(
+          context,
+          () => other.disk.refresh(other.folder).then(() => sees(other, "topic/id", round)),
+        );
+      },
+    ),
 };
 
 /** Checks what `lib/volume/fence.ts` assumes. */
 export const removedFolderCheck: Check = {
   name: "folder-removed",
-  meaning: "A deposed leader could still change or remove the files of its successor.",
+  meaning: "A former leader could still change or remove the files of its successor.",
   timeFraction: 0.05,
   async run(context) {
     const { own, other: { disk, folder } } = context;
@@ -164,7 +168,7 @@ async function names(
 }
 
 function neverFound({ boundMs }: CheckContext, what: string): CheckOutcome {
-  return { verdict: "fail", finding: `${what} was not seen through the other view within ${boundMs} ms` };
+  return { verdict: "fail", finding: `${what} was not seen through the other mount within ${boundMs} ms` };
 }
 
 async function overwrite(view: MountView, name: string, bytes: Uint8Array): Promise<void> {

@@ -82,7 +82,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   }
   // By default, an endpoint is no more open than the listeners, of which the start line warns.
   if (address !== null && !isLocal && !broker.authentication.isSecured) {
-    logger.warn(`anyone on the network can use ${name} without logging in`);
+    logger.warn(`anyone on the network can use ${name} without authentication`);
   }
   const host = ["0.0.0.0", "::"].includes(hostname) ? "localhost" : hostname;
   return {

@@ -77,7 +77,9 @@ export async function abortHanging(client: ClusterClient, key: TopicPartition, s
   }
   // The producer of a live transaction could still commit in the other partitions, which would break atomicity.
   if (!(await findHangingTransactions(client, keys, -Infinity)).some((one) => one.startOffset === startOffset)) {
-    throw new CommandFailure(`the transaction at ${startOffset} of ${name} does not hang: abort it by its id`);
+    throw new CommandFailure(
+      `the transaction at ${startOffset} of ${name} is not hanging: abort it by its transactional id`,
+    );
   }
   const { producerId, producerEpoch, coordinatorEpoch } = producer;
   await client.leaders().ask(keys, async (nodeId) => {

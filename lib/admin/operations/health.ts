@@ -150,7 +150,7 @@ export async function backupHealth(client: ClusterClient, { assesses = false } =
 async function backupReasons(client: ClusterClient): Promise<Pick<HealthReason, "verdict" | "text">[]> {
   try {
     const status = await nullIfUnreachable(backupStatus(client, { assesses: true }));
-    if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not tell its status" }];
+    if (status === null) return [{ verdict: "degraded", text: "backup: the controller does not report its status" }];
     return [
       ...status.problems.map((text) => ({ verdict: "degraded" as const, text: `backup: ${text}` })),
       ...status.notes.map((text) => ({ verdict: "healthy" as const, text: `backup: ${text}` })),

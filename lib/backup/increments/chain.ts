@@ -58,7 +58,7 @@ export class Chain {
         throw new StoreError("missing", `${this.repository.store.url}/${backupKey(increment.backupId)}`);
       }
       if (previous && increment.previousId !== previous.id) {
-        throw new StoreError("damaged", url, "it does not follow the increment before");
+        throw new StoreError("damaged", url, "it does not continue the previous incremental backup");
       }
       yield previous = increment;
     }
@@ -79,7 +79,7 @@ export class Chain {
         throw new StoreError(
           "damaged",
           url,
-          `it is foreign, and belongs at ${increment.origin}/${incrementKey(increment)}`,
+          `it is misplaced, and belongs at ${increment.origin}/${incrementKey(increment)}`,
         );
       }
       const { parts } = increment;

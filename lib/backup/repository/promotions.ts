@@ -146,10 +146,16 @@ export function ownerState(heartbeat: Heartbeat | undefined, nowMs: number) {
   const { movedTo, isStopped, writtenMs } = heartbeat;
   const time = new Date(writtenMs).toISOString();
   if (movedTo) {
-    return { state: "moved", text: `the cluster, or a copy of its folder, has gone on in ${movedTo}` } as const;
+    return {
+      state: "moved",
+      text: `the cluster, or a copy of its folder, has continued its backups in ${movedTo}`,
+    } as const;
   }
   if (isStopped) return { state: "stopped", text: `the cluster was shut down at ${time}` } as const;
   return nowMs - writtenMs < 3 * HEARTBEAT_MS
     ? { state: "running", text: `the cluster was running at ${time}` } as const
-    : { state: "silent", text: `the cluster is down or cut off, and has not reported since ${time}` } as const;
+    : {
+      state: "silent",
+      text: `the cluster is down or cannot reach the object store, and has not reported since ${time}`,
+    } as const;
 }

@@ -128,8 +128,8 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   } else if (!isWaived("all", given)) {
     problems.push(
       `${INHERITANCE_PATH} lacks the former settings, since the backup is of kaas 0.1.0 or the file is damaged. ` +
-        "The defaults would delete records after 7 days, admit everybody and make no backups. " +
-        `Give the former flags, variables and configuration file, and confirm that with --set ${WAIVER_SETTING}=all`,
+        "The defaults would delete records after 7 days, allow unauthenticated access and make no backups. Give " +
+        `the former flags, variables and configuration file, and confirm that with --set ${WAIVER_SETTING}=all`,
     );
   }
   if (problems.length > 0) throw new Error(`${dataFolder} was restored from a backup. ${problems.join(". ")}`);

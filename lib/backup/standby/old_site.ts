@@ -65,7 +65,7 @@ export class OldSite {
     const state = await backupStateFile(disk, dataFolder).readOrThrow();
     const url = state && (store === undefined ? state.url : repositoryIn(store, state.name));
     if (!url || !isSuperseded(state, await stores.history(url))) {
-      throw new CommandFailure(`${dataFolder} holds a cluster from which no other site has taken over`);
+      throw new CommandFailure(`${dataFolder} holds an active cluster, from which no other site has taken over`);
     }
     const query = { readBytes: SAMPLE_BYTES, readDownloadBytes: RESTORE_SAMPLE_BYTES, readsIncrements: true };
     const found = await stores.assess(url, query, new SharedProgress());

@@ -84,7 +84,7 @@ export async function restore(options: PromotionOptions, store: string): Promise
   const file = standbyStateFile(options);
   const finished = (await file.read()).value?.isRestore && await cancelPromotion(options);
   if (finished) return finished;
-  if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} is a standby's; use kaas promote`);
+  if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} belongs to a standby; use kaas promote`);
   await requireEmpty(options);
   const url = await findBackups(new StoreWork(options, options.access), store, options.id);
   // No cluster could go on in a repository that was renamed.
@@ -222,7 +222,7 @@ class Sources {
 function withoutOldSite(found: Assessment, error: StoreError): Assessment {
   const { best } = found;
   if (typeof best === "string") return found;
-  const lostChanges = best.lacks.lostChanges ?? `the old site can be neither asked nor stopped, since ${error.message}`;
+  const lostChanges = best.lacks.lostChanges ?? `the old site cannot be contacted or stopped, since ${error.message}`;
   return { ...found, best: { ...best, lacks: { ...best.lacks, lostChanges } } };
 }
 
@@ -266,9 +266,9 @@ class PromotedFolder {
         return await this.finish({ ...report, oldSite: "unasked", isLossless: false });
       } else if (report || mustReachStore) {
         throw new CommandFailure(
-          `the switch is neither finished nor cancelled, since ${decision.message}. When the store is back, run the ` +
-            `command again, or "kaas promote --cancel --data ${volume.dataFolder}". To serve from this folder without the ` +
-            `store, run the command again with ${ACCEPT_DATA_LOSS}`,
+          `the promotion is neither finished nor cancelled, since ${decision.message}. When the object store is ` +
+            `back, run the command again, or "kaas promote --cancel --data ${volume.dataFolder}". To serve from ` +
+            `this folder without the object store, run the command again with ${ACCEPT_DATA_LOSS}`,
         );
       }
     }
@@ -358,8 +358,8 @@ class Promoter {
       const answer = await attempt.ask(step, lost, Math.max(waitMs, STEP_MS));
       if (answer.problem === undefined || acceptsLosses) return answer;
       throw new CommandFailure(
-        `the old site cannot hand everything over, and goes on serving: ${answer.problem}\n` +
-          `Mend that there, or add ${ACCEPT_DATA_LOSS} to go on without what it lacks`,
+        `the old site cannot hand over all its data, and continues to serve clients: ${answer.problem}` +
+          `\nFix the problem at the old site, or add ${ACCEPT_DATA_LOSS} to continue without the missing data`,
       );
     };
     let [found, isAlive] = await settleAll([sources.assess(), attempt.isAnswered(waitMs)]);
@@ -384,15 +384,20 @@ class Promoter {
     let point = requirePoint(found, acceptsLosses);
     const isLatest = id === undefined && timeMs === undefined;
     if (isAlive) {
-      const later = isLatest ? "" : ` That gives up its changes after ${new Date(point.takenMs).toISOString()}.`;
-      this.#require(new Question(`The old site is running, and will be stopped for good.${later}`, true));
+      const later = isLatest ? "" : ` That discards its changes after ${new Date(point.takenMs).toISOString()}.`;
+      this.#require(new Question(`The old site is running, and will be stopped permanently.${later}`, true));
     } else if (isUnstarted(found, point)) {
       this.#require(
         new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."),
       );
     }
     if (!attempt.isConditional) {
-      this.#require(new Question("The store has no conditional writes, so nobody else must promote or cancel now."));
+      this.#require(
+        new Question(
+          "The object store does not support conditional writes, so make sure that nobody else runs or cancels a " +
+            "promotion now.",
+        ),
+      );
     }
     let isLossless = false;
     if (isAlive) {

@@ -157,7 +157,9 @@ export class Standby {
     const failed = await this.#mirror(fence, found, found.best, open ?? next);
     const lost = [...new Set([...found.losses.map(({ key }) => key), ...failed.map((one) => repository.keyOf(one))])];
     if (lost.join() !== state.lost?.join()) {
-      if (lost.length > 0) volume.logger.warn("the store has lost objects", { objects: lost.length, first: lost[0] });
+      if (lost.length > 0) {
+        volume.logger.warn("the object store has lost objects", { objects: lost.length, first: lost[0] });
+      }
       await standbyStateFile(volume).write(fence, { ...state, lost });
     }
     const isNews = failed.some((one) => !suspects.has(repository.keyOf(one)));

@@ -66,7 +66,7 @@ async function laterState(options: StandbyFolderOptions, stored: StandbyState): 
   const hasMoved = timelines?.at(-1)?.heartbeat?.movedTo === url;
   if (stored.attempt === undefined && (hasMoved || acceptsLosses)) return { ...stored, url, lost: undefined };
   throw new CommandFailure(
-    `${dataFolder} has a copy of ${stored.url}; add ${ACCEPT_DATA_LOSS} to give that copy up, and follow ${url}`,
+    `${dataFolder} has a copy of ${stored.url}; add ${ACCEPT_DATA_LOSS} to discard that copy and follow ${url}`,
   );
 }
 
@@ -104,8 +104,8 @@ async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite)
   const losses = [records > 0 && counted(records, "record"), schemas > 0 && counted(schemas, "schema")].filter(Boolean);
   if (losses.length === 0) return;
   throw new DivergedError(
-    `only ${dataFolder} has ${losses.join(", ")}; save what you need with ` +
-      `"kaas diverged --data ${dataFolder} --export FILE", and add ${ACCEPT_DATA_LOSS} to give that up`,
+    `only ${dataFolder} has ${losses.join(", ")}; save what you need with "kaas diverged --data ${dataFolder} ` +
+      `--export FILE", and add ${ACCEPT_DATA_LOSS} to discard it`,
   );
 }
 

@@ -21,7 +21,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
     const reasons = found.filter((reason) => typeof reason === "string");
     return { ok: reasons.length === 0, reasons };
   };
-  const unready = () => status().pointMs === null && "the first copy is not complete";
+  const unready = () => status().pointMs === null && "the initial copy of the backup is not complete";
   const silent = () => status().owner?.state === "silent" && status().owner!.text;
   // The lines after the first name topics.
   const problem = () => status().problem?.split("\n")[0].replace(/:$/, "; the log has the details") ?? null;
@@ -30,7 +30,11 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   exported.add(() => limitHits.metrics());
   exported.add(function* () {
     const { pointMs, progress } = status();
-    yield gauge("kaas_standby_lag_seconds", "Time since the standby last had all that the store had.", lagMs() / 1000);
+    yield gauge(
+      "kaas_standby_lag_seconds",
+      "Time since the standby was last caught up with the object store.",
+      lagMs() / 1000,
+    );
     yield gauge(
       "kaas_standby_point_timestamp_seconds",
       "Time of the last change that the standby has.",
@@ -50,7 +54,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
         unready(),
         problem(),
         silent(),
-        lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the store`,
+        lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the object store`,
       ),
     details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()), cluster: status().owner?.state }),
   }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics(), reportLimit: limitHits.report });

@@ -108,7 +108,7 @@ export class SwitchAttempt {
 
 export function calledOff(): CommandFailure {
   return new CommandFailure(
-    "the switch was cancelled meanwhile: by a person, by another promotion, or by an old site that had not heard from this " +
-      "command; run the command again if this folder should still take over",
+    "the promotion was cancelled by an operator, by another promotion, or by the old site after it lost contact " +
+      "with this command; run the command again if this folder should still take over",
   );
 }

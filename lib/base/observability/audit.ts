@@ -132,7 +132,7 @@ export class Audit {
     this.#windows.delete(name);
     for (const [of, { omitted }] of countsByClient) {
       if (omitted > 0) {
-        this.#logger.warn("audit events were left out", { audit: kind, of: shortened(of), events: omitted });
+        this.#logger.warn("audit events were dropped", { audit: kind, of: shortened(of), events: omitted });
       }
     }
   }

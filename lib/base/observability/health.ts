@@ -142,7 +142,7 @@ export function brokerProblems(
   add(
     "session",
     sinceExpiryMs < EXPIRY_COUNTS_MS &&
-      `session expired ${Math.round(sinceExpiryMs / 1000)} s ago: the volume or the machine stood still`,
+      `session expired ${Math.round(sinceExpiryMs / 1000)} s ago: the volume or the machine was unresponsive`,
   );
   add(
     "partitions",
@@ -164,9 +164,8 @@ export function brokerProblems(
   add(
     "store",
     storeFailures.length > 0 &&
-      `${counted(storeFailures.length, "partition")} cannot get records from the store${
-        withDetails ? `; ${storeFailures[0]}` : ""
-      }`,
+      `${counted(storeFailures.length, "partition")} cannot get records from the object ` +
+        `store${withDetails ? `; ${storeFailures[0]}` : ""}`,
   );
   for (const folder of state.folders) {
     const word = stateOfFolder(folder);
@@ -176,7 +175,12 @@ export function brokerProblems(
       word !== "healthy" && `data folder ${folder.path} is ${word}${syncs}`,
       word === "hung" || word === "full",
     );
-    if (folder.isWriteBackBehind) add("volume", `data folder ${folder.path} slows producers: the write-back is behind`);
+    if (folder.isWriteBackBehind) {
+      add(
+        "volume",
+        `data folder ${folder.path} is throttling producers: segment writes lag behind the write-ahead log`,
+      );
+    }
   }
   return problems;
 }
@@ -187,7 +191,7 @@ export function controllerIsReady(
 ): HealthReport {
   return verdict([
     isStopping ? "stopping" : null,
-    isPresent ? null : "cannot renew its presence lease on the volume",
+    isPresent ? null : "cannot renew this controller's lease on the volume",
     electionProblem,
   ]);
 }
@@ -201,5 +205,5 @@ function volumeProblem(
   { sinceRenewalMs, sessionMs }: Pick<BrokerHealthState, "sinceRenewalMs" | "sessionMs">,
 ): string | null {
   if (sinceRenewalMs < sessionMs / 2) return null;
-  return `volume: no renewal for ${(sinceRenewalMs / 1000).toFixed(1)} s`;
+  return `volume: no lease renewal for ${(sinceRenewalMs / 1000).toFixed(1)} s`;
 }

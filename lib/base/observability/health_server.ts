@@ -96,7 +96,9 @@ export function serveHealth(
       const details = more && { reasons, ...more };
       return json(ok ? 200 : 503, { healthy: ok, ready: ready.ok, ...details });
     }
-    if (verdict === "unauthenticated") return text(401, "log in", { "www-authenticate": 'Basic realm="kaas"' });
+    if (verdict === "unauthenticated") {
+      return text(401, "authentication required", { "www-authenticate": 'Basic realm="kaas"' });
+    }
     if (verdict === "denied") return text(403, "this needs Describe on the cluster");
     return pathname === "/metrics"
       ? metricsResponse(metrics(), headers.get("accept"), workerMetrics)

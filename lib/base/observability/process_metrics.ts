@@ -34,7 +34,7 @@ export class ProcessMetrics {
     }
     yield gauge("kaas_heap_used_bytes", "JavaScript heap of the event loop.", heapUsed);
     yield metricBuilders([this.#delays], () => ({}))
-      .histogram("kaas_event_loop_delay_seconds", "How late a timer fires, probed ten times a second.", (one) => one);
+      .histogram("kaas_event_loop_delay_seconds", "Event loop delay, sampled ten times a second.", (one) => one);
   }
 
   #startProbe(): Timer {

@@ -21,7 +21,7 @@ export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisi
   const problems = gapLines(gaps, sees);
   if (gaps.some(({ cause }) => cause === "vanished")) {
     problems.push(
-      "bring a vanished topic back with topics restore --from backup, or give it up with backup run " +
+      "restore the missing topic with topics restore --from backup, or accept its loss with backup run " +
         ACCEPT_DATA_LOSS,
     );
   }
@@ -35,10 +35,10 @@ export function lossProblems({ lost, gaps, stubs }: BackupState, sees: TopicVisi
 /** Puts the outcome of a `StoreCheck` into words. @param nowMs monotonic */
 export function checkedLines(outcome: Outcome | undefined, nowMs: number, sees: TopicVisibility) {
   if (outcome === undefined) {
-    return { problems: ["the store is still being checked; ask again in a moment"], notes: [] };
+    return { problems: ["the object store is still being checked; ask again in a moment"], notes: [] };
   }
   const { found, startMs } = outcome;
-  if (typeof found === "string") return { problems: [`the store cannot be checked: ${found}`], notes: [] };
+  if (typeof found === "string") return { problems: [`the object store cannot be checked: ${found}`], notes: [] };
   const { best, losses } = found;
   if (typeof best === "string") return { problems: [`nothing can be restored: ${best}`], notes: [] };
   const seconds = Math.round((nowMs - startMs) / 1000);
@@ -48,7 +48,7 @@ export function checkedLines(outcome: Outcome | undefined, nowMs: number, sees: 
       ...gapLines(best.lacks.gaps, sees),
       ...losses.length > 0 ? [`${counted(losses.length, "object")} missing or damaged`] : [],
     ],
-    notes: [...seconds > 5 ? [`The store was checked ${seconds} s ago.`] : [], ...unreadLines(best.unreadBytes)],
+    notes: [...seconds > 5 ? [`The object store was checked ${seconds} s ago.`] : [], ...unreadLines(best.unreadBytes)],
   };
 }
 
@@ -65,7 +65,11 @@ export function overdueProblems(
 ): string[] {
   if (intervalMs === 0 || ageMs <= intervalMs + OVERDUE_MS) return [];
   const minutes = Math.round(ageMs / 60_000);
-  return [hasBackup ? `the latest is ${minutes} minutes old` : `the first is overdue, after ${minutes} minutes`];
+  return [
+    hasBackup
+      ? `the latest base backup is ${minutes} minutes old`
+      : `the first base backup is overdue, after ${minutes} minutes`,
+  ];
 }
 
 function holderOf(stubPath: string): string {

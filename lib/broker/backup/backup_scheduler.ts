@@ -59,9 +59,13 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
   exported.add(function* () {
     if (loaded === null) return;
     const remoteBytes = [...partitions.all()].reduce((sum, { openLog }) => sum + (openLog?.remoteBytes ?? 0), 0);
-    yield gauge("kaas_remote_bytes", "Size of the led segments that are only in an object store.", remoteBytes);
-    yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", remote.counts.bytes);
-    yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", remote.counts.failures);
+    yield gauge(
+      "kaas_remote_bytes",
+      "Size of the remote segments (those only in the object store) of the partitions that this broker leads.",
+      remoteBytes,
+    );
+    yield counter("kaas_remote_read_bytes_total", "Bytes read from remote segments.", remote.counts.bytes);
+    yield counter("kaas_remote_read_failures_total", "Failed reads of remote segments.", remote.counts.failures);
     yield* healer.metrics();
     yield* loaded.backups.metrics();
   });

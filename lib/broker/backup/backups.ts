@@ -353,8 +353,8 @@ export class Backups {
 
   async #sweep(): Promise<void> {
     const objects = await this.#reporting(
-      "backup sweep",
-      this.#tracked("sweeping", (shared) => this.#keeper.sweep(shared)),
+      "backup garbage collection",
+      this.#tracked("collecting garbage", (shared) => this.#keeper.sweep(shared)),
     );
     this.#counts.deletedObjects += objects;
     if (objects > 0) this.options.logger.info("unused objects deleted", { objects });
@@ -484,7 +484,8 @@ export class Backups {
       return [await findBackups(stores, given, id)];
     }
     throw new CommandFailure(
-      "a running cluster restores only from its own repository, from those that it has come from, and from backup.restore.urls",
+      "a running cluster restores only from its own repository, from those that it was restored from, and from " +
+        "backup.restore.urls",
     );
   }
 
@@ -502,7 +503,7 @@ export class Backups {
     const problems = [
       ...checked?.problems ?? [],
       ...this.#problems.values(),
-      ...state.replacedTimeline === undefined ? [] : ["the store does not know of this site's promotion yet"],
+      ...state.replacedTimeline === undefined ? [] : ["this site's promotion is not recorded in the object store yet"],
       ...this.#keeper.pinProblems,
       ...lossProblems(state, sees),
       ...overdueProblems(backups.length > 0, overdue),
@@ -518,7 +519,7 @@ export class Backups {
       notes: [
         ...checked?.notes ?? [],
         ...state.uninformedUrl
-          ? [`${state.uninformedUrl} does not know of this site's promotion: keep the old site down`]
+          ? [`this site's promotion is not recorded in ${state.uninformedUrl}: keep the old site down`]
           : [],
       ],
       neededUrls: neededRepositories(state, url),
@@ -542,33 +543,37 @@ export class Backups {
     const { failures, uploadedBytes, deletedObjects } = this.#counts;
     yield counter(
       "kaas_backup_failures_total",
-      "Backups, increments and sweeps that have failed.",
+      "Failed base backups, incremental backups and garbage collections.",
       failures + this.#increments.failures,
     );
     const archived = this.#archiver.counts;
-    yield counter("kaas_backup_increments_total", "Increments that were written.", archived.increments);
+    yield counter("kaas_backup_increments_total", "Incremental backups written.", archived.increments);
     yield counter(
       "kaas_backup_uploaded_bytes_total",
-      "Bytes of backups and increments.",
+      "Bytes uploaded for base backups and incremental backups.",
       uploadedBytes + archived.uploadedBytes,
     );
-    yield counter("kaas_backup_deleted_objects_total", "Objects that sweeps have deleted.", deletedObjects);
+    yield counter("kaas_backup_deleted_objects_total", "Objects deleted by garbage collection.", deletedObjects);
     if (!this.#isLoaded || config.get("backup.url") === null) return;
     const { backups, lost, gaps, stubs } = this.#keeper.state!;
-    yield gauge("kaas_backup_age_seconds", "Time since the backup last equalled the cluster.", this.#ageMs / 1000);
-    yield gauge("kaas_backup_interval_seconds", "Interval between backups.", baseIntervalMs(config) / 1000);
+    yield gauge(
+      "kaas_backup_age_seconds",
+      "Time since the latest base backup was last up to date with the cluster.",
+      this.#ageMs / 1000,
+    );
+    yield gauge("kaas_backup_interval_seconds", "Interval between base backups.", baseIntervalMs(config) / 1000);
     yield gauge(
       "kaas_backup_lag_seconds",
-      "Age of the oldest change that may not be in the store.",
+      "The current RPO: the age of the oldest change that may not be in the object store yet.",
       this.#lagMs / 1000,
     );
     const incrementMs = isContinuous(config) ? config.get("backup.interval.ms") : 0;
     yield gauge(
       "kaas_backup_increment_interval_seconds",
-      "Interval between increments; 0 without.",
+      "Interval between incremental backups; 0 if they are disabled.",
       incrementMs / 1000,
     );
-    yield gauge("kaas_backup_bytes", "Size of the segments in the latest backup.", backups.at(-1)?.bytes ?? 0);
+    yield gauge("kaas_backup_bytes", "Size of the segments in the latest base backup.", backups.at(-1)?.bytes ?? 0);
     yield gauge("kaas_backup_lost_objects", "Objects that were found missing or damaged.", lost.length);
     yield gauge(
       "kaas_backup_gaps",
@@ -588,7 +593,7 @@ export class Backups {
   }
 
   /** Counts a failure of `work`, and logs the first of a series. */
-  async #reporting<T>(task: "backup" | "backup sweep", work: Promise<T>): Promise<T> {
+  async #reporting<T>(task: "backup" | "backup garbage collection", work: Promise<T>): Promise<T> {
     const { logger } = this.options;
     try {
       const result = await work;

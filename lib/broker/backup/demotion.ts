@@ -114,8 +114,8 @@ export class Demotion implements Component {
   get #reason(): string {
     const { dataFolder } = this.options;
     if (!this.#isSuperseded) {
-      return "this site has stopped for the promotion of another site, and backup.url does not say that the switch was " +
-        "cancelled; make that store reachable, and start again";
+      return "this site has stopped for the promotion of another site, and backup.url does not say that the promotion " +
+        "was cancelled; make that object store reachable, and start again";
     }
     return `another site has been promoted; see what only this site has with "kaas diverged --data ${dataFolder}", ` +
       `and follow the new site with "kaas standby ${this.#state?.url ?? "URL"} --data ${dataFolder}"`;
@@ -172,7 +172,7 @@ export class Demotion implements Component {
     else this.#open = undefined;
     if (barrier.isFrozen && barrier.frozenFor <= this.#lastCancelled) {
       barrier.thaw();
-      logger.warn("the promotion of another site was cancelled; acknowledging again");
+      logger.warn("the promotion of another site was cancelled; acknowledging writes again");
     }
     for (const attempt of (await this.#marks()).filter((attempt) => attempt <= this.#lastCancelled)) {
       await disk.remove(demotionMark(dataFolder, attempt)).catch(ignoreNotFound);
@@ -226,7 +226,7 @@ export class Demotion implements Component {
   #freeze(attempt: number): void {
     const { clock, logger, barrier } = this.options;
     if (!barrier.isFrozen) {
-      logger.warn("another site is being promoted; acknowledging nothing more");
+      logger.warn("another site is being promoted; no longer acknowledging writes");
       this.#reachedMs = clock.monotonicMs();
     }
     barrier.freeze(attempt);

@@ -137,7 +137,7 @@ export class BrokerHealth implements HealthSource {
       problems.push({
         check: "switch",
         isOutage: true,
-        text: "another site is being promoted, so nothing is acknowledged",
+        text: "another site is being promoted, so no writes are acknowledged",
       });
     }
     for (const text of risks) problems.push({ check: "settings", isOutage: false, text });

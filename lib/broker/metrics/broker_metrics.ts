@@ -90,10 +90,14 @@ export function createBrokerMetrics(
 
   exported.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");
-    yield gauge("kaas_session_valid", "1 while this broker has a session.", Number(membership.isValid()));
+    yield gauge(
+      "kaas_session_valid",
+      "1 while this broker has a valid session (its lease on the volume), otherwise 0.",
+      Number(membership.isValid()),
+    );
     yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
     const lostCount = lostFiles.size + topics.lostConfigCount;
-    yield gauge("kaas_lost_files", "Settings files and journals that wait for `kaas admin repair`.", lostCount);
+    yield gauge("kaas_lost_files", "Damaged settings files and journals that need `kaas admin repair`.", lostCount);
     yield* controllerMetrics(controller.isActive, assignment.latest, brokers);
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
@@ -101,7 +105,11 @@ export function createBrokerMetrics(
     yield* folderMetrics(guardedDisk, resources, wals);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))
-      .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
+      .gauge(
+        "kaas_metrics_omitted",
+        "Topics, partitions and groups that are omitted from the metrics because of a metrics.max setting.",
+        ([, count]) => count,
+      );
   });
 
   let measuredMs = -Infinity;

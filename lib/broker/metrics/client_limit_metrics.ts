@@ -33,5 +33,9 @@ export function* clientLimitMetrics(memory: MemoryBudget, yielder: Yielder): Ite
       "Memory of the five largest users or addresses in each pool.",
       ({ bytes }) => bytes,
     );
-  yield counter("kaas_request_turn_waits_total", "Times that a request waited for its client's turn.", yielder.waits);
+  yield counter(
+    "kaas_request_turn_waits_total",
+    "Times that a request was delayed to share the event loop fairly between clients.",
+    yielder.waits,
+  );
 }

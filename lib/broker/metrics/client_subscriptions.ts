@@ -11,7 +11,7 @@ const MAX_INTERVAL_MS = 3_600_000;
 
 /** The settings of a subscription. */
 export const subscriptionSettings: Readonly<Record<string, Setting>> = named({
-  "interval.ms": int(DEFAULT_INTERVAL_MS, null, "Time between two pushes of a client, from 100 ms to one hour."),
+  "interval.ms": int(DEFAULT_INTERVAL_MS, null, "Time between two metric pushes of a client, from 100 ms to one hour."),
   "match": list([], null, "SELECTOR=REGEX pairs that a client must all match. Empty selects all clients."),
   "metrics": list([], null, "Prefixes of the names of the wanted metrics, or * for all."),
 });

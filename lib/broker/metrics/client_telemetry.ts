@@ -58,7 +58,12 @@ export class ClientTelemetry {
     const clientInstanceId = sentId === ZERO_UUID ? random.uuid() : sentId;
     const { instance, wanted } = this.#find(clientInstanceId, context);
     const nowMs = clock.monotonicMs();
-    if (nowMs < instance.askAtMs) throw new KafkaError(ErrorCode.THROTTLING_QUOTA_EXCEEDED, "asked too early");
+    if (nowMs < instance.askAtMs) {
+      throw new KafkaError(
+        ErrorCode.THROTTLING_QUOTA_EXCEEDED,
+        "the subscription was requested again before the push interval had passed",
+      );
+    }
     instance.askAtMs = nowMs + wanted.intervalMs;
     // Clients make their first push after a random part of the interval.
     instance.pushAtMs = nowMs;

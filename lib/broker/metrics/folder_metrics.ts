@@ -36,10 +36,14 @@ export function* folderMetrics(disk: GuardedDisk, resources: FolderResources, wa
   yield gauge("kaas_volume_free_bytes", "Free space, including the reserve.", (one) => known(one.freeBytes));
   yield gauge("kaas_volume_full", "1 while producers are refused for lack of space.", (one) => Number(one.isFull));
   yield gauge("kaas_volume_unwritten_bytes", "Appended bytes that wait to be written.", (one) => one.unwrittenBytes);
-  yield gauge("kaas_volume_hung_operations", "Operations older than the session timeout.", (one) => one.hungOperations);
+  yield gauge(
+    "kaas_volume_hung_operations",
+    "File operations that have been running for longer than the session timeout.",
+    (one) => one.hungOperations,
+  );
   yield histogram(
     "kaas_volume_wait_seconds",
-    "Time that an operation waits for a thread.",
+    "Time that a file operation waits for an I/O thread.",
     ({ path }) => disk.threadsAt(path).waits,
   );
   const operations = folders.flatMap(({ path }) => OPERATIONS.map((operation) => ({ folder: path, operation })));
@@ -57,11 +61,15 @@ function* walMetrics(disk: GuardedDisk, wals: WriteAheadLogs): Iterable<Metric> 
   yield gauge("kaas_wal_size_bytes", "Size of the write-ahead log.", (one) => one.sizeBytes);
   yield counter("kaas_wal_commits_total", "Syncs of the write-ahead log.", (one) => one.commits);
   yield counter("kaas_wal_written_bytes_total", "Bytes written to the write-ahead log.", (one) => one.writtenBytes);
-  yield counter("kaas_wal_write_backs_total", "Segments synced to shorten the log.", (one) => one.writeBacks);
+  yield counter(
+    "kaas_wal_write_backs_total",
+    "Segments synced to shorten the write-ahead log.",
+    (one) => one.writeBacks,
+  );
   yield counter("kaas_wal_failures_total", "Times that the write-ahead log failed or hung.", (one) => one.failures);
   yield counter(
     "kaas_wal_throttled_seconds_total",
-    "Time that producers have waited for the write-back.",
+    "Time that producers were throttled because segment writes lagged behind the write-ahead log.",
     (one) => one.throttledMs / 1000,
   );
 }

@@ -80,7 +80,11 @@ export class GroupLag {
       "Committed offset, or start offset of a share group.",
       ({ offset }) => offset,
     );
-    yield gauge("kafka_consumergroup_lag", "Offsets up to the high watermark.", ({ lag }) => lag < 0 ? null : lag);
+    yield gauge(
+      "kafka_consumergroup_lag",
+      "Consumer lag: the number of offsets between the group's offset and the high watermark.",
+      ({ lag }) => lag < 0 ? null : lag,
+    );
     yield gauge(
       "kaas_consumergroup_lag_seconds",
       "Age of the first record that the group has not consumed; 0 if there is none.",
@@ -88,10 +92,14 @@ export class GroupLag {
     );
     yield gauge(
       "kaas_sharegroup_locked",
-      "Offsets that members have locked.",
+      "Offsets that members of a share group have locked.",
       ({ share }) => share?.locks.reduce((sum, { count }) => sum + count, 0) ?? null,
     );
-    yield gauge("kaas_sharegroup_delayed", "Offsets that wait for a retry.", ({ share }) => share?.delayed ?? null);
+    yield gauge(
+      "kaas_sharegroup_delayed",
+      "Offsets that wait to be delivered to a share group again.",
+      ({ share }) => share?.delayed ?? null,
+    );
     yield gauge(
       "kaas_sharegroup_pending_dead_letters",
       "Offsets whose dead letters are not written yet.",

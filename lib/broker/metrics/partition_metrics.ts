@@ -63,12 +63,16 @@ export class PartitionMetrics {
     yield gauge("kaas_damaged_segments", "Segments in which synced records were found damaged or missing.", damaged);
     yield counter(
       "kaas_verified_bytes_total",
-      "Bytes of sealed segments read in search of damage.",
+      "Bytes of sealed segments read to check them for corruption.",
       partitions.verifiedBytes,
     );
     const led = all.filter(({ state }) => state !== "closed");
     yield gauge("kafka_server_replicamanager_leadercount", "Partitions that this broker leads.", led.length);
-    yield gauge("kafka_server_replicamanager_partitioncount", "The same: only leaders hold data.", led.length);
+    yield gauge(
+      "kafka_server_replicamanager_partitioncount",
+      "Partitions on this broker. Equal to the leader count, because kaas has no followers.",
+      led.length,
+    );
     const rows = led.map((partition) => this.#rowOf(partition));
     yield gauge(
       "kafka_server_replicamanager_underreplicatedpartitions",
@@ -78,7 +82,7 @@ export class PartitionMetrics {
     const firsts = led.filter(({ index }) => index === 0).slice(0, config.get("metrics.max.topics"));
     yield metricBuilders(firsts, ({ topic }) => ({ topic })).gauge(
       "kafka_topic_partitions",
-      "Partitions of the topic, reported by the leader of its first.",
+      "Partitions of the topic, reported by the leader of its first partition.",
       ({ topic }) => topics.get(topic)?.partitionCount ?? null,
     );
     this.omitted = rows.splice(config.perWorker("metrics.max.partitions")).length;
@@ -95,7 +99,7 @@ export class PartitionMetrics {
     yield gauge("kafka_topic_partition_leader", "Node ID of the leader.", () => nodeId);
     yield gauge(
       "kafka_topic_partition_leader_is_preferred",
-      "1 if the first replica leads.",
+      "1 if the preferred replica is the leader.",
       (row) => Number(row.isFirst),
     );
     yield gauge("kafka_topic_partition_replicas", "Length of the replica list.", (row) => row.replicas);

@@ -129,5 +129,5 @@ export async function closePartitions(partitions: Partitions): Promise<void> {
   const failures = await partitions.relinquishAll();
   if (failures.length === 0) return;
   const list = failures.map(({ partition: { topic, index }, error }) => `${topic}/${index}: ${errorText(error)}`);
-  throw new Error(`partitions not relinquished: ${list.join("; ")}`);
+  throw new Error(`partitions not closed cleanly: ${list.join("; ")}`);
 }

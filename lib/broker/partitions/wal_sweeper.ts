@@ -97,7 +97,7 @@ export class WalSweeper {
         if (node === null || !membership.isValid()) return;
         await this.#sweepNode(dataFolder, node).catch((error) => {
           if (error instanceof FencedError) return;
-          logger.warn("write-ahead log could not be swept", { folder: dataFolder, error: errorText(error) });
+          logger.warn("write-ahead log could not be cleaned up", { folder: dataFolder, error: errorText(error) });
         });
       }
     });

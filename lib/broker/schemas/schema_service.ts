@@ -203,7 +203,7 @@ export class SchemaService {
     const asking = links.call(owner, forwardRegistryCallRequest, forwardRegistryCallResponse, 0, request, FORWARD_MS);
     const reply = await unlessHung(clock, () => ownerNow() !== owner, asking) ? await asking : null;
     if (reply === null && !isRepeatable(call)) {
-      refuseCall("NO_OWNER", "the owner was lost; the deletion may have happened");
+      refuseCall("NO_OWNER", "the broker that owns the registry stopped responding; the deletion may have happened");
     }
     if (reply?.errorCode !== ErrorCode.NONE) return null;
     const { status, body, revision, subjects } = reply;

@@ -47,7 +47,7 @@ export class SchemaValidation {
       }
       if (firsts.size > MAX_SCHEMAS_PER_BATCH) {
         limitReached("the bound on schemas in a batch");
-        return invalid(0, `A batch may use ${MAX_SCHEMAS_PER_BATCH} schemas`);
+        return invalid(0, `A batch may use at most ${MAX_SCHEMAS_PER_BATCH} schemas`);
       }
       const subject = subjectOf(topic, part);
       const unknown = [...firsts as Map<SchemaId, number>].filter(([id]) => !this.#isAccepted(subject, id));

@@ -188,7 +188,12 @@ export class SharePartition {
   acknowledge(memberId: string, all: readonly Acknowledgement[]): Refusal | null {
     const rules = this.#rules();
     const { startOffset } = this.window;
-    if (this.isClosed) return refuse(ErrorCode.NOT_LEADER_OR_FOLLOWER, "The locks have ended.");
+    if (this.isClosed) {
+      return refuse(
+        ErrorCode.NOT_LEADER_OR_FOLLOWER,
+        "The record locks were released, because the partition was closed on this broker.",
+      );
+    }
     if (
       !rules.allowsRenewal &&
       all.some(({ type, end }) => type === AcknowledgeType.renew && end > startOffset)
@@ -341,7 +346,7 @@ export class SharePartition {
         if (this.isClosed) break;
         const error = errorText(failure, { forPeople: true });
         if (error !== reported) {
-          context.logger.warn("dead letters wait", { ...fields, error });
+          context.logger.warn("cannot write dead letters; retrying", { ...fields, error });
         }
         reported = error;
         await sleep(context.clock, backoff.nextMs());

@@ -241,5 +241,5 @@ function memoryOfStored(share: StoredShare | undefined): number {
 }
 
 function noMemory(): KafkaError {
-  return new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has used its share of the broker's memory.");
+  return new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, "The client has reached its memory limit on this broker.");
 }

@@ -99,7 +99,7 @@ export class ShareSessions {
     void this.close(session);
     throw new KafkaError(
       ErrorCode.SHARE_SESSION_LIMIT_REACHED,
-      "The client has used its share of the broker's memory.",
+      "The client has reached its memory limit on this broker.",
     );
   }
 

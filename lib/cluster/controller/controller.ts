@@ -229,7 +229,7 @@ export class Controller {
       if (error instanceof LeaseHeldError) return "held";
       // The process exits when it fails to start its next session.
       if (error instanceof UnknownFormatError) this.#stopped = true;
-      else this.#report("cannot campaign for controller", error);
+      else this.#report("cannot take part in the controller election", error);
       return null;
     }
   }

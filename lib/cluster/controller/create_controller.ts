@@ -184,7 +184,9 @@ function logChanges(logger: Logger, previous: Assignment, next: Assignment): voi
     if (health === "dead") {
       if (fields.partitions > 0) logger.info("reassigned the partitions of a broker that is down", fields);
     } else if (unreachable && !before?.unreachable) logger.warn("draining a broker that cannot be reached", fields);
-    else if (health === "alive" && before?.unreachable) logger.info("broker gets partitions again", fields);
+    else if (health === "alive" && before?.unreachable) {
+      logger.info("broker is reachable again, and will be assigned partitions", fields);
+    }
   }
   if (movesOf(previous).length === 0 || movesOf(next).length > 0) return;
   const index = indexOf(next.partitions);

@@ -43,7 +43,9 @@ export async function openVolume(
   await raiseFormat({ disk, clock, dataFolder, durationMs: config.get("broker.session.timeout.ms") }, FORMAT_VERSION);
   const wanted = config.get("cluster.id");
   const clusterId = await clusterIdOf({ disk, random, logger, clusterFolder }, wanted);
-  if (wanted !== null && wanted !== clusterId) logger.warn("the cluster keeps its id", { clusterId, wanted });
+  if (wanted !== null && wanted !== clusterId) {
+    logger.warn("ignoring the configured cluster ID: the volume has another", { clusterId, wanted });
+  }
   const folders = await DataFolders.open({
     disk,
     logger,

@@ -215,7 +215,9 @@ function whileActive(
     polling(clock, LEASE_POLL_MS, () => {
       if (active.isActive() === wasActive) return;
       wasActive = !wasActive;
-      logger.info(wasActive ? "this controller is active" : "this controller stands by", { controller: active.name });
+      logger.info(wasActive ? "this controller is active" : "this controller is on standby", {
+        controller: active.name,
+      });
       void work?.stop();
       work = wasActive ? onActive?.(active) : undefined;
     }),

@@ -72,7 +72,9 @@ export async function refuseForeignFolder(disk: ReadOnlyDisk, folder: string): P
 /** @throws {CommandFailure} if a restore into the folder is running or has failed, or the folder is a standby's */
 export async function refuseUnfinishedRestore(disk: ReadOnlyDisk, folder: string): Promise<void> {
   if (await disk.stat(`${folder}/${STANDBY_STATE}`).catch(() => null) !== null) {
-    throw new CommandFailure(`${folder} belongs to a standby; "kaas promote --data ${folder}" makes it the cluster`);
+    throw new CommandFailure(
+      `${folder} belongs to a standby; "kaas promote --data ${folder}" makes it the active cluster`,
+    );
   }
   if (await disk.stat(`${folder}/${UNFINISHED_RESTORE}`).catch(() => null) === null) return;
   throw new CommandFailure(`the restore into ${folder} has not finished; if it has failed, run it again`);

@@ -122,11 +122,13 @@ export class DataFolders {
       );
     for (const other of others) {
       if (await has(other, "__cluster") && await lacksIdentity(other)) {
-        throw new Error(`${other} holds the state of a cluster: name it first`);
+        throw new Error(`${other} holds the state of a cluster: list it as the first data folder`);
       }
     }
     if (await has(first, IDENTITY) && await has(first, "__cluster") === false) {
-      throw new Error(`${first} is an additional data folder of a cluster: name its folder with __cluster first`);
+      throw new Error(
+        `${first} is an additional data folder of a cluster: list the folder that contains __cluster first`,
+      );
     }
   }
 

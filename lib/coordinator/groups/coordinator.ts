@@ -104,7 +104,7 @@ interface HeartbeatSteps<Type extends ManagedType, Reply> {
 }
 
 const NOT_SAVED = refusal(ErrorCode.COORDINATOR_NOT_AVAILABLE, "The change could not be saved.");
-const NO_MEMORY = "The client has used its share of the broker's memory.";
+const NO_MEMORY = "The client has reached its memory limit on this broker.";
 
 /** The group coordinator of one shard. */
 export class GroupCoordinator {

@@ -93,6 +93,6 @@ export class ShareTopics {
 
   #admit(entry: object | undefined, texts: readonly string[]): void {
     if (this.registry.memory.admits(entry, memoryOfTexts(texts))) return;
-    throw new KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has used its share of the broker's memory.");
+    throw new KafkaError(ErrorCode.GROUP_MAX_SIZE_REACHED, "The client has reached its memory limit on this broker.");
   }
 }

@@ -105,7 +105,7 @@ export class BrokerConnections {
   #report(broker: number, error: unknown): void {
     if (this.#refusing.has(broker)) return;
     this.#refusing.add(broker);
-    this.options.logger?.warn("cannot log in at another broker", {
+    this.options.logger?.warn("cannot authenticate to another broker", {
       broker,
       error: errorText(error, { forPeople: true }),
     });

@@ -19,5 +19,6 @@ const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_MEMBER_ID]: "the group has members; stop them first",
   [ErrorCode.OFFSET_OUT_OF_RANGE]: "the offset is not in the log",
   [ErrorCode.POLICY_VIOLATION]: "the topic's settings forbid it",
-  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]: "this user lacks a right on the cluster (CLUSTER_AUTHORIZATION_FAILED)",
+  [ErrorCode.CLUSTER_AUTHORIZATION_FAILED]:
+    "this user lacks a permission on the cluster (CLUSTER_AUTHORIZATION_FAILED)",
 };

@@ -50,7 +50,9 @@ export async function connectWithProof(
   if (second !== null && transcript.proves("server", second.chain[0])) return second;
   second?.socket.close();
   socket.destroy();
-  throw new Error(`the certificate is of X.509 version 1, and its key was not proved in TLS 1.2; ${REISSUE_ADVICE}`);
+  throw new Error(
+    `the certificate is of X.509 version 1, and possession of its key was not proved with TLS 1.2; ${REISSUE_ADVICE}`,
+  );
 }
 
 async function handshake(options: ConnectionOptions, signal: AbortSignal) {

@@ -171,7 +171,7 @@ export class Connection {
       this.#renewalMs = lifetimeMs ? this.options.clock.monotonicMs() + lifetimeMs * RENEWAL_FRACTION : Infinity;
     } catch (error) {
       if (error instanceof ConnectionFailure) throw this.#fail(error);
-      throw this.#fail(new CommandFailure(`cannot log in at ${this.address}: ${reason(error)}`));
+      throw this.#fail(new CommandFailure(`cannot authenticate to ${this.address}: ${reason(error)}`));
     }
   }
 

@@ -291,7 +291,9 @@ export class Connection implements ExchangeOwner {
       const room = isFinishing ? discarded ??= new Uint8Array(4096) : this.#reader.room();
       if (room === null) {
         const isHeldUp = this.#turn !== null || this.#memory.isWaiting;
-        if (this.connectionState.login?.isPending && !isHeldUp) return this.close("sent too much before logging in");
+        if (this.connectionState.login?.isPending && !isHeldUp) {
+          return this.close("sent too much data before authenticating");
+        }
         await new Promise<void>((resolve) => this.#resumeReading = resolve);
         continue;
       }

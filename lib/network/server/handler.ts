@@ -61,7 +61,7 @@ export interface RequestContext {
 }
 
 /** The abort reason when the broker will close the connection after writing the pending responses. */
-export const CONNECTION_CLOSING = "the connection ends";
+export const CONNECTION_CLOSING = "the connection is closing";
 
 /** Handles one API. `Req` is the decoded request, `Res` the response to encode. */
 export interface Handler<Req, Res> {

@@ -135,10 +135,10 @@ export class Accounts {
   #hash<T>(hash: () => Promise<T>, { clientHost, signal }: LoginAttempt): Promise<T> {
     if (this.#waitingHashes >= MAX_WAITING_HASHES && this.#hashes.isBusy(clientHost)) {
       limitReached("the bound on waiting passwords");
-      throw new LoginFailure("too many log-ins at once");
+      throw new LoginFailure("too many concurrent authentications");
     }
     this.#waitingHashes++;
-    const unlessGone = () => signal?.aborted ? Promise.reject(new LoginFailure("the client left")) : hash();
+    const unlessGone = () => signal?.aborted ? Promise.reject(new LoginFailure("the client disconnected")) : hash();
     return this.#hashes.run(clientHost, unlessGone).finally(() => this.#waitingHashes--);
   }
 

@@ -95,9 +95,12 @@ export class Authentication {
     }
     for (const security of this.#securities) {
       if (security.hasTls && security.clientAuth === "none" && security.get("ssl.client.auth") !== "none") {
-        logger.warn("ssl.client.auth applies to a SASL_SSL listener only if set for it by name", {
-          listener: security.name,
-        });
+        logger.warn(
+          "ssl.client.auth applies to a SASL_SSL listener only if it is set with that listener's listener.name prefix",
+          {
+            listener: security.name,
+          },
+        );
       }
       if (!security.mechanisms.includes("OAUTHBEARER")) continue;
       const { OAuthValidator } = await import("./oauth.ts");

@@ -146,7 +146,7 @@ export class ConnectionLogin implements Login {
     if (session === ANONYMOUS_SESSION) return ANONYMOUS_PRINCIPAL;
     if (session === null) {
       if (LOGIN_APIS.includes(apiKey) && ++this.#earlyRequests <= MAX_REQUESTS_BEFORE_LOGIN) return ANONYMOUS_PRINCIPAL;
-      this.#audit("authentication failed", { reason: "a request came before the log-in" });
+      this.#audit("authentication failed", { reason: "a request arrived before authentication" });
       return null;
     }
     const isCurrent = session.endsMs === Infinity || this.shared.clock.monotonicMs() < session.endsMs;
@@ -261,7 +261,7 @@ export class ConnectionLogin implements Login {
     this.#deadline?.cancel();
     this.#deadline = clock.schedule(Math.ceil(ms), () => {
       reportLimit?.("connection.authentication.timeout.ms", this.connection.clientHost);
-      this.connection.close("did not log in in time");
+      this.connection.close("authentication timed out");
     });
   }
 

@@ -109,6 +109,6 @@ export class FailedLogins {
 
   async #refuse(): Promise<never> {
     await sleep(this.clock, MAX_DELAY_MS);
-    throw new TooManyFailures("too many failed log-ins from this address");
+    throw new TooManyFailures("too many failed authentications from this address");
   }
 }

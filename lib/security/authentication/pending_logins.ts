@@ -76,7 +76,7 @@ export class PendingLogins {
   /** Reserves memory for a frame and returns true if there is room. Otherwise does so later, and calls `granted`. */
   admitsFrame(connection: Pending, bytes: number, granted?: () => void): boolean {
     if (this.#reserve(connection, bytes)) return true;
-    this.reportLimit?.("the bound on large log-in messages", connection.clientHost);
+    this.reportLimit?.("the bound on large authentication messages", connection.clientHost);
     if (granted) this.#waitingSenders.set(connection, { bytes, granted });
     return false;
   }
@@ -105,7 +105,7 @@ export class PendingLogins {
    */
   turn(connection: Pending, hasBegun = false): Promise<void> {
     if (this.#beginning.size + this.#continuing.size >= LONG_QUEUE) {
-      this.reportLimit?.("the bound on the rate of log-ins", connection.clientHost);
+      this.reportLimit?.("the bound on the rate of authentications", connection.clientHost);
     }
     return new Promise((resolve) => {
       (hasBegun ? this.#continuing : this.#beginning).set(connection, resolve);

@@ -13,7 +13,7 @@ export function authorizationWarnings({ mode, policy: { superUsers, allowsWithou
     const right = javaSpelling(user);
     return right === user ? [] : [`super.users has a name that matches no certificate: write ${user} as ${right}`];
   });
-  if (mode === "trial") warnings.push("ACLs are on trial: what they would refuse is logged and allowed");
+  if (mode === "trial") warnings.push("ACLs are in trial mode: requests that they would deny are logged and allowed");
   if (superUsers.length === 0) {
     warnings.push("there is no super user: if the ACLs lock everybody out, use kaas admin acls with --data");
   }

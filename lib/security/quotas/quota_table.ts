@@ -144,7 +144,7 @@ export class QuotaTable {
       const fits = (key === "connection_creation_rate") === (entity.ip !== undefined);
       const problem = fits
         ? valueProblem(key, value)
-        : "connection_creation_rate is the only quota of addresses, and only theirs";
+        : "an IP address can only have the quota connection_creation_rate, and only IP addresses can have it";
       if (problem !== null) return refuse(ErrorCode.INVALID_REQUEST, problem);
       values.set(key, kinds[key].whole ? Math.round(value) : value);
     }

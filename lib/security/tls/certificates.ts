@@ -122,9 +122,9 @@ export class Certificate {
     }
     if (depth === 0) return null;
     const [isAuthority, pathLength] = constraints ? membersOf(constraints) : [];
-    if (!isAuthority || !hasTag(isAuthority, "BOOLEAN") || !contentOf(isAuthority)[0]) return "is not an authority";
+    if (!isAuthority || !hasTag(isAuthority, "BOOLEAN") || !contentOf(isAuthority)[0]) return "is not a CA";
     const maxDepth = pathLength ? parseInt(contentOf(pathLength).toString("hex"), 16) + 1 : Infinity;
-    return depth <= maxDepth ? null : "has too many authorities below it";
+    return depth <= maxDepth ? null : "exceeds its path length constraint: too many CAs are below it";
   }
 }
 
@@ -167,7 +167,7 @@ export function verifiedPath(
     );
   }
   if (!isIn(trust.authorities, path[path.length - 1])) {
-    throw new Error(`certificate ${presented[0].subject} is not from a trusted authority`);
+    throw new Error(`certificate ${presented[0].subject} is not from a trusted CA`);
   }
   return path;
 }

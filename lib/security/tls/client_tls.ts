@@ -111,9 +111,7 @@ function verifyServer(
   } catch (error) {
     const { message } = error as Error;
     throw new Error(
-      `${message}${
-        message.endsWith("trusted authority") ? `; give the certificate of ${chain[0].issuer} with --tls-ca` : ""
-      }`,
+      `${message}${message.endsWith("trusted CA") ? `; give the certificate of ${chain[0].issuer} with --tls-ca` : ""}`,
     );
   }
   if (host === null || isForHost(chain[0], host)) return;
@@ -148,7 +146,8 @@ function explained(error: Error, address: HostAndPort): Error {
   if (error instanceof CommandFailure) return error;
   if (error instanceof UntrustedBroker || /invalid peer certificate/.test(text)) {
     return fatal(
-      `its certificate is not trusted; give its authority with --tls-ca. A certificate that is an authority itself, or of X.509 version 1, needs Deno 2.9, or else ${REISSUE_ADVICE}`,
+      "its certificate is not trusted; give its CA with --tls-ca. A certificate that is a CA itself, or of X.509 " +
+        `version 1, needs Deno 2.9, or else ${REISSUE_ADVICE}`,
     );
   }
   if (/X\.509/.test(text)) return fatal(error.message);

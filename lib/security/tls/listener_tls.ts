@@ -81,7 +81,8 @@ export class ListenerTls {
       environment.logger.warn(message, { listener: security.name, ...fields });
     if (unwanted.length > 0) {
       warn(
-        "ssl.cipher.suites cannot steer the choice: clients that prefer these suites are refused; list the suites, or restrict the clients too. kaas's brokers and commands always prefer AES-256",
+        "ssl.cipher.suites cannot influence the negotiation: clients that prefer these suites are refused; list " +
+          "the suites, or restrict the clients too. kaas's brokers and commands always prefer AES-256",
         { suites: unwanted.join() },
       );
     }

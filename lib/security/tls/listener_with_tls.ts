@@ -156,7 +156,7 @@ class Handshakes {
     }
     this.#needsTls12.set(host, true);
     const next = this.tls.policy.versions.minVersion === "TLSv1.2"
-      ? "this address gets from now on"
+      ? "is offered to this address from now on"
       : `is not enabled; ${REISSUE_ADVICE}`;
     return new Error(`certificate ${subject} is of X.509 version 1 and needs TLS 1.2, which ${next}`);
   }

@@ -88,7 +88,7 @@ export class CleanerThread implements CleaningExecutor {
     this.#thread.send({ kind: "begin", plan, throttle: throttle.memory });
     // Refuse calls of an interrupted pass: with the next pass's key table, it would drop the latest values.
     const ifCurrent = <T>(call: () => Promise<T>) =>
-      throttle.isEnding ? Promise.reject(new CleaningInterrupted("the cleaner has moved on")) : call();
+      throttle.isEnding ? Promise.reject(new CleaningInterrupted("the compaction pass was interrupted")) : call();
     return {
       collectKeys: (...parameters) => ifCurrent(() => this.#watched("collectKeys", parameters, throwIfAborted)),
       write: (...parameters) => ifCurrent(() => this.#watched("write", parameters, throwIfAborted)),

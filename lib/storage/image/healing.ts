@@ -186,7 +186,7 @@ class Healing {
       const sourceBytes = stub ? lengthOf(stub.extents) : region.fileBytes;
       const { gaps } = stub ? await checkRecords(source, wholeSegment(segment, sourceBytes)) : region;
       if (gaps.length === 0) continue;
-      for (const gap of gaps) state.logger.warn("giving up damaged records", { folder: state.folder, ...gap });
+      for (const gap of gaps) state.logger.warn("discarding damaged records", { folder: state.folder, ...gap });
       await indexing.aborted(segment);
       const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
       this.#replaced.push(segment);

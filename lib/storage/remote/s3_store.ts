@@ -47,7 +47,10 @@ export async function s3Store(url: string, environment: Environment, deadline: D
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });
       const signed = await signer.sign();
       const silence = new AbortController();
-      const timer = deadline.clock.schedule(answerMs, () => silence.abort(new Error("the store does not answer")));
+      const timer = deadline.clock.schedule(
+        answerMs,
+        () => silence.abort(new Error("the object store does not answer")),
+      );
       answerMs *= 2;
       const response = await fetch(signed.url, {
         ...signed,
@@ -108,7 +111,9 @@ export async function s3Store(url: string, environment: Environment, deadline: D
       const names = new Set<string>();
       for (;;) {
         const page = decoder.decode(await request("GET", folder, { target: `?${query}` }));
-        if (!page.includes("</ListBucketResult>")) throw new StoreError("unavailable", url, "the answer is no listing");
+        if (!page.includes("</ListBucketResult>")) {
+          throw new StoreError("unavailable", url, "the response is not an object listing");
+        }
         for (const key of textsOf(page, "Key|Prefix")) {
           names.add(key.slice((prefix + folder).length).replace(/\/$/, ""));
         }

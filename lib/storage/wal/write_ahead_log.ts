@@ -442,7 +442,10 @@ export class WriteAheadLog {
       if (!(error instanceof DiskError)) reportError(error);
       if (this.#isUsable()) {
         this.#counters.failures++;
-        logger.warn("write-ahead log failed; partitions sync by themselves", { folder, error: errorText(error) });
+        logger.warn("write-ahead log failed; syncing each partition's segment directly instead", {
+          folder,
+          error: errorText(error),
+        });
       }
       this.#pause(error instanceof FencedError ? Infinity : PATIENCE_MS);
       this.#hungCount++;

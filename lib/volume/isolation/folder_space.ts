@@ -251,11 +251,15 @@ export class FolderSpace {
 
   #publish(): void {
     const { logger, folder } = this.options;
-    const reason = this.#isExhausted ? "a write found no space" : this.#isLow ? "only its reserve is left" : null;
+    const reason = this.#isExhausted
+      ? "a write failed for lack of space"
+      : this.#isLow
+      ? "only the reserved space is left"
+      : null;
     const refusal = reason && `data folder ${folder} is full: ${reason}`;
     if (refusal === this.refusal) return;
     this.refusal = refusal;
-    if (reason === null) logger.info("data folder has room again", { folder });
+    if (reason === null) logger.info("data folder has free space again", { folder });
     else {
       const free = { freeBytes: this.#freeBytes, freeInodes: this.#inodes?.free };
       logger.error("data folder is full: refusing producers", { folder, reason, ...free });

@@ -34,7 +34,7 @@ const MAX_POLL_MS = 100;
 
 /** A change did not get the lock in time, or lost it. It writes nothing more. */
 export class ChangeTimeoutError extends DiskError {
-  constructor(path: string, operation = "hold the change lock") {
+  constructor(path: string, operation = "hold the metadata lock") {
     super("io", operation, path);
   }
 }
@@ -120,7 +120,7 @@ export class ChangeLock {
     const client = currentClient();
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const unlessFrozen = <V>(value: V): V => {
-      if (this.options.isFrozen?.()) throw new FencedError(this.options.dataFolder, "another site takes over");
+      if (this.options.isFrozen?.()) throw new FencedError(this.options.dataFolder, "another site is taking over");
       return value;
     };
     return new Promise((resolve, reject) => {
@@ -231,7 +231,7 @@ export class ChangeLock {
         live.set(name, progress);
         continue;
       }
-      logger.warn("taking over the change lock", { from: name.slice(name.indexOf("@") + 1) });
+      logger.warn("taking over an abandoned lock on the cluster metadata", { from: name.slice(name.indexOf("@") + 1) });
       await this.#remove(path);
       // The claim's holder may have created a topic without syncing its name.
       await disk.syncFolder(dataFolder);

@@ -103,7 +103,7 @@ async function hostileRecords(broker: Served) {
   const search = (filter: string) => broker.search({ topic, filterIn: "expression", filter });
   const open = async (offset: number) => (await broker.call("message", { topic, partition: 0, offset })).body;
   assert.deepEqual((await search("value.id == 9007199254740993")).messages.map(({ offset }) => offset), [3]);
-  assert.match((await search("value contains key")).error!, /may have 250 characters/);
+  assert.match((await search("value contains key")).error!, /may have at most 250 characters/);
   assert.deepEqual((await search('headers contains "last"')).messages, []);
   assert.match((await open(0)).error, /too large/);
   assert.ok((await open(4)).value.text === large);

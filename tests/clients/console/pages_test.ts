@@ -237,7 +237,7 @@ browserTest("The console of a cluster under load", async (tab, t) => {
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
   await t.step("the volume, a broker's settings, and an open cluster's access", async () => {
     await tab.go("Volume");
-    await tab.sees(/Used\d+ %.*Full(in \d|not in sight).*Broker 2(healthy|slow|nearly full).*\d m?s/);
+    await tab.sees(/Used\d+ %.*Full(in \d|not within 10 years).*Broker 2(healthy|slow|nearly full).*\d m?s/);
     await tab.inspect("volume");
     await tab.go("Cluster", "Broker 1");
     await tab.sees(/^node\.id.*1static/, "tr");

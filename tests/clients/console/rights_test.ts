@@ -120,7 +120,7 @@ async function fewRights(tab: Tab, broker: Served) {
   ) {
     assert.match((await broker.call(name, input, alice)).body?.error, /authoriz|may not/i, name);
   }
-  assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /do not have the right/);
+  assert.match((await broker.search({ topic: "salaries" }, alice)).error!, /are not authorized/);
 
   const greedy = await Array.fromAsync({ length: 17 }, () => broker.post("search", searchOf({ from: "live" }), alice));
   assert.equal(greedy.at(-1)!.status, 503);

@@ -386,6 +386,6 @@ Deno.test("The bundled library for AWS's roles finds credentials", options, asyn
       "s3://bucket",
     );
     // Only a request that could be signed gets this far.
-    assert.match(new TextDecoder().decode((await command.output()).stderr), /the answer is no listing/);
+    assert.match(new TextDecoder().decode((await command.output()).stderr), /the response is not an object listing/);
   }
 });

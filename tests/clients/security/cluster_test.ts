@@ -179,7 +179,7 @@ securityTest("Who passes as a broker", async (pki, t) => {
 
   await t.step("one with the volume's secret, even without a certificate", async () => {
     await logInAt(broker.ports.SSL, dataFolder);
-    await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /cannot log in at .*: Authentication failed/);
+    await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /cannot authenticate to .*: Authentication failed/);
   });
   await t.step("not a man in the middle who relays the log-in", async () => {
     using listener = Deno.listenTls({
@@ -195,7 +195,7 @@ securityTest("Who passes as a broker", async (pki, t) => {
         connection.readable.pipeTo(victim.writable),
       ]);
     });
-    await assert.rejects(logInAt(listener.addr.port, dataFolder), /cannot log in at .*: Authentication failed/);
+    await assert.rejects(logInAt(listener.addr.port, dataFolder), /cannot authenticate to .*: Authentication failed/);
     await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);
     await relaying;
   });

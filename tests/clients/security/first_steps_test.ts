@@ -52,7 +52,11 @@ securityTest("One command secures a broker, and one more adds a user", async (pk
   assert.equal((await run(["admin", "users", "delete", "admin", "--data", data])).err, "");
   await using _again = await started(flags, { KAAS_SECURE: "true" });
   assert.equal((await as(alice, "consume orders")).out, "hello\n");
-  assert.match((await as(admin, "admin users list")).err, /cannot log in/, "a deleted administrator stays deleted");
+  assert.match(
+    (await as(admin, "admin users list")).err,
+    /cannot authenticate/,
+    "a deleted administrator stays deleted",
+  );
 }, "kafka-tools");
 
 securityTest("A secured compose file for Bitnami's image gives a secured broker", async (pki) => {

@@ -154,7 +154,7 @@ async function useOwnClient(broker: SecuredBroker, provider: Provider): Promise<
     "",
   );
   assert.equal(await errorOf("SASL_SSL", ca, as("alice")), "");
-  assert.match(await errorOf("SASL_SSL", ca, as("nobody")), /cannot log in.*invalid credentials/);
+  assert.match(await errorOf("SASL_SSL", ca, as("nobody")), /cannot authenticate.*invalid credentials/);
   assert.match(await errorOf("SASL_SSL", "--tls", as("alice")), /certificate/);
   assert.match(await errorOf("SASL_SSL", ca), /--username/);
   assert.match(await errorOf("SSL"), /--tls/);

@@ -161,7 +161,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
   await t.step("a list of suites selects the version, and the start says what the list cannot steer", async () => {
     const trust = ["-X", "security.protocol=ssl", "-X", `ssl.ca.location=${pki.path("ca.crt")}`];
     assert.ok((await kcat(`localhost:${broker.ports.RSA}`, ["-L", "-m", "60", ...trust])).success);
-    await broker.logged(/cannot steer.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
+    await broker.logged(/cannot influence.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
   });
   await t.step("the console and the health port follow the settings", async () => {
     await broker.logged(/broker started/);
@@ -212,7 +212,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
   await t.step("commands refuse the rest, and say what to change", async () => {
     const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");
     const refusals = [
-      [await errorOf("OWN", "twin.crt"), /not from a trusted authority.*--tls-ca/],
+      [await errorOf("OWN", "twin.crt"), /not from a trusted CA.*--tls-ca/],
       [await errorOf("NAMED", "own.crt"), /give the certificate of CN=ca with --tls-ca/],
       [await errorOf("NAMED", "ca.crt", "127.0.0.1"), /is for localhost; use .*subjectAltName=IP:127.0.0.1/],
       [await errorOf("CLIENT", "ca.crt"), /is not for servers/],

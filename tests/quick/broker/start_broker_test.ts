@@ -200,7 +200,7 @@ Deno.test("A stop that cannot close a partition in order names it, and closes th
     }
     disk.hook = failing("rename", /\/b\/0\/manifest\.json$/);
     const stopping = broker.stop();
-    await assert.rejects(stopping, /partitions not relinquished: b\/0: /);
+    await assert.rejects(stopping, /partitions not closed cleanly: b\/0: /);
     await assert.rejects(broker.stop(), /b\/0/, "the same answer for whoever asks again");
     client.close();
     for (const name of ["a", "c"]) {

@@ -129,7 +129,7 @@ Deno.test("Without KAFKA_LISTENERS, a broker listens on the ports that it advert
   assert.equal(addresses(settings), ":1 > k:1,:2 > ::1:2,:3 > host:3");
 });
 
-Deno.test("A security setting that kaas cannot obey stops the start, and its value is not shown", async () => {
+Deno.test("A security setting that kaas cannot enforce stops the start, and its value is not shown", async () => {
   for (
     const name of ["ssl.engine.factory.class", "listener.name.in.sasl.jaas.confg", "config.providers.a.param.other"]
   ) {
@@ -183,7 +183,7 @@ Deno.test("The image uses a volume that is mounted for another image, or refuses
     [[confluent], {}, "/data", /could be \/data \(has a cluster\) or/],
     [[confluent], { KAFKA_LOG_DIRS: "/data" }, "/data", "/data"],
     [[confluent], { KAFKA_LOG_DIRS: `${confluent}/new` }, "", `${confluent}/new`],
-    [[confluent], { KAFKA_LOG_DIRS: "/tmp/kraft-combined-logs" }, "", /on no volume/],
+    [[confluent], { KAFKA_LOG_DIRS: "/tmp/kraft-combined-logs" }, "", /not on a mounted volume/],
     [[], { KAFKA_LOG_DIRS: "/tmp/kraft-combined-logs" }, "", "/tmp/kraft-combined-logs"],
   ];
   for (const [volumes, environment, cluster, outcome] of cases) {
@@ -256,7 +256,7 @@ Deno.test("Limits, and misspelled settings for access or retention, stop the sta
   const names =
     "authoriser.class.name log.retention.hour log.retention.days cleanup.policy quota.producer.default listener.name.a.max.connections listener.security.protocol.maps";
   for (const name of names.split(" ")) {
-    assert.match((await problemsOf(fromFile(`${name}=1`))).join(), /cannot obey/, name);
+    assert.match((await problemsOf(fromFile(`${name}=1`))).join(), /cannot enforce/, name);
   }
   const sasl = { KAFKA_LISTENERS: "SASL_SSL://:1", KAFKA_SSL_KEYSTORE_LOCATION: "a" };
   const cases = [

@@ -92,7 +92,7 @@ Deno.test("Transactions are listed and described, found not to hang, and aborted
     assert.match((await call("abort", ID, "--yes")).err, /has nothing to abort/);
     await begin(wire, "payments");
     const byPlace = ["abort", "--topic", "payments:0", "--start-offset", "2", "--yes"];
-    assert.match((await call(...byPlace)).err, /does not hang/);
+    assert.match((await call(...byPlace)).err, /is not hanging/);
     await wire.restart(async () => {
       await Deno.remove(`${wire.folder}/__cluster/transactions`, { recursive: true });
       assert.equal((await run(["admin", "repair", "--data", wire.folder, "--yes"])).code, 0);

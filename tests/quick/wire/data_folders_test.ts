@@ -62,13 +62,16 @@ Deno.test("A cordoned data folder gets no new partitions, says so, and serves th
 Deno.test("A broker whose first data folder is not the cluster's first refuses to start, and writes nothing", async () => {
   await withTwoFolders(async ({ wire, home, other }) => {
     const start = (...folders: string[]) => WireBroker.start({ "log.dirs": folders, "node.id": 1 });
-    await assert.rejects(start(other, home), /home holds the state of a cluster: name it first/);
-    await assert.rejects(start(`${home}-new`, home), /home holds the state of a cluster: name it first/);
+    await assert.rejects(start(other, home), /home holds the state of a cluster: list it as the first data folder/);
+    await assert.rejects(
+      start(`${home}-new`, home),
+      /home holds the state of a cluster: list it as the first data folder/,
+    );
     await assert.rejects(start(other), /other is an additional data folder of a cluster/);
     for (const path of [`${other}/__cluster`, `${home}-new`, `${home}/.kaas-folder.json`]) {
       await assert.rejects(Deno.stat(path), Deno.errors.NotFound);
     }
     await wire.createTopic(".kaas-folder.json");
-    await assert.rejects(start(`${home}-new`, home), /name it first/);
+    await assert.rejects(start(`${home}-new`, home), /list it as the first data folder/);
   });
 });

@@ -77,7 +77,7 @@ Deno.test("An old site that cannot hand a partition over is not stopped", async 
   await admin("backup run", old);
   const folder = await sites.standby();
   await old.restart(() => Deno.remove(`${old.data}/u/0`, { recursive: true }));
-  await assertRefused(/goes on serving: 1 partition offline/, `promote --data ${folder} --yes --wait 1m`);
+  await assertRefused(/continues to serve clients: 1 partition offline/, `promote --data ${folder} --yes --wait 1m`);
   await write(old, "t", "b");
   const { isLossless, lacks } = await admin(`promote --data ${folder} --yes --wait 1m --accept-data-loss`);
   assert.deepEqual([isLossless, lacks.gaps.map(({ topic }: { topic: string }) => topic)], [false, ["u"]]);
@@ -153,7 +153,7 @@ Deno.test("A complete standby is promoted while the store is away, and stops the
   await write(old, "t", "L");
   await archived(old);
   const site = await withoutStore(sites, async () => {
-    const lacking = /neither asked nor stopped[^]*cold\/0 lacks offsets 0 to 0: they are only in the store/;
+    const lacking = /cannot be contacted or stopped[^]*cold\/0 lacks offsets 0 to 0: they are only in the object store/;
     await assertRefused(lacking, `promote --data ${folder} --yes`);
     const drill = sites.folder();
     await admin(`promote --data ${folder} --drill ${drill} --accept-data-loss`);
@@ -162,7 +162,7 @@ Deno.test("A complete standby is promoted while the store is away, and stops the
     const site = await sites.start(folder, { "remote.fetch.max.wait.ms": 60_000 });
     assert.equal(await textOf(site), "abc");
     await write(site, "t", "d");
-    await assertRefused(/does not know of this site's promotion/, "health", site);
+    await assertRefused(/this site's promotion is not recorded/, "health", site);
     return site;
   });
   await old.broker.superseded;
@@ -219,7 +219,7 @@ Deno.test("A site that was promoted without the store stops the old site, though
   const site = await withoutStore(sites, async () => {
     await admin(`promote --data ${folder} --accept-data-loss`);
     const site = await sites.serve(folder, { "backup.url": `file://${sites.folder()}` });
-    assert.match((await tryAdmin("health", site)).out, /does not know of this site's promotion/);
+    assert.match((await tryAdmin("health", site)).out, /this site's promotion is not recorded/);
     return site;
   });
   await admin("backup run", site);
@@ -295,7 +295,7 @@ Deno.test("An idle, a stopped, a dead and a departed cluster look different in t
   const { url, cluster } = await status();
   assert.equal(cluster.state, "moved");
   await standby.follow();
-  assert.match(standby.problem!, new RegExp(`has gone on in ${second}`));
+  assert.match(standby.problem!, new RegExp(`has continued its backups in ${second}`));
   await follow(`${second} --data ${folder}`);
   assert.equal((await tryAdmin(`backup delete ${url} --yes --accept-data-loss`)).code, 0);
   assert.deepEqual(sites.objects(/./), []);

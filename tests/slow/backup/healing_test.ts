@@ -168,7 +168,10 @@ backupTest("While the store is away, damage is a pause that health reports", {},
   Deno.renameSync(store.path, `${store.path}-away`);
   try {
     await wire.opened("t");
-    await until(async () => /cannot get records from the store/.test((await tryAdmin("health", wire)).out), "health");
+    await until(
+      async () => /cannot get records from the object store/.test((await tryAdmin("health", wire)).out),
+      "health",
+    );
     assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
     await write(wire, "t", "e");
   } finally {
@@ -311,7 +314,11 @@ backupTest("An earlier backup stands in for what the latest has lost", {}, async
     Deno.removeSync(`${wire.folder}/u`, { recursive: true });
     damage(segmentsOf(wire)[0], 100);
   });
-  await assertRefused(/cannot be read, and no increment leads up to/, "topics clone t earlier --from backup", wire);
+  await assertRefused(
+    /cannot be read, and no incremental backup leads up to/,
+    "topics clone t earlier --from backup",
+    wire,
+  );
   await admin("topics clone t earlier --from backup --accept-data-loss", wire);
   assert.match((await incompleteBackup(wire)).problems.join(), /^u\/0 lacks [^/]* vanished [^/]*$/);
   assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);

@@ -93,7 +93,7 @@ Deno.test("Producers outlast the store, unless a bound stops them, and increment
   site.faults.isStoreAway = true;
   await write(site, "t", "bcdefghijk", 1e6);
   await site.deleteRecords("t", 4);
-  await until(async () => (await tryAdmin("health", site)).out.includes("increment failed"), "the report");
+  await until(async () => (await tryAdmin("health", site)).out.includes("incremental backup failed"), "the report");
   await admin("configs alter --all-brokers --set backup.max.lag.ms=1", site);
   assert.equal((await site.produce("t", batchOf(["x"]))).errorCode, ErrorCode.NOT_ENOUGH_REPLICAS);
   await admin("configs alter --all-brokers --set backup.max.lag.ms=600000", site);
@@ -123,7 +123,7 @@ Deno.test("A missing, damaged or foreign increment is named, with the last consi
   const bytes = Deno.readFileSync(path);
   const faults = [
     [/is missing/, () => Deno.removeSync(path)],
-    [/is foreign/, () => Deno.copyFileSync(others.objects(INCREMENT)[0], path)],
+    [/is misplaced/, () => Deno.copyFileSync(others.objects(INCREMENT)[0], path)],
     [/wrong checksum/, () => Deno.writeFileSync(path, bytes.subarray(0, 40))],
     [/wrong checksum/, () => Deno.writeFileSync(path, bytes.with(-2, ~bytes.at(-2)!))],
   ] as const;
@@ -176,7 +176,7 @@ Deno.test("A large clone waits for a backup, and increments expire with their wi
   await until(() => !sites.objects(/increments/).some((path) => early.includes(path)), "the expiry");
   assert.deepEqual(await valuesOf(await sites.restored(), "copy", 17), ["a", "b"]);
   await assertRefused(
-    /increments expire/,
+    /incremental backups expire/,
     `restore ${sites.store.url} --data ${sites.folder()} --to-datetime ${time} --drill`,
   );
 });

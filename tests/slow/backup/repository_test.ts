@@ -96,7 +96,7 @@ Deno.test("A wrong clock neither thins the history nor dates later backups, and 
   const setClock = (ms: number) => wire.restart(() => Promise.resolve(void (aheadMs = ms)));
   await assertRefused(/backup/, "backup status", wire);
   await setClock(HOUR_MS);
-  await assertRefused(/backup: the first is overdue/, "health", wire);
+  await assertRefused(/backup: the first base backup is overdue/, "health", wire);
   await admin("configs alter --all-brokers --set backup.interval.ms=0", wire);
   Deno.mkdirSync(`${store.path}/mount`);
   const made = [];
@@ -165,7 +165,7 @@ backupTest(
     await wire.restart(() => Promise.resolve(assert.ok(isStored())));
     assert.match(
       (await tryAdmin("topics delete person --purge --yes", wire)).err,
-      /The last copy leaves file:\S+ by 20/,
+      /The last backup copy will be deleted from file:\S+ by 20/,
     );
     await admin("backup run", wire);
     await swept();
@@ -184,7 +184,7 @@ backupTest("An emptied store is not up to date, until its objects are back", {},
   for (const path of pathsIn(store.path, /./)) Deno.removeSync(path);
   await wire.restart();
   await wire.opened("t");
-  const failing = /1 partition cannot get records from the store/;
+  const failing = /1 partition cannot get records from the object store/;
   await until(async () => failing.test((await tryAdmin("backup status", wire)).err), "the failed read");
   await assertRefused(failing, "health", wire);
   assert.match(
@@ -305,7 +305,7 @@ Deno.test("No sweep deletes while a data folder is only a mount point", async ()
   await using wire = await WireBroker.start({ ...onRequest, ...sweeping, ...folders });
   await admin("backup run", wire);
   await wire.restart(() => Deno.rename(second, `${root.path}/away`).then(() => Deno.mkdir(second)));
-  const failure = /sweep failed: use data folder \S+second/;
+  const failure = /garbage collection failed: use data folder \S+second/;
   await until(async () => failure.test((await tryAdmin("backup status", wire)).err), "the sweep to fail");
   await admin("backup run", wire);
 });

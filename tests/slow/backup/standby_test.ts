@@ -213,7 +213,7 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   await assertRefused(/old site is running.*--yes/, `promote --data ${folder} --wait 1m`);
   await write(site, "t", "d");
   await site.stop();
-  await assert.rejects(promote(promotionOptions(folder, disk)), /no conditional writes/);
+  await assert.rejects(promote(promotionOptions(folder, disk)), /does not support conditional writes/);
   assert.equal(await textOf(await sites.start(site.data)), "abcd");
 });
 
@@ -264,8 +264,11 @@ for (const cluster of ["its cluster", "a promoted cluster"]) {
     const later = await sites.serve(moved);
     await admin("backup run", later);
     const { url } = await admin("backup status", later);
-    await assertRefused(new RegExp(`has gone on in ${url}`), `standby ${sites.store.url} --data ${folder} --once`);
-    await assertRefused(/has gone on in/, `promote --data ${folder} --wait 1ms`);
+    await assertRefused(
+      new RegExp(`has continued its backups in ${url}`),
+      `standby ${sites.store.url} --data ${folder} --once`,
+    );
+    await assertRefused(/has continued its backups in/, `promote --data ${folder} --wait 1ms`);
     await follow(`${url} --data ${folder}`);
   });
 }

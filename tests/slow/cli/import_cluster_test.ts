@@ -394,7 +394,7 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
   const asAlice = [ends, "--topics t --username alice --sasl-mechanism PLAIN", {
     KAAS_CLIENT_PASSWORD: "secret",
   }] as const;
-  await assertImportFails(/cannot log in/, ends, asAlice[1], { KAAS_CLIENT_PASSWORD: "wrong" });
+  await assertImportFails(/cannot authenticate/, ends, asAlice[1], { KAAS_CLIENT_PASSWORD: "wrong" });
   const steps = [
     [/t: this user lacks the right Describe on the topic/, { operation: "Describe" }],
     [/t\/0: this user lacks the right Read/, { operation: "Read" }],

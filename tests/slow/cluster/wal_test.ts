@@ -196,7 +196,7 @@ clusterTest("All commands see a lost WAL, and its records return with it", { bro
 
   assert.ok(succeeds("cp", "-r", `${dataFolder}/.moved/.`, `${dataFolder}/.wal@kaas`));
   await Deno.remove(`${dataFolder}/.moved`, { recursive: true });
-  assert.match(await repair(), /Their lost records are back/);
+  assert.match(await repair(), /The lost records of these partitions have been recovered/);
   await broker.terminate();
   await broker.restart();
   await load.verify();
@@ -240,7 +240,7 @@ clusterTest(
     await admin("topics delete orders --yes", "--bootstrap", broker.bootstrap);
     const undelete = ["topics undelete orders", "--bootstrap", broker.bootstrap] as const;
     assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas admin repair/);
-    assert.match(await admin("repair --yes", "--data", dataFolder), /gives them up for good/);
+    assert.match(await admin("repair --yes", "--data", dataFolder), /gives them up permanently/);
     await admin(...undelete);
     await later.verify();
     assert.match(await admin("repair", "--data", dataFolder), /Nothing needs a repair/);

@@ -99,7 +99,7 @@ Deno.test("With default settings", { ignore }, async (t) => {
     const [refused] = await broker.as("nobody", 1, (client) => client.call("CreateDelegationToken", { renewers }));
     assert.equal(refused.errorCode, ErrorCode.POLICY_VIOLATION);
   });
-  await logged(/audit events were left out.*"of":"User:nobody"/);
+  await logged(/audit events were dropped.*"of":"User:nobody"/);
   assert.ok(broker.peakBytes() < 1024 * MIB, `${broker.peakBytes()} bytes`);
   await broker.verify();
 });

@@ -40,7 +40,7 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
       .catch(({ message }) => outcomes.push(`${clientHost}: ${message}`));
   const flood = Array.from({ length: 8193 }, () => attempt("flood"));
   await attempt("other");
-  const expected = ["flood: too many log-ins at once", "flood: unknown user", "other: unknown user"];
+  const expected = ["flood: too many concurrent authentications", "flood: unknown user", "other: unknown user"];
   assert.deepEqual(outcomes, expected);
   leaving.abort();
   await Promise.all(flood);
@@ -176,7 +176,7 @@ Deno.test("A large token that finds no memory waits, and that is reported", () =
   const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10, (setting) => events.push(setting));
   const clients = Array.from({ length: 65 }, () => ({ clientHost: "a", close() {} }));
   for (const one of clients) pending.admitsFrame(one, 500_000, () => events.push("granted"));
-  assert.deepEqual(events.splice(0), ["the bound on large log-in messages"]);
+  assert.deepEqual(events.splice(0), ["the bound on large authentication messages"]);
   pending.delete(clients[0]);
   assert.deepEqual(events, ["granted"]);
 });

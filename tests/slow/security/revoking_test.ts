@@ -92,7 +92,7 @@ securityTest("Revoking", async (pki, t) => {
     );
     assert.ok(outcomes.includes("disconnected") && outcomes.includes(false));
     for (const host of [1, 2, 3]) {
-      await broker.logged(new RegExp(`127.0.0.${host}.*too many failed log-ins`));
+      await broker.logged(new RegExp(`127.0.0.${host}.*too many failed authentications`));
       await broker.logged(new RegExp(`reached a limit.*max.failed.authentication.rate.*127.0.0.${host}`));
     }
   });

@@ -300,7 +300,7 @@ securityTest("The start line names a listener that other machines can use withou
   const broker = await startBroker({ flags: ["--listen", "OPEN=0.0.0.0:0", "--listen", `${SASL}=0.0.0.0:0`] });
   await broker.terminate();
   await broker.stop();
-  assert.match(broker.logs(), /broker started.*anyone on the network can use listener OPEN without logging in/);
+  assert.match(broker.logs(), /broker started.*anyone on the network can use listener OPEN without authentication/);
 });
 
 securityTest("No secret is in the metrics or the health details", async (pki) => {
@@ -336,7 +336,7 @@ securityTest("A large log-in message that finds no memory is answered once other
   for (let count = 0; count < 64; count++) assert.equal(await sendLarge(holders.use(await broker.connect(SASL))), 0);
   using last = await broker.connect(SASL);
   const answer = sendLarge(last);
-  await broker.logged(/reached a limit.*the bound on large log-in messages/);
+  await broker.logged(/reached a limit.*the bound on large authentication messages/);
   holders.dispose();
   assert.equal(await answer, 0);
 });

@@ -87,7 +87,7 @@ export class Gateway {
     const path = new URL(request.url).pathname;
     if (request.method === "GET") return this.#call({ kind: "file", path });
     const name = path.replace(/^\/api\//, "");
-    if (name === "login") return this.#limited("log-ins", clientHost, () => this.#logIn(request, clientHost));
+    if (name === "login") return this.#limited("logins", clientHost, () => this.#logIn(request, clientHost));
     if (name === "logout") return jsonReply(this.#sessions.close(token));
     const principal = this.#principalOf(token);
     if (principal === null) return this.#logInFirst();

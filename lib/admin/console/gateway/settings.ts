@@ -18,7 +18,7 @@ export const consoleNames = [
     target: "console.mode",
     form: "MODE",
     repeatable: false,
-    doc: "read-write, or read-only for a console that changes nothing",
+    doc: "read-write, or read-only to forbid changes through the console",
     absent: "read-write",
     convert: (text: string) => /^read-(write|only)$/.test(text) ? { text } : { wanted: "read-write or read-only" },
   },

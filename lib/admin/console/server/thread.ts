@@ -46,7 +46,7 @@ function explain(error: unknown): string | null {
   }
   return (error as Error).message.replace(
     /\b[A-Z_]+_AUTHORIZATION_FAILED\b/,
-    "you do not have the right to do this ($&)",
+    "you are not authorized to do this ($&)",
   );
 }
 

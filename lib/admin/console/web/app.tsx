@@ -107,7 +107,7 @@ function LoginPage({ schemes }: { schemes: string[] }) {
       <h1 class="brand">
         <img src="icon.svg" alt="" />Log in to kaas
       </h1>
-      <p class="muted">Use your Kafka credentials. You have the same rights here as your clients.</p>
+      <p class="muted">Use your Kafka credentials. You have the same permissions here as your clients.</p>
       {!isSecureContext && <p class="problem">This connection is not encrypted.</p>}
       <Form submit="Log in" run={logIn}>
         {schemes.length > 1 && (

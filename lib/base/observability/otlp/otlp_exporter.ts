@@ -98,7 +98,11 @@ export class OtlpExporter {
     yield metricsBy("signal", Object.entries(this.#senders))
       .counter("kaas_otlp_failures_total", "Failed OTLP requests.", ([, sender]) => sender?.failures ?? null);
     yield metricsBy("signal", Object.entries(this.#dropped))
-      .counter("kaas_otlp_dropped_total", "Spans and client pushes that found the queue full.", ([, count]) => count);
+      .counter(
+        "kaas_otlp_dropped_total",
+        "Spans and client metric pushes that were dropped because the queue was full.",
+        ([, count]) => count,
+      );
   }
 
   async #sendMetrics(): Promise<void> {

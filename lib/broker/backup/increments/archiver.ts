@@ -190,7 +190,9 @@ export class Archiver implements BackupChain, IncrementOrder {
     if (this.#chain?.url === url) return this.#chain;
     await this.#close();
     const id = state.backups.at(-1)?.id;
-    if (url !== state.url || id === undefined || id === this.#brokenId) throw unavailable("a backup has to come first");
+    if (url !== state.url || id === undefined || id === this.#brokenId) {
+      throw unavailable("a base backup is needed first");
+    }
     const fence = await Fence.acquire(disk, backupFolder(dataFolder), {
       role: "increments",
       epoch: 0,
@@ -200,7 +202,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       const end = await this.#readEnd(url, id);
       if (end === undefined) {
         this.#brokenId = id;
-        throw unavailable("a backup has to come first");
+        throw unavailable("a base backup is needed first");
       }
       this.currentMs = Math.max(this.currentMs, end.takenMs);
       this.lastNumber = end.number;
@@ -223,7 +225,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       return isInherited || await isOwnIncrement({ disk, dataFolder }, end) ? end : undefined;
     } catch (error) {
       if (!isLost(error)) throw error;
-      logger.error("the increments need a new backup", { problem: error.message });
+      logger.error("incremental backups need a new base backup", { problem: error.message });
     }
   }
 

@@ -114,7 +114,7 @@ export class IncrementMember {
   }
 
   #find({ id }: IncrementRequest): Cut {
-    if (this.#cut === null || this.#cut.id !== id) throw unavailable("it has begun another increment");
+    if (this.#cut === null || this.#cut.id !== id) throw unavailable("it has begun another incremental backup");
     return this.#cut;
   }
 

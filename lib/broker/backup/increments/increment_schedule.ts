@@ -71,9 +71,13 @@ export class IncrementSchedule implements Component {
     const isBehind = lagMs > config.get("backup.interval.ms") + BEHIND_MS;
     const leftOut = Object.keys(archiver.gaps).length;
     return [
-      ...isBehind ? [`the store may lack the last ${Math.round(lagMs / 1000)} s`] : [],
-      ...this.#failure && (isBehind || !this.#failure.isSettling) ? [`increment failed: ${this.#failure.text}`] : [],
-      ...leftOut > 0 ? [`increments leave out ${counted(leftOut, "partition")}, offline or waiting for a backup`] : [],
+      ...isBehind ? [`the object store may lack the last ${Math.round(lagMs / 1000)} s`] : [],
+      ...this.#failure && (isBehind || !this.#failure.isSettling)
+        ? [`incremental backup failed: ${this.#failure.text}`]
+        : [],
+      ...leftOut > 0
+        ? [`incremental backups skip ${counted(leftOut, "partition")}, offline or waiting for a base backup`]
+        : [],
     ];
   }
 
@@ -92,7 +96,7 @@ export class IncrementSchedule implements Component {
     const wasFailing = this.#failure?.isSettling === false;
     try {
       await archiver.archive();
-      if (wasFailing) logger.info("increments work again");
+      if (wasFailing) logger.info("incremental backups have resumed");
       this.#failure = null;
       this.#succeededMs = startMs;
       this.#backoff = new Backoff(BACKOFF);
@@ -103,7 +107,7 @@ export class IncrementSchedule implements Component {
         Math.min(this.#backoff.nextMs(), settles ? MAX_MOVE_RETRY_MS : Infinity);
       if (settles) return;
       this.failures++;
-      if (!wasFailing) logger.error("increment failed", { problem: this.#failure.text });
+      if (!wasFailing) logger.error("incremental backup failed", { problem: this.#failure.text });
     }
   }
 }

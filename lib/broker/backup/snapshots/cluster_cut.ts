@@ -96,7 +96,7 @@ export async function cutInWindow<T>(
 ): Promise<T> {
   if (fromMs === 0) return cut();
   const cutting = barrier.cutAt({ fromMs, untilMs }, cut);
-  if (!cutting) throw new KafkaError(ErrorCode.REQUEST_TIMED_OUT, "it has missed the moment of the cut");
+  if (!cutting) throw new KafkaError(ErrorCode.REQUEST_TIMED_OUT, "it missed the agreed time for a consistent copy");
   return await cutting;
 }
 

@@ -117,19 +117,23 @@ export class SnapshotMaintenance implements Component {
     for (const snapshot of snapshots.filter(({ kind }) => kind === "backup")) {
       const files = await snapshotStore.releaseRemovedSegments(snapshot, folder);
       if (files === 0) continue;
-      logger.warn("the upload is too slow: giving up segments that their logs have removed", { folder, files });
+      logger.warn(
+        "the backup upload is too slow: to free space, dropping segments that were deleted from their logs before " +
+          "being uploaded",
+        { folder, files },
+      );
       if (!await isShort()) return;
     }
     for (const topic of await topicStore.deleted.list()) {
       if (folder !== dataFolder && !await exists(disk, `${folder}/${topic.topicId}`)) continue;
-      logger.warn("purging a deleted topic to make room", { topic: topic.name, folder });
+      logger.warn("purging a deleted topic to free space", { topic: topic.name, folder });
       await topicStore.purge(topic);
       if (!await isShort()) return;
     }
     for (const { id, kind } of snapshots) {
       if (kind !== "scheduled" && kind !== "restore") continue;
       if (!await exists(disk, snapshotStore.folderOf(id, folder))) continue;
-      logger.warn("deleting a snapshot to make room", { snapshot: id, folder });
+      logger.warn("deleting a snapshot to free space", { snapshot: id, folder });
       await snapshotStore.remove(id);
       if (!await isShort()) return;
     }
@@ -140,18 +144,18 @@ export class SnapshotMaintenance implements Component {
     const ageSeconds = newest ? (this.options.clock.wallMs() - newest.takenMs) / 1000 : null;
     yield gauge(
       "kaas_deleted_topics",
-      "Deleted topics that are kept. From one broker.",
+      "Deleted topics that can still be undeleted. Reported by one broker only.",
       this.#inventory?.deletedCount ?? null,
     );
     yield gauge(
       "kaas_snapshots",
-      "Snapshots on the volume. From one broker.",
+      "Snapshots on the volume. Reported by one broker only.",
       this.#inventory?.snapshots.length ?? null,
     );
     yield gauge("kaas_snapshot_age_seconds", "Age of the newest snapshot.", ageSeconds);
     yield gauge(
       "kaas_snapshot_hold_seconds",
-      "How long that snapshot held acknowledgements.",
+      "How long the newest snapshot delayed acknowledgements.",
       newest ? newest.heldMs / 1000 : null,
     );
     yield counter("kaas_snapshot_failures_total", "Scheduled snapshots that could not be taken.", this.#failures);

@@ -33,7 +33,7 @@ export class RepeatedKeyResponses {
     else this.#repeatedBytes += known.bytes ??= sizeOf(known.answer);
     if (this.#repeatedBytes > MAX_REPEATED_BYTES) {
       limitReached("the bound on repeated names");
-      throw new CloseConnection("the request repeats too much");
+      throw new CloseConnection("the request has too many duplicate entries");
     }
     return known.answer as T;
   }

@@ -29,7 +29,7 @@ export function routing(broker: Broker, handler: GuardedHandler): GuardedHandler
     handle(request, context) {
       // franz-go takes a close before the first response for a missing SASL log-in, and fails its records.
       if (answered.has(context.connectionState) && isCutOff(broker)) {
-        throw new CloseConnection("this broker has no session");
+        throw new CloseConnection("this broker has no session on the volume");
       }
       answered.add(context.connectionState);
       return handler.handle(request, context);

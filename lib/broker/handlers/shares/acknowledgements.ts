@@ -75,7 +75,7 @@ export async function acknowledge(
       one,
       (share) => share.acknowledge(memberId!, acknowledgementsOf(one.batches)) ?? { saving: share.saved },
     );
-    return outcome ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has fetched nothing here.");
+    return outcome ?? refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group has not fetched from this partition.");
   };
   const applied = await Promise.all(named.map((one) => apply(one).catch(partitionRefusal)));
   const saved = applied.map(async (outcome) => {

@@ -54,7 +54,9 @@ export function shareFetchHandler(broker: Broker): CheckingHandler<Request, Resp
 function problemOf(request: Request, acknowledges: boolean): string | null {
   const { shareSessionEpoch, isRenewAck, maxBytes, minBytes, maxRecords, maxWaitMs, shareAcquireMode: mode } = request;
   if (acknowledges && shareSessionEpoch === ShareSessionEpoch.open) return "A new session has nothing to acknowledge.";
-  if (isRenewAck && (maxBytes || minBytes || maxRecords || maxWaitMs)) return "A request that renews cannot fetch.";
+  if (isRenewAck && (maxBytes || minBytes || maxRecords || maxWaitMs)) {
+    return "A request that renews locks cannot also fetch records.";
+  }
   return mode === AcquireMode.batchOptimized || mode === AcquireMode.recordLimit ? null : "Unknown acquire mode.";
 }
 

@@ -75,7 +75,7 @@ export function topologyProblem(topology: Topology): string | null {
   const { subtopologies } = topology;
   if (subtopologies.length > MAX_SUBTOPOLOGIES || topicsOfTopology(topology).length > MAX_TOPICS) {
     limitReached("the bound on topologies");
-    return `A topology may have ${MAX_SUBTOPOLOGIES} subtopologies and ${MAX_TOPICS} topics.`;
+    return `A topology may have at most ${MAX_SUBTOPOLOGIES} subtopologies and ${MAX_TOPICS} topics.`;
   }
   const ids = subtopologies.map(({ subtopologyId }) => subtopologyId);
   if (hasRepeats(ids) || ids.some(({ length }) => length > MAX_ID_LENGTH)) {

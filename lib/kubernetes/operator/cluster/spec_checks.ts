@@ -23,9 +23,9 @@ export function specProblems(context: OperatorContext, spec: ClusterSpec): strin
     ...spec.listeners.filter((one) => workerPorts(one, spec.workers).some(({ port }) => port === HEALTH_PORT))
       .map(({ name }) => `spec.workers: listener ${name} would need port ${HEALTH_PORT}, which the health checks have`),
     ...securitySettings(spec).keys().filter((name) => name in spec.config).map((name) =>
-      `spec.config: ${name} follows from spec.listeners or spec.authorization`
+      `spec.config: ${name} is derived from spec.listeners or spec.authorization`
     ),
-    ...spec.backup && "backup.url" in spec.config ? ["spec.config: backup.url follows from spec.backup"] : [],
+    ...spec.backup && "backup.url" in spec.config ? ["spec.config: backup.url is derived from spec.backup"] : [],
     ...reserved("pod.metadata.labels", Object.keys(labels), [...Object.keys(selectorOf("")), CLUSTER_LABEL]),
     ...reserved("pod.volumes", volumeNames, ["data", backupMount.name, CERTIFICATES_VOLUME]),
     ...reserved("container.env", env.map(({ name }) => name), reservedVariables),

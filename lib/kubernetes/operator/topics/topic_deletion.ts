@@ -81,7 +81,7 @@ export class TopicDeletion {
         : sawDeletion(uid)
         ? "the resource was paused or relabelled"
         : !this.topics.canUndelete()
-        ? "nobody saw the deletion, and it could not be undone"
+        ? "no controller observed the deletion, and the topic could not be undeleted"
         : hasSurvivor
         ? null
         : "all KafkaTopics have vanished at once";
@@ -133,7 +133,7 @@ export class TopicDeletion {
   /** Returns which setting forbids a deletion, or null. */
   #prohibition(policy: DeletionPolicy): string | null {
     if (policy === "Retain") return "its deletion policy is Retain";
-    return this.topics.mayDelete() ? null : "delete.topic.enable is false, or not known of every broker";
+    return this.topics.mayDelete() ? null : "delete.topic.enable is false, or its value is not known for every broker";
   }
 
   /**
@@ -150,7 +150,9 @@ export class TopicDeletion {
       if (ownPolicy(resource) === undefined) {
         // The watch of the KafkaCluster may be behind that of the topics.
         const { items } = await api.list(kafkaClusters, { fieldSelector: `metadata.name=${cluster}` });
-        if (items.some((one) => topicPolicyOf(one)?.deletionPolicy !== "Delete")) return "the KafkaCluster says Retain";
+        if (items.some((one) => topicPolicyOf(one)?.deletionPolicy !== "Delete")) {
+          return "the KafkaCluster's deletion policy is Retain";
+        }
       }
       await api.dryRun.create(kafkaTopics, { apiVersion, kind, metadata: { name, labels }, spec });
       return null;

@@ -65,7 +65,7 @@ folderTest("Names that come late are a failure", async (folder) => {
     await Deno.mkdir(`${own}/again`);
     const never = await runOne(check, `${own}/again`, realDisk, forgetful(Infinity));
     assert.equal(never.verdict, "fail");
-    assert.match(never.finding, /was not seen through the other view within 5000 ms$/);
+    assert.match(never.finding, /was not seen through the other mount within 5000 ms$/);
   }
 });
 

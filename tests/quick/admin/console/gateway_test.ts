@@ -17,7 +17,7 @@ Deno.test("Wrong passwords from one address do not keep another from logging in"
   const attempts = [...Array<string>(65).fill("::1"), "::2"].map(logIn);
   verdict.resolve(null);
   assert.deepEqual((await Promise.all(attempts)).slice(-3), [401, 503, 401]);
-  assert.deepEqual(reports, [["the bound on simultaneous console log-ins", "::1"]]);
+  assert.deepEqual(reports, [["the bound on simultaneous console logins", "::1"]]);
   assert.equal(await logIn("::1"), 401);
 });
 

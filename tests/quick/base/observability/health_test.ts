@@ -54,7 +54,7 @@ Deno.test("A volume that hangs is reported before it costs the session; without 
   const { reasons } = brokerIsHealthy({ ...well, hasSession: false, sinceRenewalMs: 12_000 });
   assert.deepEqual(reasons, [
     "no session: leading no partitions until a new session is written to the volume",
-    "volume: no renewal for 12.0 s",
+    "volume: no lease renewal for 12.0 s",
   ]);
 });
 

@@ -59,6 +59,6 @@ Deno.test("A refused log-in is not a failure that clients retry", async () => {
   await using toy = toyBroker();
   using client = connectTo(toy, () => Promise.reject(new Error("wrong password")));
   const error = await client.ask("1").catch((error) => error);
-  assert.match(error.message, /cannot log in at .*: wrong password/);
+  assert.match(error.message, /cannot authenticate to .*: wrong password/);
   assert.ok(!(error instanceof ConnectionFailure));
 });

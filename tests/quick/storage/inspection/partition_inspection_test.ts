@@ -72,7 +72,7 @@ Deno.test("An inspection tells sealed, active and dead segments apart, and opens
     "skip the scan: the checkpoint is at the end of the log",
     `start ${segmentStem(3, 6)} (epoch 3 or higher) in place of the empty ${segmentStem(2, 6)}`,
     `remove dead segments: ${segmentStem(1, 6)}`,
-    "leave foreign names alone: 1",
+    "ignore unrecognized files: 1",
   ]);
   assert.deepEqual(touched.sort(), ["manifest.json", "recovery-checkpoint.json"]);
 });

@@ -25,7 +25,7 @@ const fields = ["key", "value", "headers", "partition", "offset", "timestamp"] a
 const MAX_SOUGHT = 250;
 
 function sought(text: string): string {
-  if (text.length > MAX_SOUGHT) throw new CommandFailure(`a text to find may have ${MAX_SOUGHT} characters`);
+  if (text.length > MAX_SOUGHT) throw new CommandFailure(`the search text may have at most ${MAX_SOUGHT} characters`);
   return text;
 }
 

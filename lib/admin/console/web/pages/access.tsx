@@ -234,7 +234,7 @@ function Users({ mayAlter }: { mayAlter: boolean }) {
           {password()}
         </Action>{" "}
         <Action label="Delete" subject={user} isDangerous run={() => change("deleteUser", { user })}>
-          <p>The user can no longer log in. Their ACLs stay.</p>
+          <p>The user can no longer authenticate. Their ACLs stay.</p>
         </Action>
       </>
     );

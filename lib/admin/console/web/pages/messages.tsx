@@ -130,7 +130,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
         empty={isRunning
           ? isLive ? "Waiting for new messages…" : "Searching…"
           : rest?.length
-          ? "Nothing so far. Load more to search on."
+          ? "Nothing so far. Load more to continue the search."
           : "No messages found."}
         columns={[
           {

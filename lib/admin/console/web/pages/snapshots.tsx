@@ -23,7 +23,7 @@ export function SnapshotsPage() {
     </Action>
   );
   return (
-    <Page title="Snapshots" note="They share their files with the topics, on the same volume." actions={action}>
+    <Page title="Snapshots" note="Snapshots share their files with the topics, on the same volume." actions={action}>
       {rights.includes("Describe") && <Snapshots mayChange={rights.includes("Alter")} />}
       <DeletedTopics />
     </Page>
@@ -100,7 +100,7 @@ function DeletedTopics() {
       </>
     );
   return (
-    <Section title="Deleted topics" note="They go earlier if the volume fills up.">
+    <Section title="Deleted topics" note="Deleted topics are purged earlier if the volume fills up.">
       <Loaded answer={useQuery("deletedTopics", {}, REFRESH_MS)}>
         {(all) => (
           <Table

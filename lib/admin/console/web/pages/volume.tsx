@@ -14,7 +14,7 @@ import { bytes, duration } from "../words.ts";
 const DECADE_MS = 3650 * 864e5;
 
 function when(ms: number | null): string {
-  return ms === null ? "–" : ms > DECADE_MS ? "not in sight" : `in ${duration(ms)}`;
+  return ms === null ? "–" : ms > DECADE_MS ? "not within 10 years" : `in ${duration(ms)}`;
 }
 
 function Space({ total, free, isFull }: { total: number; free: number; isFull: boolean }) {

@@ -15,7 +15,7 @@ function actionsOf({ id: backup }: { id: string }) {
   return (
     <>
       <Action label="Verify" subject={backup} run={() => change("verifyBackup", { backup })}>
-        <p>This reads the whole backup, and names any records that cannot be read back.</p>
+        <p>This reads the whole backup, and lists any records that cannot be read back.</p>
       </Action>
       <Action label="Restore" subject={`a topic from ${backup}`} run={restore}>
         <Field label="Topic" name="topic" required />

@@ -103,7 +103,7 @@ function BrokerHeading({ broker }: { broker: Broker }) {
             subject={`of broker ${nodeId}`}
             run={() => change("cancelDrain", { nodeId })}
           >
-            <p>The broker gets its share of the partitions again.</p>
+            <p>The broker will be assigned partitions again.</p>
           </Action>
         )}
         {rights.includes("Alter") && (state === "down" || state === "stopped") && (
@@ -112,7 +112,10 @@ function BrokerHeading({ broker }: { broker: Broker }) {
             subject={`broker ${nodeId}`}
             run={() => change("forgetBroker", { nodeId })}
           >
-            <p>For a broker that is gone for good. No data is lost, and the broker can join again.</p>
+            <p>
+              This unregisters a broker that has been removed permanently. No data is lost, and the broker can join
+              again.
+            </p>
           </Action>
         )}
         {rights.includes("Alter") && state === "up" && (
