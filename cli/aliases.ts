@@ -28,6 +28,11 @@ const COMMANDS: Readonly<Record<string, readonly string[]>> = {
   "reset-offsets": ["seek"],
 };
 
+/** The default subcommands of the commands that have no `list`. */
+const DEFAULT_SUBCOMMANDS: Readonly<Record<string, string>> = { backup: "status", configs: "describe" };
+/** Without one of these flags, `kaas configs` shows the cluster-wide settings. */
+const CONFIG_RESOURCE = /^--(topic|group|broker|all-brokers)(=|$)/;
+
 /** Pairs of words, of which kaas needs only the first or only the second. */
 const LISTINGS = /^(brokers? (list|ls)|cluster (info|describe))$/;
 const NESTED = /^(topics? (produce|consume)|cluster (health|status)|brokers? (drain|decommission|forget|unregister))$/;
@@ -129,9 +134,23 @@ export function translateAliases(
       if (command.commands.length === 0) break;
     }
   }
+  const listing = defaultSubcommand(command);
+  const asksForHelp = [...words, ...late].some((word) => word === "--help" || word === "-h");
+  // A word that is not a flag is a mistyped subcommand, and must stay an error.
+  if (listing !== undefined && !asksForHelp && (words[0] ?? "-").startsWith("-")) {
+    const rest = translateFlags(listing, [...late, ...words]);
+    if (command.name() === "configs" && !rest.some((word) => CONFIG_RESOURCE.test(word))) rest.unshift("--all-brokers");
+    return { command: listing, path: [...path, listing.name()], rest };
+  }
   // An unknown subcommand is the first thing to report.
   const rest = command.commands.length > 0 ? [...words, ...late] : [...late, ...words];
   return { command, path, rest: translateFlags(command, rest) };
+}
+
+/** Returns the read-only subcommand that runs if none is given: `kaas topics` means `kaas topics list`. */
+export function defaultSubcommand(parent: Command): Command | undefined {
+  const name = DEFAULT_SUBCOMMANDS[parent.name()] ?? "list";
+  return parent.commands.find((one) => one.name() === name);
 }
 
 function takeSubcommand(parent: Command, words: string[]): Command | undefined {
