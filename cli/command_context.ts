@@ -32,7 +32,7 @@ export interface CommandContext {
   readonly reportUnhandled: (report: (error: unknown) => void) => void;
 }
 
-/** How long a start may go on after a stop signal, so that it can be followed by a clean shutdown. */
+/** How long a start may continue after a stop signal, so that it can be followed by a clean shutdown. */
 const LATE_START_MS = 5000;
 
 /** Waits for a process to start. @throws {Error} if it is told to stop and still does not, as on a hung volume */

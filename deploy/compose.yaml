@@ -4,7 +4,7 @@
 #
 # Clients connect to localhost:9092, or from other services to kaas-0:19092. The console is at http://localhost:9080.
 # The schema registry is at http://localhost:8081, or from other services at http://kaas-0:8081.
-# Nobody has to log in, so the ports are open to this machine only.
+# Nobody has to authenticate, so the ports are open to this machine only.
 name: kaas
 
 x-broker: &broker

@@ -1,5 +1,5 @@
 # Restores the latest backup into a new claim, which takes the place of the lost cluster; see docs/backup.md.
-# It fails if that cluster is running. For a second cluster, add --drill. Adapt the claim, the image and the store.
+# It fails if that cluster is running. For a second cluster, add --drill. Adapt the claim, the image and the object store.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:

@@ -5,7 +5,7 @@
  *     <leader epoch, 8 hex>-<base offset, 20 decimal>.log   record batches; .index .timeindex .txnindex share the stem
  *     <stem>.remote                                         in place of a .log file that is in an object store
  *     <stem>.log.cut-<leader epoch>                         a tail or a dead segment that a takeover set aside
- *     <leader epoch>-<node>-<manifest>-<WAL>-<member>.wal   empty; the newest records may be in that write-ahead log
+ *     <leader epoch>-<node>-<manifest>-<WAL>-<log id>.wal   empty; the newest records may be in that write-ahead log
  *     <that name>.awaited-<base offset>                     that segment lacks records, because the WAL was damaged
  *     <that name>.given-up-<base offset>                    the same, and the next takeover lets consumers pass the gaps
  *     manifest.json  producer-state.snapshot  recovery-checkpoint.json  cleaner-checkpoint.json
@@ -30,7 +30,7 @@ export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
-/** An empty file that tells a log whose segments are lost from a log that never had any. */
+/** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
 /** The folder of the write-ahead logs, beside the topics. No topic name contains the @. */
 export const WAL_FOLDER = ".wal@kaas";
@@ -60,7 +60,7 @@ export interface WalPointer {
   readonly manifestId: string;
   readonly walId: string;
   /** Identifies the log in the WAL. No other topic or leader epoch has the same. */
-  readonly memberId: number;
+  readonly logId: number;
 }
 
 /** A segment that lacks records of a damaged WAL. They return if the WAL's files are put back. */
@@ -131,16 +131,16 @@ export function parseSegmentFileName(name: string): (SegmentName & { readonly su
   return { epoch, baseOffset, suffix: match[3] as SegmentSuffix };
 }
 
-export function walPointerName({ epoch, nodeId, manifestId, walId, memberId }: WalPointer): string {
-  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${memberId}.wal`;
+export function walPointerName({ epoch, nodeId, manifestId, walId, logId }: WalPointer): string {
+  return `${epoch.toString(16).padStart(8, "0")}-${nodeId}-${manifestId}-${walId}-${logId}.wal`;
 }
 
 /** The inverse of {@link walPointerName}. Returns null for any other name. */
 export function parseWalPointer(name: string): WalPointer | null {
   const match = /^([0-9a-f]{8})-(0|[1-9]\d{0,9})-([0-9a-f]{8})-([0-9a-f]{8})-([1-9]\d{0,9})\.wal$/.exec(name);
   if (match === null) return null;
-  const [, epoch, nodeId, manifestId, walId, memberId] = match;
-  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, memberId: Number(memberId) };
+  const [, epoch, nodeId, manifestId, walId, logId] = match;
+  return { epoch: parseInt(epoch, 16), nodeId: Number(nodeId), manifestId, walId, logId: Number(logId) };
 }
 
 export function awaitedWalName(awaited: AwaitedWal): string {

@@ -17,7 +17,7 @@ const TOPIC = "shop.orders.events.v1";
 const PARTITIONS = 100;
 const CONNECTIONS = 100;
 /** A broker is full once it has taken fewer groups than it has connections in this time. */
-const PATIENCE_MS = 20_000;
+const TIMEOUT_MS = 20_000;
 const CLASSIC_JOIN = {
   sessionTimeoutMs: 45_000,
   rebalanceTimeoutMs: 60_000,
@@ -90,7 +90,7 @@ async function fill({ port }: BrokerProcess, load: Load): Promise<{ groups: numb
     }
   };
   clients.forEach(addGroups);
-  for (let before = -Infinity; before + CONNECTIONS <= outcome.groups; await sleep(systemClock, PATIENCE_MS)) {
+  for (let before = -Infinity; before + CONNECTIONS <= outcome.groups; await sleep(systemClock, TIMEOUT_MS)) {
     before = outcome.groups;
   }
   return { ...outcome };

@@ -2,7 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { type Guest, Lab, MOUNT, outputOf } from "../../tests/labs/nfs/lab/lab.ts";
-import { type LabBroker, LabCluster, PATIENCE_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
+import { type LabBroker, LabCluster, TIMEOUT_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
 import type { KafkaMode } from "../support/brokers.ts";
 import { numberFlag, onlyFlag } from "../support/flags.ts";
@@ -80,10 +80,10 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
     await cluster.createTopic("back", 1, {}, other.nodeId);
     const load = new Load(cluster, "back", 0);
     const gapOf = async (change: () => Promise<void>) => {
-      await load.progress(20, PATIENCE_MS);
+      await load.progress(20, TIMEOUT_MS);
       load.longestGapMs = 0;
       await change();
-      await load.progress(20, PATIENCE_MS);
+      await load.progress(20, TIMEOUT_MS);
       return seconds(load.longestGapMs);
     };
     const plain = await gapOf(() => cluster.move("back", 0, victim));
@@ -157,7 +157,7 @@ async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "
   await Promise.all(loads.map((load) => load.progress(20)));
   for (const load of loads) load.longestGapMs = 0;
   await victim.guest.turn(fault);
-  for (const load of loads) await load.progress(20, PATIENCE_MS);
+  for (const load of loads) await load.progress(20, TIMEOUT_MS);
   const [own, ...others] = loads.map(({ longestGapMs }) => longestGapMs);
   await Promise.all(loads.map((load) => load.verify()));
   await victim.guest.turn(fault === "off" ? "on" : "heal");

@@ -47,7 +47,7 @@ function distantStore({ endpoint }: S3Server) {
 }
 
 export const standbyBenchmark = new Command("standby")
-  .description("Continuous backup to a store 30 ms away: loss window, traffic, CPU, latency, and a promotion")
+  .description("Continuous backup to a store 30 ms away: RPO, traffic, CPU, latency, and a promotion")
   .addOption(numberFlag("--seconds <n>", "length of the load", 600))
   .action(({ seconds }) => measure(seconds));
 
@@ -93,7 +93,7 @@ async function measure(seconds: number): Promise<void> {
   const [plain, backedUp] = await load(seconds);
   await admin("backup run", brokers[1]);
   console.log("| | |\n|---|---|");
-  row("Worst loss window, s", seen.worstLossMs / 1000);
+  row("Worst RPO, s", seen.worstLossMs / 1000);
   row("Uploaded ÷ written", (seen.uploadedBytes - before.uploadedBytes) / (await writtenBytes() - before.writtenBytes));
   row("PUTs/s", (seen.puts - before.puts) / seconds);
   row("CPU without; with backups, % of a core", plain.cpu, backedUp.cpu);

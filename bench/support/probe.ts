@@ -13,7 +13,7 @@ import { output } from "./tools.ts";
 
 const sources = new URL("../tools/probes", import.meta.url).pathname;
 const PARTITIONS = 12;
-const PATIENCE_MS = 300_000;
+const TIMEOUT_MS = 300_000;
 
 /** Builds the probes in `folder`. Returns their commands by client, and that of `prepare`. */
 export async function buildProbes(folder: string) {
@@ -50,7 +50,7 @@ export class Probe {
       if (this.#child.exitCode !== null) throw new Error(`${command} has exited`);
       return [...this.#latestTimestamps.values()].filter((ms) => ms > nowMs).length === 2 * PARTITIONS;
     };
-    return until(hasCaughtUp, command, PATIENCE_MS);
+    return until(hasCaughtUp, command, TIMEOUT_MS);
   }
 
   forgetWaits(): void {

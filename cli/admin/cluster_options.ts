@@ -29,7 +29,7 @@ const DEFAULT_BOOTSTRAP = "localhost:9092";
 const USUAL_DATA_FOLDERS = ["/data", "/var/lib/kaas"];
 const DEFAULT_TIMEOUT_S = 15;
 
-/** Adds `--bootstrap`, the Kubernetes discovery and log-in options, `--timeout` and `--json` to a command. */
+/** Adds `--bootstrap`, the Kubernetes discovery and authentication options, `--timeout` and `--json` to a command. */
 export function withClusterOptions<Args extends unknown[], Opts extends Record<string, unknown>>(
   command: Command<Args, Opts>,
   jsonHelp = "print JSON instead of tables",
@@ -43,7 +43,7 @@ export function withClusterOptions<Args extends unknown[], Opts extends Record<s
     .option("--json", jsonHelp);
 }
 
-/** Adds only the options that say where the cluster is, and how to log in. */
+/** Adds only the options that say where the cluster is, and how to authenticate. */
 export function withConnectionOptions<Args extends unknown[], Opts extends Record<string, unknown>>(
   command: Command<Args, Opts>,
 ) {
@@ -94,7 +94,7 @@ export async function connectionOf(given: CommandContext, options: ConnectedOpti
   };
 }
 
-/** Returns how to reach the broker on this machine, unless anything names a cluster or a log-in. */
+/** Returns how to reach the broker on this machine, unless anything names a cluster or credentials. */
 async function localConnectionOf(context: CommandContext, options: ConnectedOptions) {
   if (hasClusterFlag(options)) return null;
   const environment = await withProfile(context.environment, options, false);
@@ -103,13 +103,13 @@ async function localConnectionOf(context: CommandContext, options: ConnectedOpti
   for (const folder of given ?? USUAL_DATA_FOLDERS) {
     if (await Deno.stat(`${folder}/__cluster`).catch(() => null) === null) continue;
     const { brokersOfVolume } = await import("../../lib/admin/operations/volume_brokers.ts");
-    return await brokersOfVolume(folder, await authoritiesOf(folder), { onThisMachine: true });
+    return await brokersOfVolume(folder, await caCertsOf(folder), { onThisMachine: true });
   }
   return null;
 }
 
 /** Returns the CA that `--secure` has made in a data folder, in PEM, if there is one. */
-export function authoritiesOf(dataFolder: string): Promise<string[]> {
+export function caCertsOf(dataFolder: string): Promise<string[]> {
   return Deno.readTextFile(`${secureFolder(dataFolder)}/ca.crt`).then((pem) => [pem], () => []);
 }
 

@@ -1,4 +1,4 @@
-/** How commands log in: by flags, else by `KAAS_CLIENT_*` variables, else by a `client.properties` of Kafka's. */
+/** How commands authenticate: by flags, else by `KAAS_CLIENT_*` variables, else by a `client.properties` of Kafka's. */
 
 import { pathToFileURL } from "node:url";
 import { Option } from "@commander-js/extra-typings";
@@ -38,7 +38,7 @@ export function addLoginOptions(command: { addOption(option: Option): unknown })
   }
 }
 
-/** Returns whether a flag or variable says how to log in. */
+/** Returns whether a flag or variable says how to authenticate. */
 export function namesLogin(environment: CommandContext["environment"], options: LoginOptions): boolean {
   return Object.entries(loginFlags).some(([name, [, , variable]]) =>
     options[name as keyof LoginOptions] || environment[`KAAS_CLIENT_${variable}`]

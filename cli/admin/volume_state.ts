@@ -21,7 +21,7 @@ export async function withVolumeState<T>(
   return await withState(context, dataFolder, run);
 }
 
-/** Like {@link withVolumeState}, for a process that goes on afterwards. @throws {CommandFailure} */
+/** Like {@link withVolumeState}, for a process that continues afterwards. @throws {CommandFailure} */
 export async function withState<T>(
   context: CommandContext,
   dataFolder: string,

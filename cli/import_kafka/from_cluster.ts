@@ -16,7 +16,7 @@ import { counted } from "../../lib/base/counted.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import {
-  authoritiesOf,
+  caCertsOf,
   type ConnectedOptions,
   connectionOf,
   hostAndPort,
@@ -60,7 +60,7 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
   const sinceMs = flags.since === undefined ? null : parsePastTime("--since", flags.since, systemClock.wallMs());
   const client = await sourceClient(context, flags);
   using _closing = { [Symbol.dispose]: () => client.close() };
-  const authorities = await authoritiesOf(dataFolder);
+  const caCerts = await caCertsOf(dataFolder);
   await context.giveUp("env");
   const stopping = new AbortController();
   void context.nextStopSignal().then(() => stopping.abort());
@@ -79,7 +79,7 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
         copiesQuotas: flags.quotas && !flags.sample,
         isForced: (flags.force ?? flags.sample) === true,
         rateLimit: flags.rateLimit ?? Infinity,
-        authorities,
+        caCerts,
         timeoutMs: client.timeoutMs,
         signal: stopping.signal,
         note: (text) => display.note(text),

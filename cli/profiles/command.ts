@@ -1,4 +1,4 @@
-/** `kaas profiles`: saves the addresses and log-ins of clusters under names. */
+/** `kaas profiles`: saves the addresses and credentials of clusters under names. */
 
 import { resolve } from "node:path";
 import { Command } from "@commander-js/extra-typings";

@@ -9,7 +9,7 @@ export const ADMINISTRATOR = "admin";
 /** Stands for the broker's key until `setup.ts` has made it. */
 export const KEY_PLACEHOLDER = "(to be made)";
 
-/** Returns the folder of the authority and of the administrator's client file. */
+/** Returns the folder of the CA and of the administrator's client file. */
 export function secureFolder(dataFolder: string): string {
   return `${dataFolder}/__cluster/secure`;
 }

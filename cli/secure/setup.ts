@@ -1,7 +1,7 @@
 /**
  * What `kaas broker --secure` does before the start. The first broker on a data folder sets the cluster up:
  *
- * 1. Under the change lock, it writes `admin.properties` with a new password, and then the authority, `ca.pem`.
+ * 1. Under the change lock, it writes `admin.properties` with a new password, and then the CA, `ca.pem`.
  * 2. It stores the administrator with the password in that file.
  * 3. It writes `ca.crt`. Until then any broker repeats step 2; afterwards a deleted administrator stays deleted.
  *
@@ -50,19 +50,19 @@ export async function setUpSecurity(
   return config.with({ "ssl.keystore.key": key, "ssl.keystore.certificate.chain": cert + issuer.cert });
 }
 
-/** Returns the authority. @param isIssuer whether the authority signs the brokers' certificates */
+/** Returns the CA. @param isIssuer whether the CA signs the brokers' certificates */
 async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: boolean): Promise<KeyPair> {
   const { disk, lock, dataFolder } = state;
   const folder = secureFolder(dataFolder);
   const read = async (name: string) =>
     new TextDecoder().decode(await readIfExists(disk, `${folder}/${name}`) ?? undefined);
-  const authority = async () => identityIn(await read("ca.pem"), null, Date.now());
+  const ca = async () => identityIn(await read("ca.pem"), null, Date.now());
   const write = (fence: FileReplacer, name: string, text: string) =>
     fence.replace([{ path: `${folder}/${name}`, bytes: new TextEncoder().encode(text), isPrivate: true }]);
   const clientFile = (cert: string, password: string | null) =>
-    clientProperties({ bootstrap, hasTls: true, authorities: isIssuer ? cert : "", user: ADMINISTRATOR, password });
+    clientProperties({ bootstrap, hasTls: true, caCerts: isIssuer ? cert : "", user: ADMINISTRATOR, password });
   if (await read("ca.crt") !== "") {
-    const issuer = await authority();
+    const issuer = await ca();
     if (!await exists(disk, clientFileIn(dataFolder))) {
       // The file is a convenience, so a full volume must not keep the broker from starting.
       await write(unfenced(disk), "admin.properties", clientFile(issuer.cert, null)).catch(ignoreDiskError);
@@ -83,7 +83,7 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
   const password = jaasOptions(parseProperties(await read("admin.properties")).get("sasl.jaas.config")?.value ?? "")
     .get("password");
   if (password !== undefined) await storePassword(users, ADMINISTRATOR, password);
-  const issuer = await authority();
+  const issuer = await ca();
   await replaceFile(disk, `${folder}/ca.crt`, new TextEncoder().encode(issuer.cert));
   return issuer;
 }

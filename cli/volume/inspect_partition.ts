@@ -151,7 +151,7 @@ function sayText(
   ];
   terminal.out(lines.map((line) => `${line}\n`).join(""));
   terminal.out(segmentTable(inspection));
-  saySection(terminal, "foreign names", inspection.foreign);
+  saySection(terminal, "unrecognized files", inspection.foreign);
   saySection(terminal, "leftovers", inspection.leftovers);
   saySection(terminal, "not written yet", inspection.unwritten);
   saySection(terminal, "findings", inspection.findings);

@@ -122,8 +122,8 @@ async function vanishedTopics(disk: Disk, home: string, dataFolder: string): Pro
   for (const node of await listIfExists(disk, `${dataFolder}/${WAL_FOLDER}`)) {
     const folder = `${dataFolder}/${WAL_FOLDER}/${node.name}`;
     for (const set of node.isFolder ? setsOf(allFilesOf(await readWalFolder(disk, folder))) : []) {
-      const { labels, membersIn } = await readSet(disk, folder, set);
-      for (const label of membersIn.values().flatMap((ids) => ids.values()).map((id) => labels.get(id))) {
+      const { labels, logsIn } = await readSet(disk, folder, set);
+      for (const label of logsIn.values().flatMap((ids) => ids.values()).map((id) => labels.get(id))) {
         if (label) names.set(label.topicId, label.topic);
       }
     }

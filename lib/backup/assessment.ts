@@ -2,8 +2,9 @@
  * **What can a repository give back?** {@link assess} is the one answer. A restore, a promotion and a drill act on that
  * answer. `verify`, `status`, `health`, `diverged` and the standby report it; `verdict.ts` has the words.
  *
- * It tries the newest backup with its increments. Each record is uploaded twice, so if that backup has lost something, an
- * earlier backup with more increments may still have everything. A standby's mirror counts as a copy of the store.
+ * It tries the newest base backup with its incremental backups. Each record is uploaded twice, so if that base backup
+ * has lost something, an earlier base backup with more incremental backups may still have everything. A standby's
+ * mirror counts as a copy of the object store.
  */
 
 import { ignoreLost } from "../storage/remote/object_store.ts";
@@ -20,7 +21,7 @@ import { type Loss, type Verification, type VerificationScope, Verifier } from "
 const JOURNAL = /^__cluster\/(groups|transactions|schemas)(\/\d+)?/;
 
 export interface PointChoice {
-  /** The ID of a backup. Without a time, no increment is added to that backup. */
+  /** The ID of a base backup. Without a time, no incremental backup is added to that base backup. */
   readonly id?: string | undefined;
   /** Wall-clock ms. Default: the last point. */
   readonly timeMs?: number | undefined;
@@ -29,7 +30,7 @@ export interface PointChoice {
 }
 
 export interface AssessmentQuery extends PointChoice, Omit<VerificationScope, "topicId"> {
-  /** Whether to read all increments, however small `readBytes` is. */
+  /** Whether to read all incremental backups, however small `readBytes` is. */
   readonly readsIncrements?: boolean | undefined;
   /** What the repository's owner knows to have uploaded. Default: what its heartbeat says. */
   readonly expected?: Pick<Heartbeat, "backupId" | "increment" | "currentMs"> | undefined;
@@ -46,11 +47,11 @@ export interface Omissions {
   readonly lostChanges?: string | undefined;
 }
 
-/** A backup and its increments up to one point. */
+/** A base backup and its incremental backups up to one point. */
 export interface RecoveryPoint extends Pick<Point, "topics" | "unreadBytes"> {
   readonly backup: FoundBackup;
   readonly lineage: Lineage;
-  /** The number of the last increment. */
+  /** The number of the last incremental backup. */
   readonly increment: number;
   /** All that was acknowledged before this wall-clock time comes back, except for `lacks`. */
   readonly takenMs: number;
@@ -59,7 +60,7 @@ export interface RecoveryPoint extends Pick<Point, "topics" | "unreadBytes"> {
   readonly verified: Verification;
 }
 
-/** Plain data, which the store's thread can send. */
+/** Plain data, which the object store's thread can send. */
 export interface Assessment {
   readonly url: string;
   /** The timeline of the repository's present owner. */
@@ -72,7 +73,7 @@ export interface Assessment {
 
 /**
  * @param repository a new one: its cache would hide losses
- * @throws {StoreError} if the store is unavailable
+ * @throws {StoreError} if the object store is unavailable
  */
 export async function assess(
   repository: Repository,
@@ -93,7 +94,7 @@ export async function assess(
 interface Start {
   /** The backup from which the wanted point is nearest, and then the earlier backups. */
   readonly ids: readonly string[];
-  /** The backup after the wanted point, whose increments need not be read. */
+  /** The base backup after the wanted point, whose incremental backups need not be read. */
   readonly later: Backup | undefined;
   readonly topicId?: string | undefined;
 }
@@ -199,7 +200,7 @@ class Search {
     return verified;
   }
 
-  /** Returns whether the first increment after a backup has not expired. */
+  /** Returns whether the first incremental backup after a base backup has not expired. */
   async #hasIncrements(id: string): Promise<boolean> {
     const backup = await this.repository.backup(backupKey(id)).catch(ignoreLost);
     // An earlier backup may still lead past a lost one.
@@ -214,7 +215,7 @@ class Search {
     const readBytes = query.readsIncrements ? Infinity : query.readBytes;
     const point = await this.#point(backup, start, { readBytes, verified });
     const { takenMs, loss } = point;
-    // The last point of a deleted topic may be older than the increments.
+    // The last point of a deleted topic may be older than the incremental backups.
     const hasExpired = query.timeMs === undefined && start.later && point.number === backup.chain?.after &&
       loss?.problem === "missing";
     if (loss && !hasExpired) {
@@ -239,7 +240,7 @@ class Search {
       backup: { ...backup, url: this.#url },
       lineage: this.#timeline.lineage,
       increment: point.number,
-      // An idle cluster makes no increments.
+      // An idle cluster makes no incremental backups.
       takenMs: isLatest && !lostChanges ? Math.max(takenMs, this.#expected?.currentMs ?? 0) : takenMs,
       topics,
       lacks: { ...omissionsOf(verified), gaps: point.gaps.filter(({ topic }) => names.has(topic)), lostChanges },
@@ -270,7 +271,7 @@ function omissionsOf({ gaps, losses }: Verification): Omissions {
   return { gaps, lostJournals: [...new Set(journals)] };
 }
 
-/** Measures what the store has lost, and another backup may have. A journal outweighs any number of records. */
+/** Measures what the object store has lost, and another backup may have. A journal outweighs any number of records. */
 function lostAmount({ gaps, lostJournals }: Omissions): number {
   const lost = gaps.filter(({ cause }) => cause === "lost" || cause === "unreadable");
   const records = lost.reduce(

@@ -22,7 +22,7 @@ const listedSchema = summarySchema.extend({
   isLastOfTopic: z.boolean().optional(),
   /** See `ChainPlace`. */
   after: z.int().optional(),
-  /** Whether the increments after this backup may not continue the backups before. */
+  /** Whether the incremental backups after this base backup may not continue the base backups before. */
   beginsChain: z.boolean().optional(),
 });
 export type ListedBackup = z.infer<typeof listedSchema>;
@@ -40,7 +40,7 @@ const stateSchema = z.object({
   backups: z.array(listedSchema),
   /** The IDs of backups to delete: those that have expired, and one that is being written. */
   discarded: z.array(z.string()),
-  /** When the latest backup last equalled the cluster; without one, when backups were turned on. Wall-clock ms. */
+  /** When the latest backup was last up to date; without one, when backups were turned on. Wall-clock ms. */
   currentMs: z.number(),
   /** The digest of the snapshot that the latest backup equals. */
   digest: z.string().optional(),
@@ -49,7 +49,10 @@ const stateSchema = z.object({
   lost: z.array(z.string()),
   /** This cluster's pins in other repositories; see `pins.ts`. */
   pins: z.array(placeSchema.extend({ backup: backupSchema.optional() })),
-  /** By key: other clusters' pins in this repository, their last renewal, and the `uptimeMs` when a sweep first saw that. */
+  /**
+   * By key: other clusters' pins in this repository, their last renewal, and the `uptimeMs` when a garbage collection
+   * first saw that.
+   */
   seenPins: z.record(z.string(), z.object({ renewedMs: z.number(), seenMs: z.number() })).default({}),
   /** For how long controllers have run. Backups age by this time. */
   uptimeMs: z.number().default(0),
@@ -57,7 +60,7 @@ const stateSchema = z.object({
   timeline: z.int().default(0),
   /** How that timeline began, unless it is the first. */
   takeover: timelineSchema.optional(),
-  /** The timeline of the former owner, until the store is known to have this site's promotion. */
+  /** The timeline of the former owner, until the object store is known to have this site's promotion. */
   replacedTimeline: z.int().optional(),
   /** A repository that the cluster has left, until that repository's heartbeat says so. */
   leftUrl: z.string().optional(),
@@ -84,7 +87,9 @@ export function backupStateFile(disk: ReadOnlyDisk, dataFolder: string): JsonFil
   return new JsonFile(disk, `${backupFolder(dataFolder)}/state.json`, stateSchema.parse, { hasCopy: true });
 }
 
-/** The promotion by which this site has taken over. The site writes it to the store again, should the store lose it. */
+/**
+ * The promotion by which this site has taken over. The site writes it to the object store again if it is lost there.
+ */
 export function promotionFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Promotion> {
   return new JsonFile(disk, `${backupFolder(dataFolder)}/promotion.json`, promotionSchema.parse, { isCompact: true });
 }

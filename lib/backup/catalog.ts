@@ -1,4 +1,4 @@
-/** Finds and deletes the repositories of a store. */
+/** Finds and deletes the repositories of an object store. */
 
 import { basename } from "node:path";
 import { CommandFailure } from "../base/command_errors.ts";
@@ -61,7 +61,10 @@ export async function deleteRepository(stores: Stores, url: string): Promise<voi
   }
 }
 
-/** Returns the lines by which a person tells a cluster from its copy, or from a broker that started on an empty volume. */
+/**
+ * Returns the lines by which a person distinguishes a cluster from its copy, or from a broker that started on an empty
+ * volume.
+ */
 async function describe(stores: Stores, url: string, ids: readonly string[]): Promise<string[]> {
   const latest = await stores.backup(url, backupKey(ids[0])).catch(ignoreLost);
   const oldest = await stores.backup(url, backupKey(ids.at(-1)!)).catch(ignoreLost) ?? latest;

@@ -4,7 +4,7 @@
  *
  * 1. Every transaction ends, in the logs and in the groups' offsets. It commits only if its commit was decided.
  * 2. All transactional IDs and group members are forgotten. A transactional producer gets an error, and then a new
- *    producer ID, so no producer epoch repeats. A member joins again, and goes on from its group's offsets.
+ *    producer ID, so no producer epoch repeats. A member joins again, and continues from its group's offsets.
  * 3. Producer IDs come from a space of the generation's own. Logs keep their producers' sequences, so a retry is still
  *    recognized, and a gap is an error.
  * 4. Leader epochs begin above those of all earlier generations, also in partitions that are created later. Clients ignore
@@ -13,7 +13,8 @@
  *
  * A backup does not know the generations that came after it. So each restore leaves an empty object
  * `generations/<origin>.<number>.<first leader epoch>` beside the repositories, in every store that the ancestors were
- * restored from. Where a store is read-only, the clock keeps leader epochs apart, and chance keeps producer IDs apart.
+ * restored from. Where an object store is read-only, the clock keeps leader epochs apart, and chance keeps producer IDs
+ * apart.
  *
  * A single topic that comes back gets a new topic ID and the epochs of {@link topicEpochs}. Its coordinators live on, and
  * end its transactions: see `lib/broker/backup/snapshots/coordinator_calls.ts`.

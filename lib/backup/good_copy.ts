@@ -8,10 +8,11 @@
  * | Deletion of the topic    | The topic's tombstone, which stays until a backup has seen it                       |
  *
  * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps the partition
- * as it was, and names it. The leader heals its log (`lib/storage/image/healing.ts`), and the partition goes on.
+ * as it was, and names it. The leader heals its log (`lib/storage/image/healing.ts`), and the partition continues.
  *
  * Backups expire by the time for which the cluster has run, never by the wall clock ({@link retainedBackups}). Objects
- * are deleted only by the repository's owner (`ownership.ts`), after two sweeps have found no use for them (`sweep.ts`).
+ * are deleted only by the repository's owner (`ownership.ts`), after two garbage collections have found no use for them
+ * (`garbage_collection.ts`).
  */
 
 import { difference, intersection, type OffsetRange } from "../base/offset_range.ts";
@@ -22,7 +23,7 @@ import type { ExaminedSegment } from "./repository/upload.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-/** So many of the newest backups are not thinned. */
+/** This many of the newest base backups are kept, however close together they are. */
 const NEWEST_KEPT = 10;
 
 /** What the latest backup has of a log, and the next must have too. Methods return offsets that would be given up. */
@@ -70,7 +71,7 @@ export class GoodCopy {
  * minutes of an hour, one for every hour of a day, and then one a day. A backup ages from when the next was made, so
  * that a mistake in a cluster that was idle for long can be undone too.
  * @param uptimeMs see `BackupState`
- * @param windowMs within this time, the backups stay without which an increment could not be restored
+ * @param windowMs within this time, every base backup that an incremental backup depends on is kept
  */
 export function retainedBackups(
   backups: readonly ListedBackup[],
@@ -90,7 +91,10 @@ export function retainedBackups(
   });
 }
 
-/** Returns the index of the backup whose increments lead into the last `windowMs`. Earlier increments have expired. */
+/**
+ * Returns the index of the base backup whose incremental backups lead into the last `windowMs`. Earlier incremental
+ * backups have expired.
+ */
 export function windowStart(backups: readonly ListedBackup[], uptimeMs: number, windowMs: number): number {
   return Math.max(0, backups.findLastIndex(({ madeMs, replacedMs }) => uptimeMs - (madeMs ?? replacedMs) >= windowMs));
 }

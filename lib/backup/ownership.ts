@@ -3,11 +3,12 @@
  * original needs. So the copy has to find out what it is, and then begins a repository of its own:
  *
  * - In a copy of the files, the mark `__cluster/backup/mark` has another inode than the state has recorded.
- * - A clone of the whole volume, or a volume that was rolled back, keeps its inodes. Of such twins, the first to change
- *   the repository keeps it. The other finds a backup, an increment or a *claim* that it has not made.
+ * - A clone of the whole volume, or a volume that was rolled back, keeps its inodes. Of such cloned volumes, the first
+ *   to change the repository keeps it. The other finds a base backup, an incremental backup or a *claim* that it has
+ *   not made.
  *
- * Each sweep makes a new claim before it deletes. A claim is written first and checked then, so of two twins at least one
- * sees the other. The store needs no conditional writes.
+ * Each garbage collection makes a new claim before it deletes. A claim is written first and checked then, so of two
+ * cloned volumes at least one sees the other. The object store needs no conditional writes.
  *
  * A promotion passes the repository on; see `repository/promotions.ts`. The former owner then changes nothing any more.
  */
@@ -88,14 +89,16 @@ export class RepositoryOwnership {
     return new Witness(this.options.disk, this.options.dataFolders[0], "backup");
   }
 
-  /** Leaves the repository if the data folder is a copy of another's files. Asks the store nothing otherwise. */
+  /** Leaves the repository if the data folder is a copy of another's files. Asks the object store nothing otherwise. */
   async checkFolder(held: FencedBackupState): Promise<void> {
     const inode = await inodeOfMark(held.fence);
     if (held.state.inode === undefined) await held.save({ inode });
     else if (held.state.inode !== inode) await this.#leave(held, inode);
   }
 
-  /** Leaves the repository if a twin has changed it. Resolves to whether the repository is still this folder's. */
+  /**
+   * Leaves the repository if a cloned volume has changed it. Resolves to whether the repository is still this folder's.
+   */
   async checkRepository(held: FencedBackupState): Promise<boolean> {
     const { stores, config } = this.options;
     const url = repositoryUrl(config, held.state);
@@ -107,7 +110,7 @@ export class RepositoryOwnership {
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
     const isShared = (await stores.ids(url)).some(isForeignBackup) ||
       (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
-    // A site that has been promoted meanwhile is no twin.
+    // A site that has been promoted meanwhile is not a cloned volume.
     if (isShared) await this.#history(held.state, url);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
@@ -125,7 +128,7 @@ export class RepositoryOwnership {
     return history;
   }
 
-  /** Sees to it that the store has this site's promotion: the store may have lost it, or have been away at the time. */
+  /** Ensures that this site's promotion is recorded in the object store, which may have lost it or been unavailable. */
   async #confirmTimeline(held: FencedBackupState, url: string, history: History): Promise<void> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
     const { timeline, takeover, replacedTimeline } = held.state;
@@ -133,7 +136,7 @@ export class RepositoryOwnership {
     const file = promotionFile(disk, dataFolder);
     let promotion = url === held.state.url ? (await file.read()).value : undefined;
     if (promotion === undefined) {
-      // Version 0.2.0 has kept the lineage only in the store.
+      // Version 0.2.0 has kept the lineage only in the object store.
       const found = takeover ?? history.timelines.find(({ number }) => number === timeline) ??
         { number: timeline, beganMs: 0, lineage: [{ timeline, backupId: "", increment: 0 }] };
       const uninformedUrl = replacedTimeline === undefined ? held.state.uninformedUrl : held.state.url;
@@ -171,7 +174,7 @@ export class RepositoryOwnership {
   async claim(held: FencedBackupState, url: string): Promise<boolean> {
     const { stores, random } = this.options;
     const { claim } = held.state;
-    // A crash may have left this claim in the store.
+    // A crash may have left this claim in the object store.
     const nextClaim = held.state.nextClaim ?? `${numberOf(claim) + 1}-${random.uuid()}`;
     await held.save({ nextClaim });
     await stores.touch(url, `claims/${nextClaim}`);
@@ -185,7 +188,7 @@ export class RepositoryOwnership {
   async #leave(held: FencedBackupState, inode: string | undefined): Promise<void> {
     const { logger, clusterId } = this.options;
     const { state } = held;
-    // A deposed keeper would take its successor's backup for another cluster's.
+    // A deposed backup leader would take its successor's backup for another cluster's.
     await held.save({});
     const own = state.url === undefined ? [] : [state.url];
     const urls = [...new Set([...own, ...state.pins.map(({ url }) => url), ...state.stubs.urls])];
@@ -218,7 +221,10 @@ export class RepositoryOwnership {
     this.pinProblems = await renewPins(this.options, held.state.pins.filter(({ url }) => needed.includes(url)));
   }
 
-  /** Says in the heartbeat of a repository that was left where the cluster is now, unless another folder goes on there. */
+  /**
+   * Says in the heartbeat of a repository that was left where the cluster is now, unless another folder continues
+   * there.
+   */
   async announceMove(held: FencedBackupState): Promise<void> {
     const { stores, clock } = this.options;
     await this.#recordFormerPromotion(held);
@@ -227,7 +233,8 @@ export class RepositoryOwnership {
     const owner = (await stores.history(leftUrl)).timelines.at(-1)!;
     const last = owner.heartbeat ?? { timeline: owner, isStopped: false, backupId: "", increment: 0, currentMs: 0 };
     if (ownerState(owner.heartbeat, clock.wallMs()).state === "running") {
-      // Only time tells a heartbeat from before a crash from that of the original of a copy.
+      // Only waiting shows whether a heartbeat predates a crash, or comes from the cluster that this folder was copied
+      // from.
       this.#leftHeartbeatMs ??= owner.heartbeat!.writtenMs;
       if (this.#leftHeartbeatMs !== owner.heartbeat!.writtenMs) await held.save({ leftUrl: undefined });
       return;
@@ -239,7 +246,9 @@ export class RepositoryOwnership {
     await held.save({ leftUrl: undefined });
   }
 
-  /** Stops the old site of a promotion without the store, after which this site has gone on in another store. */
+  /**
+   * Stops the old site of a promotion without the object store, after which this site has continued in another store.
+   */
   async #recordFormerPromotion(held: FencedBackupState): Promise<void> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
     const url = held.state.uninformedUrl;

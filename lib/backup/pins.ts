@@ -1,6 +1,7 @@
 /**
- * A *pin* keeps the sweeps of a repository's owner from deleting what another cluster still reads there. That cluster
- * renews the pin while it has that need. So the pin of a drill or a copy that was thrown away lapses by itself.
+ * A *pin* keeps the garbage collections of a repository's owner from deleting what another cluster still reads there.
+ * That cluster renews the pin while it has that need. So the pin of a drill or a copy that was thrown away expires by
+ * itself.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -22,7 +23,7 @@ export async function renewPins(
   const problems: string[] = [];
   for (const { url, key, backup } of pins) {
     try {
-      // Version 0.2.0 has kept a pin's content only in the store.
+      // Version 0.2.0 has kept a pin's content only in the object store.
       const content = key.endsWith(PINS_ALL) ? {} : backup ?? { ...await stores.backup(url, key), url: undefined };
       await stores.putJson(url, key, { ...content, renewedMs: clock.wallMs() });
     } catch (error) {

@@ -77,7 +77,7 @@ export class PreparedTopic {
 
   /**
    * Fills the empty directory of a partition with hard links. Open transactions abort, the source's producers are
-   * forgotten, and the log goes on with a leader epoch above all of the source's.
+   * forgotten, and the log continues with a leader epoch above all of the source's.
    */
   write(partition: number, directory: string, ending: Pick<DetachOptions, "epochAfter" | "nowMs">): Promise<string[]> {
     const { disk, folder } = this;
@@ -89,7 +89,7 @@ export class PreparedTopic {
     });
   }
 
-  /** Lets an import that was interrupted tell its own topic from another topic of that name. */
+  /** Lets an import that was interrupted distinguish its own topic from another topic of that name. */
   recordPublication(topicId: string): Promise<void> {
     const { logs, isFinal } = this.content;
     const endOffsets = logs.map(({ logEndOffset }) => logEndOffset);

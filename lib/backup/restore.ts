@@ -1,6 +1,6 @@
 /**
- * Makes a new data folder from a backup and its increments. The backup's segments become stubs, so the time does not depend
- * on their size.
+ * Makes a new data folder from a base backup and its incremental backups. The base backup's segments become stubs, so
+ * the time does not depend on their size.
  *
  * No broker starts on the folder while it has the marker {@link UNFINISHED_RESTORE}. The marker is a folder with one file,
  * named after the attempt. A new attempt removes that file first, so an earlier one that still runs cannot finish.
@@ -73,7 +73,7 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
   readonly unreadBytes: number;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
-  /** Of a whole cluster: why the store has no record of the new generation; null if it has. */
+  /** Of a whole cluster: why the object store has no record of the new generation; null if it has. */
   readonly generationProblem?: string | null;
 }
 
@@ -136,7 +136,7 @@ async function writeBackupState(
 ) {
   const { disk, dataFolder } = options;
   const { url, id, ancestors = [] } = source.point.backup;
-  // The next backup would take the topics that the increments have deleted for lost topics.
+  // The next base backup would take the topics that the incremental backups have deleted for lost topics.
   const deletedIds = new Set(Object.keys(source.offsets)).difference(
     new Set(source.point.topics.map(({ topicId }) => topicId)),
   );
@@ -191,7 +191,7 @@ export async function requireEmpty(
 /** Marks the folder as this attempt's, and removes the files and pins of earlier attempts. */
 async function begin(options: RestoreOptions, url: string, marker: string, attempt: string): Promise<void> {
   const { disk, stores, dataFolder } = options;
-  // Asking the store has taken a while.
+  // Asking the object store has taken a while.
   await requireEmpty(options);
   for (const folder of [dataFolder, marker]) await makeDurableFolder(disk, folder);
   await createMarker(disk, `${marker}/${attempt}`);

@@ -43,7 +43,7 @@ export class RestoreSource {
     return !gaps.some(isHole) && lostJournals.length === 0;
   }
 
-  /** Creates `root/__cluster`, and replays the increments; durable once `root` is synced. */
+  /** Creates `root/__cluster`, and replays the incremental backups; durable once `root` is synced. */
   async writeClusterFiles(root: string): Promise<void> {
     const { disk, stores } = this.options;
     const { backup, lineage, topics, increment: last, lacks } = this.point;

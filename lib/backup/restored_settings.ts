@@ -37,7 +37,7 @@ export type RetentionReport = readonly {
 export interface RestoredSettingsOptions {
   readonly disk: ReadOnlyDisk;
   readonly clock: Clock;
-  /** Reads the first timestamp of a segment that is in a store. */
+  /** Reads the first timestamp of a segment that is in an object store. */
   readonly remote: RemoteReader | undefined;
   /** The defaults of the brokers that may lead the topic; at least one. */
   readonly brokers: readonly BrokerConfig[];

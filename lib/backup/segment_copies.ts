@@ -18,7 +18,7 @@ export interface CopiesOptions {
   readonly dataFolder: string;
 }
 
-/** For tiering. Null if the cluster's own repository has no backup. The store is asked on first use. */
+/** For tiering. Null if the cluster's own repository has no backup. The object store is asked on first use. */
 export async function latestCopies(
   options: CopiesOptions,
 ): Promise<((topicId: string, index: number) => SegmentCopies) | null> {

@@ -187,13 +187,15 @@ export class SnapshotUpload {
     };
   }
 
-  /** Returns the absent topics that nobody has deleted. If a producer has created a namesake, they get another name. */
+  /**
+   * Returns the absent topics that nobody has deleted. If a producer has recreated the topic, they get another name.
+   */
   #vanished(absent: readonly TopicDefinition[]): TopicDefinition[] {
     const { topics, deletedIds, acceptsLosses } = this.options.snapshot;
     if (acceptsLosses) return [];
     return absent.filter(({ topicId }) => !deletedIds.includes(topicId)).map((topic) => {
-      const hasNamesake = topics.some(({ name }) => name === topic.name);
-      return hasNamesake ? renamedAsLost(topic) : topic;
+      const isRecreated = topics.some(({ name }) => name === topic.name);
+      return isRecreated ? renamedAsLost(topic) : topic;
     });
   }
 

@@ -1,4 +1,4 @@
-/** The store thread: executes the calls of `store_thread.ts`. */
+/** The object store thread: executes the calls of `store_thread.ts`. */
 
 import { serveCalls } from "../base/async/thread.ts";
 import { keepAlive, systemClock, systemRandom } from "../base/clock.ts";

@@ -52,7 +52,7 @@ import {
 import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
 import { Upload } from "./repository/upload.ts";
 import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { planSweep, type SweepBasis, type SweepPlan } from "./sweep.ts";
+import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
 import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;
@@ -74,9 +74,9 @@ interface Machine {
 
 /** The copies from which a cluster is recovered. */
 interface Recovery {
-  /** A standby's copies, which are read in place of the store's objects. */
+  /** A standby's copies, which are read in place of the object store's objects. */
   readonly mirror?: Mirror | undefined;
-  /** Set if the store is away, and counts as empty. */
+  /** Set if the object store is unavailable, and counts as empty. */
   readonly outage?: StoreError | undefined;
 }
 
@@ -101,7 +101,10 @@ export type Stores = Omit<StoreWork, "repository">;
 export class StoreWork {
   readonly #stores = new Map<string, Promise<ObjectStore>>();
   readonly #repositories = new Map<string, Promise<Repository>>();
-  /** What failed uploads have stored in one repository since one sweep. Later sweeps may delete those objects. */
+  /**
+   * What failed uploads have stored in one repository since one garbage collection. Later garbage collections may
+   * delete those objects.
+   */
   #unfinished = { period: "", extents: new Map<string, Extent[]>() };
   /** The keys of objects that could not be read back. */
   readonly #suspects = new Set<string>();
@@ -209,7 +212,9 @@ export class StoreWork {
     return await assess(await this.#openForWalk(url, this.recovery ?? {}), query, new SharedProgress(cells));
   }
 
-  /** Durably writes an increment, unless its number is taken. Resolves to the size of the object, or to null. */
+  /**
+   * Durably writes an incremental backup, unless its number is taken. Resolves to the size of the object, or to null.
+   */
   async append(
     url: string,
     increment: Increment,
@@ -225,7 +230,10 @@ export class StoreWork {
     return await readChainEnd(new Chain(await this.#open(backup.url), backup, lineage));
   }
 
-  /** Returns the last increment of a timeline, if its number is above `after`. The ID of a lost increment is null. */
+  /**
+   * Returns the last incremental backup of a timeline, if its number is above `after`. The ID of a lost incremental
+   * backup is null.
+   */
   async lastIncrement(
     url: string,
     timeline: number,
@@ -279,7 +287,9 @@ export class StoreWork {
     await moveStubs(disk, await this.#newUpload(url, new SharedProgress(cells), []), url, found.flat());
   }
 
-  /** Returns the keys of a backup's objects that the store does not list, and of its trees that cannot be read. */
+  /**
+   * Returns the keys of a backup's objects that the object store does not list, and of its trees that cannot be read.
+   */
   async lostObjects(url: string, id: string, { cells }: SharedProgress): Promise<string[]> {
     const repository = await this.#openForWalk(url);
     const { extents, unreadable } = await new Inventory(repository, new SharedProgress(cells)).addBackups([
@@ -295,14 +305,14 @@ export class StoreWork {
     return await auditStubs(await findStubs(this.machine.disk, dataFolders), (url) => this.#open(url), isRead);
   }
 
-  /** See {@link planSweep}. */
-  async planSweep(
+  /** See {@link planGc}. */
+  async planGc(
     url: string,
-    { dataFolders, ...basis }: SweepBasis & { readonly dataFolders: readonly string[] },
+    { dataFolders, ...basis }: GcBasis & { readonly dataFolders: readonly string[] },
     { cells }: SharedProgress,
-  ): Promise<SweepPlan> {
+  ): Promise<GcPlan> {
     const stubs = await findStubs(this.machine.disk, dataFolders);
-    return await planSweep(await this.#openForWalk(url), { ...basis, stubs }, new SharedProgress(cells));
+    return await planGc(await this.#openForWalk(url), { ...basis, stubs }, new SharedProgress(cells));
   }
 
   /** See {@link trimPack}. Resolves to the keys of the packs that are lost. */

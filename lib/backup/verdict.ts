@@ -6,7 +6,7 @@ import { counted } from "../base/counted.ts";
 import type { Assessment, Omissions, RecoveryPoint } from "./assessment.ts";
 import { gapText } from "./repository/layout.ts";
 
-/** How much of the backup, and how much of its increments, a quick assessment reads. */
+/** How much of the base backup, and how much of its incremental backups, a quick assessment reads. */
 export const SAMPLE_BYTES = 16 << 20;
 /** How much more a restore reads before it takes over. Brokers then serve some seconds later. */
 export const RESTORE_SAMPLE_BYTES = 512 << 20;
@@ -71,7 +71,7 @@ export function verifiedStore(found: Assessment): VerifiedStore {
   return { url, ...point, losses, isComplete: isComplete(best), verdict: verdictLines(found) };
 }
 
-/** Says how much of a verdict rests on the store's listing. */
+/** Says how much of a verdict rests on the object store's listing. */
 export function unreadLines(unreadBytes: number): string[] {
   const size = `${Math.ceil(unreadBytes / 2 ** 20)} MiB`;
   return unreadBytes > 0

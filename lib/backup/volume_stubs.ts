@@ -1,4 +1,7 @@
-/** The stubs on the volume: those of partitions, snapshots and deleted topics. Their records are only in a store. */
+/**
+ * The stubs on the volume: those of partitions, snapshots and deleted topics. Their records are only in an object
+ * store.
+ */
 
 import { mapLimited } from "../base/async/map_limited.ts";
 import { type Extent, readExtent } from "../storage/remote/extent.ts";
@@ -44,7 +47,7 @@ export async function findStubs(disk: ReadOnlyDisk, folders: readonly string[]):
 }
 
 /**
- * Checks that the stores list the objects of these stubs. A store that is away has none.
+ * Checks that the stores list the objects of these stubs. An object store that is unavailable has none.
  * @param isRead whether to read a stub's records too
  */
 export async function auditStubs(
@@ -89,7 +92,7 @@ export async function moveStubs(disk: Disk, upload: Upload, url: string, found: 
   /** By the first extent of the original. Snapshots share most of their stubs. */
   const copies = new Map<string, Extent[]>();
   const moveIn = async (folder: string, some: readonly FoundStub[]) => {
-    // A deposed keeper must not point a stub to objects that a sweep has deleted since.
+    // A deposed backup leader must not point a stub to objects that a garbage collection has deleted since.
     await using fence = await Fence.acquire(disk, folder, { role: "backup", epoch: 0 });
     const moved = [];
     for (const { path } of some) {

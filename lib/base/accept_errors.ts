@@ -3,8 +3,8 @@
 const CLIENT_LEFT = ["ConnectionAborted", "ConnectionReset", "NotConnected"];
 
 /**
- * Returns whether accepting has failed because the client has given up meanwhile. The listener must then go on without a
- * pause, or a few resets a second would keep all other clients out.
+ * Returns whether accepting has failed because the client has given up meanwhile. The listener must then continue
+ * without a pause, or a few resets a second would keep all other clients out.
  */
 export function hasClientLeft(error: unknown): boolean {
   return error instanceof Error && CLIENT_LEFT.includes(error.name);

@@ -1,6 +1,6 @@
 /**
  * The unit of fairness. Memory, time, the change lock and the audit trail are divided among *clients*: a client is a
- * principal with all its connections, or an address if there is no log-in.
+ * principal with all its connections, or an address if there is no authentication.
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";

@@ -28,7 +28,7 @@ const parts = {
   connections: 1 / 48,
 };
 /** The part of a pool that a client may hold while it is alone. */
-const SHARE = 7 / 8;
+const CLIENT_FRACTION = 7 / 8;
 /** An item leaves three times its size to smaller items, but no more than this part of the pool. */
 const LARGEST_MARGIN = 1 / 32;
 /** A wait for more than this part of a pool ends when this much is available. The wait would otherwise never end. */
@@ -60,7 +60,7 @@ export class MemoryPool {
   readonly reclaimers = new Set<(client: string) => boolean>();
   readonly #held = new Map<string, number>();
   readonly #waiting = new Map<string, Set<Waiter>>();
-  /** Like `usedBytes`, but a client counts for its share at most, so that its excess blocks nobody else. */
+  /** Like `usedBytes`, but a client counts for its limit at most, so that its excess blocks nobody else. */
   #countedBytes = 0;
 
   constructor(readonly limitBytes: number) {}
@@ -72,7 +72,8 @@ export class MemoryPool {
 
   /** Returns how much more a client may take; negative if it is above its limit. */
   roomFor(client: string): number {
-    return SHARE * (this.limitBytes - this.#countedBytes) - (1 - SHARE) * (this.#held.get(client) ?? 0);
+    return CLIENT_FRACTION * (this.limitBytes - this.#countedBytes) -
+      (1 - CLIENT_FRACTION) * (this.#held.get(client) ?? 0);
   }
 
   /** Returns whether a client may take `bytes` more, and counts a shortage if not. */
@@ -114,8 +115,8 @@ export class MemoryPool {
     const before = this.#held.get(client) ?? 0;
     if (before + bytes === 0) this.#held.delete(client);
     else this.#held.set(client, before + bytes);
-    const shareBytes = Math.ceil(SHARE * this.limitBytes);
-    this.#countedBytes += Math.min(before + bytes, shareBytes) - Math.min(before, shareBytes);
+    const clientLimitBytes = Math.ceil(CLIENT_FRACTION * this.limitBytes);
+    this.#countedBytes += Math.min(before + bytes, clientLimitBytes) - Math.min(before, clientLimitBytes);
     this.usedBytes += bytes;
     if (bytes < 0 && this.#waiting.size > 0) this.#wake();
   }

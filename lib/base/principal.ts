@@ -8,7 +8,7 @@ export interface Principal {
   readonly id: string;
   /** Whether this is a broker or controller of this cluster, and therefore exempt from ACLs and quotas. */
   readonly isBroker: boolean;
-  /** Whether the user logged in with a delegation token. */
+  /** Whether the user authenticated with a delegation token. */
   readonly byToken: boolean;
   /** The browser's address, if a console acts for the user. Replaces the connection's address. */
   readonly clientHost?: string;

@@ -1,8 +1,11 @@
-/** How a broker reaches the others: the table of its connections, their addresses, TLS, and the log-in with the cluster's secret. */
+/**
+ * How a broker reaches the others: the table of its connections, their addresses, TLS, and the authentication with the
+ * cluster's secret.
+ */
 
 import type { LeaseWatch } from "../cluster/lease/lease_watch.ts";
 import { type BrokerRecord, listenerForBrokers } from "../cluster/membership/broker_record.ts";
-import { BrokerConnections, type BrokerLinks } from "../network/client/broker_connections.ts";
+import { BrokerConnections, type InterBrokerConnections } from "../network/client/broker_connections.ts";
 import type { InterBrokerAddress } from "../network/client/transport.ts";
 import type { ClusterSecret } from "../security/authentication/cluster_secret.ts";
 import type { ListenerTls } from "../security/tls/listener_tls.ts";
@@ -13,7 +16,7 @@ import type { Cluster } from "./partitions/cluster_view.ts";
  * Returns a set of connections for each use. Responses on a connection keep their order, so requests that must not wait
  * for one another have separate sets. Whoever uses a set closes it.
  */
-export function linkTable(connect: () => BrokerLinks) {
+export function connectionTable(connect: () => InterBrokerConnections) {
   return {
     /** Transaction markers, and all else that handlers ask of other brokers. */
     requests: connect(),
@@ -25,7 +28,7 @@ export function linkTable(connect: () => BrokerLinks) {
     metrics: connect(),
     /** The steps of a snapshot must not wait for a marker that the snapshot holds. */
     snapshots: connect(),
-    /** The steps of increments go on while a snapshot is saved. */
+    /** The steps of incremental backups continue while a snapshot is saved. */
     increments: connect(),
     /** Calls to the owner of the schema registry. Those that are quick must not wait for the others. */
     schemas: { quick: connect(), slow: connect() },
@@ -44,7 +47,7 @@ export class InterBrokerNetwork {
   }
 
   /** Returns a new set of connections, each of which is opened on first use. */
-  connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): BrokerLinks {
+  connect(cluster: Cluster, brokers: LeaseWatch<BrokerRecord>): InterBrokerConnections {
     const { clock, logger } = this.platform;
     return new BrokerConnections({
       clock,
@@ -65,6 +68,6 @@ function addressOfBroker(
 ): InterBrokerAddress | null {
   const listener = listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record);
   const address = listener && cluster.addresses(listener.name).find(({ nodeId }) => nodeId === id);
-  const authorities = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
-  return address ? { ...address, interBroker: listener.interBroker, authorities } : null;
+  const caCerts = tls.find(({ security }) => security.name === listener?.name)?.knownIssuers;
+  return address ? { ...address, interBroker: listener.interBroker, caCerts } : null;
 }

@@ -1,4 +1,4 @@
-/** Connects client connections to the request handlers, with their log-ins, limits and metrics. */
+/** Connects client connections to the request handlers, with authentication, limits and metrics. */
 
 import type { ReportLimit } from "../base/observability/limit_hits.ts";
 import type { MetricExport } from "../base/observability/metric_export.ts";

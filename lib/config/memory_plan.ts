@@ -9,7 +9,7 @@ const PROCESS_BYTES = 80 * MIB;
 /** An idle worker, and a disk thread, with their young generations. */
 const WORKER_BYTES = 80 * MIB;
 const DISK_THREAD_BYTES = 40 * MIB;
-/** The store thread, which stays while backups are on, with the objects that are on their way. */
+/** The object store thread, which stays while backups are on, with the objects that are on their way. */
 const BACKUP_BYTES = 128 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
@@ -91,7 +91,7 @@ function sizesAt(scale: number) {
     walSetBytes: scale * 128 * MIB,
     /** The blocks of remote segments that are kept for readers. */
     remoteCacheBytes: cacheBytes,
-    /** The parts of an increment that are uploaded at a time. Each is in memory on two threads. */
+    /** The parts of an incremental backup that are uploaded at a time. Each is in memory on two threads. */
     partsAtOnce: transfers(4),
     logs: {
       /** Read buffers that are lent at a time, and kept for reuse. Read-ahead may use half. */

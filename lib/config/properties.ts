@@ -9,7 +9,7 @@ export interface Property {
 const commentOrBlank = /^\s*([#!]|$)/;
 const escapes: Readonly<Record<string, string>> = { t: "\t", n: "\n", r: "\r", f: "\f" };
 
-/** Tells properties from YAML by the first entry: `name=value` or `name value`, but not `name: value`. */
+/** Distinguishes properties from YAML by the first entry: `name=value` or `name value`, but not `name: value`. */
 export function isProperties(text: string): boolean {
   return /^\s*\w[\w.-]*(\s*=|\s+[^\s:])/.test(linesOf(text).find((line) => !commentOrBlank.test(line)) ?? "");
 }

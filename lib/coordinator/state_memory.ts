@@ -6,7 +6,10 @@ import { memoryBudget, MemoryPool, MemoryReservation } from "../base/memory_budg
 /** New groups and ids must leave room for their client's existing state to grow by this part. */
 const HEADROOM = 1 / 32;
 
-/** The memory of an entry for which one client pays. There can be millions, and a reservation is four times as large. */
+/**
+ * The memory of an entry that is charged to one client. There can be millions, and a reservation is four times as
+ * large.
+ */
 interface Charge {
   readonly client: string;
   bytes: number;
@@ -42,7 +45,7 @@ export class StateMemory {
     else this.#charges.set(entry, charge);
   }
 
-  /** Frees everything, for good. */
+  /** Frees everything, permanently. */
   close(): void {
     this.#isClosed = true;
     for (const charge of this.#charges.values()) this.#resize(charge, 0);

@@ -1,5 +1,5 @@
 /**
- * The query of a call. A parameter is obeyed or refused. One list serves all paths, since some clients send the
+ * The query of a call. A parameter is honored or refused. One list serves all paths, since some clients send the
  * parameters of an operation with each of its calls.
  */
 

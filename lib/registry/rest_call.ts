@@ -220,7 +220,7 @@ export class RestCall {
     } catch (error) {
       ignoreMissing(error);
       const namesContext = context !== undefined || segments[0].startsWith(":.");
-      for (const other of namesContext ? [] : store.namesakesOf(subject).filter((one) => this.sees(one))) {
+      for (const other of namesContext ? [] : store.subjectsNamed(subject).filter((one) => this.sees(one))) {
         const found = await Promise.try(find, other).catch(ignoreMissing);
         // Consumers would take an ID that the subject itself has for that schema.
         const rival = found && store.schemaAt(DEFAULT_CONTEXT, found.schema.id);

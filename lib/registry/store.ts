@@ -89,7 +89,7 @@ export class SchemaStore {
   /** Each subject's versions, oldest first. */
   readonly #bySubject = new Index<string, StoredVersion>();
   /** The subjects outside the default context, by their names without the prefix. */
-  readonly #namesakes = new Map<string, Set<string>>();
+  readonly #subjectsByName = new Map<string, Set<string>>();
   readonly #byId = new Index<number, StoredSchema>();
   /** Each context starts at ID 1, so searching `#byId` would make loading quadratic. */
   readonly #byContext = new Map<string, Map<number, StoredSchema>>();
@@ -157,8 +157,8 @@ export class SchemaStore {
   }
 
   /** Returns the subjects that have this name in a context other than the default. */
-  namesakesOf(name: string): string[] {
-    return [...this.#namesakes.get(name) ?? []].sort();
+  subjectsNamed(name: string): string[] {
+    return [...this.#subjectsByName.get(name) ?? []].sort();
   }
 
   /** Oldest first, with the soft-deleted versions. */
@@ -265,8 +265,8 @@ export class SchemaStore {
     if (left.length > 0) return void this.#bySubject.set(subject, left);
     this.#bySubject.delete(subject);
     const { name } = splitSubject(subject);
-    const namesakes = this.#namesakes.get(name);
-    if (namesakes?.delete(subject) && namesakes.size === 0) this.#namesakes.delete(name);
+    const sameName = this.#subjectsByName.get(name);
+    if (sameName?.delete(subject) && sameName.size === 0) this.#subjectsByName.delete(name);
     this.#subjects = this.#subjects.filter((one) => one !== subject);
   }
 
@@ -354,7 +354,7 @@ export class SchemaStore {
     schema.versions.push(stored);
     this.#bySubject.add(subject, stored);
     if (context !== DEFAULT_CONTEXT) {
-      this.#namesakes.set(name, (this.#namesakes.get(name) ?? new Set<string>()).add(subject));
+      this.#subjectsByName.set(name, (this.#subjectsByName.get(name) ?? new Set<string>()).add(subject));
     }
     if (!isInOrder) this.#bySubject.get(subject)!.sort((a, b) => a.version - b.version);
   }

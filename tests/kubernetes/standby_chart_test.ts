@@ -24,31 +24,35 @@ async function render(component: "broker" | "standby", values: Manifest) {
   return { labels, pod, container: pod.containers[0], policy: own.find(({ kind }) => kind === "NetworkPolicy").spec };
 }
 
-Deno.test("A standby reaches the volume and the store as the brokers do, and nothing else", options, async () => {
-  const stores = {
-    "s3://bucket/a/one": { url: "s3://bucket/a/", secretName: "keys", serviceAccountName: "role" },
-    "file:///backup/one": { claimName: "second" },
-  };
-  for (const [url, backup] of Object.entries(stores)) {
-    const values = { backup, broker: { podLabels: { team: "data" }, nodeSelector: { zone: "b" } } };
-    const broker = await render("broker", values);
-    const standby = await render("standby", { ...values, standby: { enabled: true, repository: "one" } });
-    for (const name of ["serviceAccountName", "securityContext", "nodeSelector", "volumes"]) {
-      assert.deepEqual(standby.pod[name], broker.pod[name], name);
+Deno.test(
+  "A standby reaches the volume and the object store as the brokers do, and nothing else",
+  options,
+  async () => {
+    const stores = {
+      "s3://bucket/a/one": { url: "s3://bucket/a/", secretName: "keys", serviceAccountName: "role" },
+      "file:///backup/one": { claimName: "second" },
+    };
+    for (const [url, backup] of Object.entries(stores)) {
+      const values = { backup, broker: { podLabels: { team: "data" }, nodeSelector: { zone: "b" } } };
+      const broker = await render("broker", values);
+      const standby = await render("standby", { ...values, standby: { enabled: true, repository: "one" } });
+      for (const name of ["serviceAccountName", "securityContext", "nodeSelector", "volumes"]) {
+        assert.deepEqual(standby.pod[name], broker.pod[name], name);
+      }
+      // The operator also writes the defaults of the API server.
+      for (const probe of ["livenessProbe", "readinessProbe"]) standby.container[probe].httpGet.scheme = "HTTP";
+      standby.container.ports[0].protocol = "TCP";
+      for (const name of ["envFrom", "securityContext", "volumeMounts", "livenessProbe", "readinessProbe"]) {
+        assert.deepEqual(standby.container[name], broker.container[name], name);
+      }
+      assert.equal(standby.container.args[1], url);
+      const healthPorts = broker.container.ports.filter(({ name }: Manifest) => name === "health");
+      assert.deepEqual(standby.container.ports, healthPorts);
+      assert.deepEqual(standby.labels, { ...broker.labels, "app.kubernetes.io/component": "standby" });
+      assert.deepEqual([standby.policy.ingress, standby.policy.egress], [[], broker.policy.egress.slice(1)]);
     }
-    // The operator also writes the defaults of the API server.
-    for (const probe of ["livenessProbe", "readinessProbe"]) standby.container[probe].httpGet.scheme = "HTTP";
-    standby.container.ports[0].protocol = "TCP";
-    for (const name of ["envFrom", "securityContext", "volumeMounts", "livenessProbe", "readinessProbe"]) {
-      assert.deepEqual(standby.container[name], broker.container[name], name);
-    }
-    assert.equal(standby.container.args[1], url);
-    const healthPorts = broker.container.ports.filter(({ name }: Manifest) => name === "health");
-    assert.deepEqual(standby.container.ports, healthPorts);
-    assert.deepEqual(standby.labels, { ...broker.labels, "app.kubernetes.io/component": "standby" });
-    assert.deepEqual([standby.policy.ingress, standby.policy.egress], [[], broker.policy.egress.slice(1)]);
-  }
-});
+  },
+);
 
 Deno.test("Upgrades between a standby and a cluster keep the claim and the administrator", options, async () => {
   const kube = await startKube("second-site");

@@ -189,7 +189,7 @@ func (p *pair) leaving(v groupView, leaving ...kmsg.LeaveGroupRequestMember) str
 func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 	v := p.s[1].view(r.Group)
 	self, others := split(v.members, r.MemberID, r.InstanceID)
-	namesake, _ := split(others, r.MemberID, nil)
+	sameID, _ := split(others, r.MemberID, nil)
 	isFull := r.RebalanceTimeoutMillis != -1 && r.SubscribedTopicNames != nil
 	upgrades := r.MemberEpoch == 0 && len(v.classic.Members) > 0
 	assignor := v.consumer.AssignorName
@@ -210,7 +210,7 @@ func (p *pair) beating(r *kmsg.ConsumerGroupHeartbeatRequest) string {
 	case r.MemberEpoch > 0:
 	case self == nil && len(r.SubscribedTopicNames) == 0 && v.consumer.State == "Assigning":
 		return "a member without topics joins while an assignment is due"
-	case namesake != nil:
+	case sameID != nil:
 		return "a member changes its instance id"
 	case self != nil && r.InstanceID != nil && self.MemberID == r.MemberID && self.MemberEpoch > 0 && usesConsumerProtocol(*self):
 		return "a static member rejoins without having left"

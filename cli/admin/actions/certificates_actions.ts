@@ -45,14 +45,14 @@ export async function create(
     );
   try {
     await Deno.mkdir(folder, { recursive: true });
-    const authority = identityIn(
+    const ca = identityIn(
       await ensure("ca.pem", "the CA certificate with its private key", issue("kaas trial CA", null)),
       null,
       nowMs,
     );
-    await ensure("ca.crt", "the trust store of clients and brokers", () => Promise.resolve(authority.cert));
-    await ensure("broker.pem", "the key store of brokers", issue("broker", authority, hosts));
-    for (const name of client) await ensure(`${name}.pem`, `the key store of User:CN=${name}`, issue(name, authority));
+    await ensure("ca.crt", "the trust store of clients and brokers", () => Promise.resolve(ca.cert));
+    await ensure("broker.pem", "the key store of brokers", issue("broker", ca, hosts));
+    for (const name of client) await ensure(`${name}.pem`, `the key store of User:CN=${name}`, issue(name, ca));
   } catch (error) {
     throw new CommandFailure(`${folder}: ${errorText(error, { forPeople: true })}`);
   }

@@ -58,13 +58,13 @@ async function submitDrain(
   const before = await placement.drain({ nodeId, action: "start", partitionTimeoutMs: Math.round(partitionTimeoutMs) });
   const total = before.names.length;
   const bar = new ProgressBar(terminal, systemClock, total);
-  const patience = new MoveTimeouts(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
+  const timeouts = new MoveTimeouts(partitionTimeoutMs * (1 + (options.retries ?? DEFAULT_RETRIES)));
   const timeoutMs = (options.timeout ?? DEFAULT_TIMEOUT_S) * 1000;
   let left = before;
-  patience.observe(left);
+  timeouts.observe(left);
   await until(systemClock, async () => {
     const now = await placement.drain({ nodeId, action: "status" });
-    patience.observe(now);
+    timeouts.observe(now);
     const [first] = now.moving;
     const waitsFor = first === undefined ? "" : `, now ${first}`;
     bar.advance(left.names.length - now.names.length, `${total - now.names.length} of ${total} moved${waitsFor}`);
@@ -73,10 +73,10 @@ async function submitDrain(
       if (options.json === true) terminal.out(`${JSON.stringify(event)}\n`);
     }
     left = now;
-    return left.names.length <= patience.givenUp.size;
+    return left.names.length <= timeouts.givenUp.size;
   }, { intervalMs: POLL_INTERVAL_MS, timeoutMs });
   bar.end();
-  const remaining = left.names.map((partition) => ({ partition, why: patience.reasonFor(partition, nodeId) }));
+  const remaining = left.names.map((partition) => ({ partition, why: timeouts.reasonFor(partition, nodeId) }));
   if (options.json === true) {
     terminal.out(
       `${JSON.stringify({ nodeId, drained: remaining.length === 0, moved: total - remaining.length, remaining })}\n`,

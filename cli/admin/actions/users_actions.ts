@@ -140,11 +140,11 @@ async function writeClientFile(path: string, { settings }: Session, user: string
     throw new CommandFailure("--client-file: connect to a listener that asks for a password");
   }
   const { trustedCertificates } = await import("../../../lib/security/tls/client_tls.ts");
-  const authorities = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
+  const caCerts = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
   const text = clientProperties({
     bootstrap: settings["bootstrap.servers"]!,
     hasTls: protocol.endsWith("SSL"),
-    authorities,
+    caCerts,
     user,
     password,
   });

@@ -11,7 +11,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# TLS, SCRAM log-ins and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
+# TLS, SCRAM authentications and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
 # everything. An upgrade can turn it on; see deploy/README.md.
 secure: false
 
@@ -133,7 +133,7 @@ backup:
 # The standby's pod takes its resources, placement and extras from broker, and its store and credentials from backup.
 standby:
   enabled: false
-  # The name of the repository to follow, if the store has several.
+  # The name of the repository to follow, if the object store has several.
   repository: ""
   # Gives up the records and schemas that only this old site has.
   acceptDataLoss: false
@@ -148,7 +148,7 @@ networkPolicy:
   externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]
-  # Ports that brokers and a standby may reach if backup.url is set: those of the store, and 80 for container and instance roles.
+  # Ports that brokers and a standby may reach if backup.url is set: those of the object store, and 80 for container and instance roles.
   backupPorts: [443, 80]
 
 # Lets node drains evict only one broker, and one controller, at a time.

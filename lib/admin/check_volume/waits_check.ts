@@ -13,7 +13,7 @@ const LEAST_ROUNDS = 20;
 const LONG_WAIT_MS = 1000;
 /** A renewal takes several operations, so long waits that recur add up to a session timeout. */
 const FAILING_ROUNDS = 3;
-/** After a long wait, the check goes on for this long to see whether it recurs. */
+/** After a long wait, the check continues for this long to see whether it recurs. */
 const CONFIRM_MS = 12_000;
 
 export const waitsCheck: Check = {

@@ -30,7 +30,7 @@ export interface EndpointOptions {
   defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
   /** Default: {@link FEW_CONNECTIONS}. */
   maxConnections?(): number;
-  /** @param loginListeners the listeners whose ways of logging in the endpoint accepts */
+  /** @param loginListeners the listeners whose ways of authenticating the endpoint accepts */
   load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
   /** Returns the JSON for an unexpected failure. */
   failureOf(message: string): unknown;

@@ -18,7 +18,7 @@ export class GroupJournals implements AsyncDisposable {
   constructor(private readonly volume: { readonly disk: Disk; readonly clock: Clock; readonly dataFolder: string }) {}
 
   /**
-   * Commits offsets durably. Their retention starts anew, since the groups have lost their members.
+   * Commits offsets durably. Their retention starts over, since the groups have lost their members.
    * @throws {DiskError} @throws {KafkaError} if a journal is damaged
    */
   async commit({ name, topicId }: TopicIdentity, offsets: readonly GroupOffset[]): Promise<void> {

@@ -17,7 +17,7 @@ import {
 import type { InputOf } from "../../protocol/schema.ts";
 import { requireSuccess, runJob } from "./jobs.ts";
 
-/** @param assesses whether the controller should check the store now, which costs requests */
+/** @param assesses whether the controller should check the object store now, which costs requests */
 export async function backupStatus(client: ClusterClient, { assesses = false } = {}) {
   await client.metadata([]);
   const reply = requireSuccess(

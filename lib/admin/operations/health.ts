@@ -1,4 +1,4 @@
-/** Asks brokers how they are, and judges the cluster for `kaas health` and the console. */
+/** Asks brokers how they are, and assesses the cluster for `kaas health` and the console. */
 
 import { finishesWithin, systemClock } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -83,7 +83,10 @@ function isAway(code: number): boolean {
   return errorName(code).includes("COORDINATOR");
 }
 
-/** Judges the cluster. The worst reason and the latest warning come first. @throws {BrokerRefusal | CommandFailure} */
+/**
+ * Assesses the cluster. The worst reason and the latest warning come first.
+ * @throws {BrokerRefusal | CommandFailure}
+ */
 export async function clusterHealth(client: ClusterClient) {
   const { topics, controllerId } = await client.metadata(null);
   const nodes = await servedBrokers(client);
@@ -107,7 +110,8 @@ export async function clusterHealth(client: ClusterClient) {
   }
   for (const { nodeId, problems } of told) {
     for (const { check, isOutage, text } of problems) {
-      // Any stranger can reach a limit, and must not be able to change the verdict. Settings are the operator's choice.
+      // Any unauthenticated client can reach a limit, and must not be able to change the verdict. Settings are the
+      // operator's choice.
       const verdict = check === "limits" || check === "settings" ? "healthy" : "degraded";
       add(isOutage ? "unavailable" : verdict, check, nodeId, `broker ${nodeId}: ${text}`);
     }

@@ -30,10 +30,10 @@ export async function secureConnector(settings: ClientSettings): Promise<Connect
 
 /** Returns a `client.properties` for kaas and for Java clients, which needs no other file. */
 export function clientProperties(
-  { bootstrap, hasTls, authorities, user, password }: {
+  { bootstrap, hasTls, caCerts, user, password }: {
     bootstrap: string;
     hasTls: boolean;
-    authorities: string;
+    caCerts: string;
     user: string;
     password: string | null;
   },
@@ -44,8 +44,8 @@ export function clientProperties(
     "security.protocol": hasTls ? "SASL_SSL" : "SASL_PLAINTEXT",
     "sasl.mechanism": "SCRAM-SHA-512",
     "sasl.jaas.config": password && `org.apache.kafka.common.security.scram.ScramLoginModule required ${login};`,
-    "ssl.truststore.type": authorities && "PEM",
-    "ssl.truststore.certificates": authorities.trim(),
+    "ssl.truststore.type": caCerts && "PEM",
+    "ssl.truststore.certificates": caCerts.trim(),
   });
 }
 
@@ -60,7 +60,7 @@ export function propertiesText(settings: Readonly<Record<string, string | null |
   return Object.entries(settings).map(([name, value]) => value ? `${name}=${escaped(value)}\n` : "").join("");
 }
 
-/** The result is called for each log-in, since tokens expire. */
+/** The result is called for each authentication, since tokens expire. */
 function saslOf(settings: ClientSettings): () => Promise<SaslCredentials> {
   const mechanism = (settings["sasl.mechanism"] ?? "SCRAM-SHA-512").toUpperCase();
   const jaas = jaasOptions(settings["sasl.jaas.config"] ?? "");

@@ -1,6 +1,6 @@
 /**
- * Reaches the cluster from a machine or container that has its volume, as the brokers reach each other. The log-in needs the
- * cluster's secret, and whoever can read that has the whole volume already.
+ * Reaches the cluster from a machine or container that has its volume, as the brokers reach each other. The
+ * authentication needs the cluster's secret, and whoever can read that has the whole volume already.
  */
 
 import type { HostAndPort } from "../../base/ip_address.ts";
@@ -16,11 +16,11 @@ import { realDisk } from "../../volume/disk/real_disk.ts";
 
 /**
  * Returns how to connect if a broker may be serving the data folder, and the folder can be read; else null.
- * @param authorities the issuers of the brokers' certificates, in PEM. Only Deno 2.6 needs them
+ * @param caCerts the issuers of the brokers' certificates, in PEM. Only Deno 2.6 needs them
  */
 export async function brokersOfVolume(
   dataFolder: string,
-  authorities: readonly string[],
+  caCerts: readonly string[],
   { onThisMachine = false } = {},
 ): Promise<{ bootstrap: HostAndPort[]; connect?: Connect } | null> {
   const folder = brokersFolder(dataFolder);
@@ -37,7 +37,7 @@ export async function brokersOfVolume(
   if (interBroker === "plain" && !own[0].security?.length) return { bootstrap };
   const logIn = await storedBrokerLogin(realDisk, dataFolder);
   const connect: Connect = async (address, signal) => {
-    const { socket, serverCertificate } = await connectInterBroker({ ...address, interBroker, authorities }, signal);
+    const { socket, serverCertificate } = await connectInterBroker({ ...address, interBroker, caCerts }, signal);
     return {
       socket,
       hasTls: interBroker === "tls",

@@ -29,7 +29,7 @@ export function restPath(parts: TemplateStringsArray, ...values: (string | numbe
 export class RegistryClient {
   private constructor(private readonly send: (call: RegistryCall) => Promise<RegistryReply>) {}
 
-  /** Uses the address and the log-in of a Kafka client. */
+  /** Uses the address and the credentials of a Kafka client. */
   static of(client: Pick<ClusterClient, "any">): RegistryClient {
     return new RegistryClient(async (call) => {
       const { status, body } = await client.any(callRegistryRequest, callRegistryResponse, {

@@ -66,7 +66,8 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
   }
   for (const [scope, own] of Map.groupBy(versions, ({ subject }) => referencedSubject("", subject))) {
     const id = await highestId(source, own);
-    // A producer that knows no contexts goes on registering in the default one, where a new ID would hide an imported one.
+    // A producer that knows no contexts continues registering in the default one, where a new ID would hide an imported
+    // one.
     for (const one of new Set([scope, targetOf(scope)])) {
       await to.call("PUT", restPath`/contexts/${splitSubject(one).context}/kaas/highest-id/${id}`);
     }

@@ -51,7 +51,7 @@ export class RegistryGateway {
     const pathStart = url.indexOf("/", "https://".length);
     try {
       if (isFromOtherSite(request)) refuseCall("FOREIGN_ORIGIN", "requests from other sites are refused");
-      // A page that has pointed its own name at this address still lacks a log-in.
+      // A page that has pointed its own name at this address still lacks credentials.
       if (!isSecured) this.#requireOwnHost(url.slice(0, pathStart));
       const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
       const caller = { principal: proof.principal, clientHost };

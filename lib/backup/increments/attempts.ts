@@ -1,6 +1,6 @@
 /**
- * `DATA/__cluster/backup/attempts.json` names each increment before it is written. A volume that was cloned or rolled back
- * finds an increment that the file lacks, and must not continue that chain with its own records.
+ * `DATA/__cluster/backup/attempts.json` names each incremental backup before it is written. A volume that was cloned or
+ * rolled back finds an incremental backup that the file lacks, and must not continue that chain with its own records.
  */
 
 import * as z from "zod";
@@ -9,7 +9,7 @@ import { JsonFile } from "../../volume/disk/json_file.ts";
 
 const attemptsSchema = z.object({
   origin: z.string(),
-  /** The last increment that is known to be in the store. */
+  /** The last incremental backup that is known to be in the object store. */
   number: z.int(),
   id: z.string().nullable(),
   /** The last attempt of each writer at the next; see {@link isAmongAttempts}. */
@@ -21,7 +21,10 @@ export function attemptsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<A
   return new JsonFile(disk, `${dataFolder}/__cluster/backup/attempts.json`, attemptsSchema.parse, { isCompact: true });
 }
 
-/** Returns whether this volume has made an increment that the caller has read. A damaged file proves nothing. @throws {DiskError} */
+/**
+ * Returns whether this volume has made an incremental backup that the caller has read. A damaged file proves nothing.
+ * @throws {DiskError}
+ */
 export async function isOwnIncrement(
   { disk, dataFolder }: { readonly disk: ReadOnlyDisk; readonly dataFolder: string },
   { origin, number, id }: Pick<Attempts, "origin" | "number" | "id">,
@@ -33,7 +36,7 @@ export async function isOwnIncrement(
 
 /**
  * An ID is `<writer>.<count>`, and stands for that writer's earlier attempts too. A write that has seemed to fail may be in
- * the store, however many attempts have followed.
+ * the object store, however many attempts have followed.
  */
 export function isAmongAttempts(id: string, lastIds: readonly string[]): boolean {
   const [writer, count] = id.split(".");

@@ -1,4 +1,4 @@
-/** Reads the increments that follow a backup. Each is a *point* to which the cluster can be restored. */
+/** Reads the incremental backups that follow a base backup. Each is a *point* to which the cluster can be restored. */
 
 import { crc32c } from "../../protocol/records/crc32c.ts";
 import { ignoreLost, type ObjectStore, StoreError } from "../../storage/remote/object_store.ts";
@@ -18,7 +18,7 @@ import {
 /** Enough for the changes of some thousand partitions. */
 const HEAD_BYTES = 64 << 10;
 
-/** An increment in the store. */
+/** An incremental backup in the object store. */
 export interface StoredIncrement extends Increment {
   changes(): Changes;
   /** Yields the verified parts in order, each with the whole object that it is in. @throws {StoreError} */
@@ -27,14 +27,17 @@ export interface StoredIncrement extends Increment {
 
 /** Every method throws `StoreError`. */
 export class Chain {
-  /** The number of the last increment before the backup. */
+  /** The number of the last incremental backup before the base backup. */
   readonly after: number;
 
   constructor(readonly repository: Repository, readonly backup: Backup, private readonly lineage: Lineage) {
     this.after = backup.chain?.after ?? 0;
   }
 
-  /** Lists the keys of the later increments and their parts. `last` is the highest number that the store must have. */
+  /**
+   * Lists the keys of the later incremental backups and their parts. `last` is the highest number that the object store
+   * must have.
+   */
   async list(): Promise<{ keys: Set<string>; last: number }> {
     if (this.backup.chain === undefined) return { keys: new Set(), last: this.after };
     const names = await this.repository.list(INCREMENTS, this.keyOf(this.after).slice(INCREMENTS.length));
@@ -43,7 +46,7 @@ export class Chain {
     return { keys: new Set(names.map((name) => INCREMENTS + name)), last };
   }
 
-  /** Yields the increments after `previous`, or after the backup, up to `last`. */
+  /** Yields the incremental backups after `previous`, or after the base backup, up to `last`. */
   async *increments(
     { previous, last, readsAll = false }: {
       previous?: Increment | undefined;

@@ -1,4 +1,4 @@
-/** What the store has of a cluster at the end of the chain. The next increment holds the difference. */
+/** What the object store has of a cluster at the end of the chain. The next incremental backup holds the difference. */
 
 import { exactJson } from "../../base/int64.ts";
 import { isHole, partitionsOf, readCoverage, readTopics } from "../repository/layout.ts";
@@ -7,12 +7,12 @@ import { isInIncrements } from "../snapshots/cluster_files.ts";
 import { Chain } from "./chain.ts";
 import { type Changes, type Increment, type LogChange, logKey, type LogPosition } from "./increment.ts";
 
-/** Plain data, which the store's thread can send. */
+/** Plain data, which the object store's thread can send. */
 export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "takenMs" | "gaps" | "number"> {
-  /** Of the last increment; null if the chain ends at the backup. */
+  /** Belongs to the last incremental backup; null if the chain ends at the base backup. */
   id: string | null;
   timeline: number;
-  /** Of the increments since the latest backup. */
+  /** Of the incremental backups since the latest base backup. */
   bytes: number;
   /** The JSON of each definition, by topic ID. */
   readonly topics: Map<string, string>;
@@ -24,7 +24,7 @@ export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "taken
 }
 
 export const EMPTY_LOG: LogPosition = { startOffset: 0, endOffset: 0, epoch: -1, sharesVersion: "" };
-/** Differs from every definition, version and hash, so that the next increment has the thing in any case. */
+/** Differs from every definition, version and hash, so that the next incremental backup always includes the item. */
 export const UNKNOWN = "unknown";
 
 /** @throws {StoreError} */
@@ -62,7 +62,7 @@ export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
   return end;
 }
 
-/** Moves the end past an increment. */
+/** Moves the end past an incremental backup. */
 export function advance(end: ChainEnd, increment: Increment, { logs, journals, files }: Changes): void {
   const { timeline, number, id, takenMs, gaps, deletedIds } = increment;
   Object.assign(end, { timeline, number, id, takenMs, gaps });
@@ -83,7 +83,10 @@ export function advance(end: ChainEnd, increment: Increment, { logs, journals, f
   }
 }
 
-/** Returns whether a change leaves no hole behind a log that ends at `endOffset`. A backup may have kept an older log. */
+/**
+ * Returns whether a change leaves no hole behind a log that ends at `endOffset`. A base backup may have kept an older
+ * log.
+ */
 export function continues({ fromOffset, startOffset }: LogChange, endOffset: number): boolean {
   return fromOffset <= Math.max(endOffset, startOffset);
 }

@@ -30,7 +30,7 @@ export interface History {
   readonly next: number;
 }
 
-/** @throws {StoreError} if the store is unavailable */
+/** @throws {StoreError} if the object store is unavailable */
 export async function readHistory(repository: Repository): Promise<History> {
   const keys = new Set((await repository.list(PROMOTIONS)).map((name) => PROMOTIONS + name));
   const attempts = [...keys].map((key) => parseInt(key.slice(PROMOTIONS.length))).filter(Number.isInteger);
@@ -57,7 +57,10 @@ export async function readHistory(repository: Repository): Promise<History> {
   return { timelines, lastCancelled, open: isOpen ? last : undefined, next: Math.max(last, owner) + 1 };
 }
 
-/** Finds a timeline after `known` of which only backups and increments are left. Its first increment names its branch. */
+/**
+ * Finds a timeline after `known` of which only base backups and incremental backups are left. Its first incremental
+ * backup names its branch.
+ */
 async function findUnrecorded(repository: Repository, known: Timeline): Promise<Timeline | undefined> {
   const later = timelineText(known.number + 1);
   const increments = (await repository.list(INCREMENTS, later)).filter((name) => /^\d+-\d+$/.test(name));

@@ -1,7 +1,7 @@
 /**
- * An *increment* holds what has changed between two cuts of the cluster. The numbered increments form a *chain*, which
- * continues the backups as PostgreSQL's WAL archive continues its base backups. Increments name offsets, and no files, so
- * the first increment after a backup may overlap that backup.
+ * An *incremental backup* holds what has changed between two cuts of the cluster. The numbered incremental backups form
+ * a *chain*, which continues the base backups as PostgreSQL's WAL archive continues its base backups. Incremental
+ * backups name offsets, and no files, so the first incremental backup after a base backup may overlap that base backup.
  *
  *     increments/<timeline>-<number>           u32 and u32: the lengths of the next two; written last, conditionally
  *                                              the {@link Increment}, and its {@link Changes}, each as gzipped JSON
@@ -37,11 +37,14 @@ const incrementSchema = z.object({
   timeline: z.int(),
   number: z.int(),
   id: z.string(),
-  /** Null if the writer has begun at a backup. */
+  /** Null if the writer has begun at a base backup. */
   previousId: z.string().nullable(),
   /** The oldest backup from which the chain leads here. */
   backupId: z.string(),
-  /** The latest backup at the cut, so this increment has all that is in that backup. Version 0.2.0 did not record it. */
+  /**
+   * The latest base backup at the cut, so this incremental backup has all that is in that base backup. Version 0.2.0
+   * did not record it.
+   */
   latestBackupId: z.string().optional(),
   /** Of the cut, in wall-clock ms. */
   takenMs: z.number(),
@@ -50,16 +53,16 @@ const incrementSchema = z.object({
   deletedIds: z.array(z.string()),
   /** The partitions that stay as they were, by {@link logKey}. Their changes and entries are void. */
   gaps: z.record(z.string(), gapSchema.shape.cause),
-  /** The last has the increment's own key, and ends that object. */
+  /** The last has the incremental backup's own key, and ends that object. */
   parts: z.array(partSchema),
 });
 export type Increment = z.infer<typeof incrementSchema>;
 
-/** How far the store has a partition. */
+/** How far the object store has a partition. */
 export interface LogPosition {
   readonly startOffset: number;
   readonly endOffset: number;
-  /** Of the leader that has reported the offsets; −1 if they are a backup's. */
+  /** Of the leader that has reported the offsets; −1 if they are a base backup's. */
   readonly epoch: number;
   /** Changes with the share state; empty if there is none. */
   readonly sharesVersion: string;
@@ -88,7 +91,7 @@ export function incrementKey({ timeline, number }: Pick<Increment, "timeline" | 
   return `${INCREMENTS}${timelineText(timeline)}-${String(number).padStart(12, "0")}`;
 }
 
-/** Returns the number of an increment, or of a part's increment; NaN for any other name. */
+/** Returns the number of an incremental backup, or of a part's incremental backup; NaN for any other name. */
 export function numberOfIncrement(name: string): number {
   return Number(/^\.?\d+-(\d+)/.exec(name)?.[1]);
 }

@@ -1,4 +1,7 @@
-/** The records that increments add to a partition of a backup. They become new segments, and the backup's stay as they are. */
+/**
+ * The records that incremental backups add to a partition of a base backup. They become new segments, and the base
+ * backup's stay as they are.
+ */
 
 import { type SegmentName, segmentStem } from "../../partition_state.ts";
 import { baseOffset, leaderEpoch, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
@@ -16,7 +19,7 @@ import type { LogChange } from "./increment.ts";
 
 const SEGMENT_BYTES = 256 << 20;
 
-/** The log at the end of the increments. `segments` are only the new segments. */
+/** The log at the end of the incremental backups. `segments` are only the new segments. */
 export type TailImage = Omit<LogImage, "cleaner">;
 
 interface TailSegment extends SegmentName {
@@ -60,7 +63,10 @@ export class LogTail {
     this.#segments = [];
   }
 
-  /** Adds the batches that the log lacks. Keeps `batches` until {@link write}. @param takenMs that of their increment */
+  /**
+   * Adds the batches that the log lacks. Keeps `batches` until {@link write}.
+   * @param takenMs that of their incremental backup
+   */
   append(batches: Uint8Array, takenMs: number): void {
     for (let at = 0; at < batches.length; at += sizeInBytes(batches, at)) {
       if (nextOffset(batches, at) <= this.endOffset) continue;

@@ -1,4 +1,4 @@
-/** Follows the increments after a backup to a *point*: the cluster as it was at one cut. */
+/** Follows the incremental backups after a base backup to a *point*: the cluster as it was at one cut. */
 
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
@@ -24,27 +24,30 @@ export interface Point extends Pick<Increment, "number" | "takenMs" | "latestBac
   readonly gaps: readonly Gap[];
   /** The object that keeps a later point from being reached. */
   readonly loss: StoreError | undefined;
-  /** Of the records that were taken for intact because the store lists their objects. */
+  /** Of the records that were taken for intact because the object store lists their objects. */
   readonly unreadBytes: number;
 }
 
 export interface PointQuery {
   /** In wall-clock ms. Default: the last point. */
   readonly untilMs?: number | undefined;
-  /** The number of the last increment to consider. Default: the last that the store lists. */
+  /** The number of the last incremental backup to consider. Default: the last that the object store lists. */
   readonly last?: number | undefined;
-  /** The number of an increment that is known to have been written. */
+  /** The number of an incremental backup that is known to have been written. */
   readonly expected?: number | undefined;
   /** Selects the last point that has a topic of this name, if there is such a point. */
   readonly topic?: string | undefined;
   /** See `VerificationScope`. */
   readonly readBytes: number;
   readonly suspects?: readonly string[] | undefined;
-  /** What is wrong with the backup itself. */
+  /** What is wrong with the base backup itself. */
   readonly verified?: Verification | undefined;
 }
 
-/** Returns the last point that matches. A lost increment is no error, and ends the search. @throws {StoreError} */
+/**
+ * Returns the last point that matches. A lost incremental backup is no error, and ends the search.
+ * @throws {StoreError}
+ */
 export async function findPoint(chain: Chain, query: PointQuery): Promise<Point> {
   const { repository, backup } = chain;
   const { untilMs = Infinity, topic, suspects = [] } = query;
@@ -86,7 +89,7 @@ interface LogEnd {
   /** Set while the log is older than the point. */
   cause?: Gap["cause"] | undefined;
   readonly holes: Gap[];
-  /** Whether the backup's description of the log is lost, so that no increment can continue the log. */
+  /** Whether the base backup's description of the log is lost, so that no incremental backup can continue the log. */
   readonly isUnreadable: boolean;
 }
 
@@ -129,7 +132,7 @@ class LogEnds {
     log.endOffset = Math.max(log.endOffset, change.endOffset);
   }
 
-  /** @param leftOut the gaps of the last increment */
+  /** @param leftOut the gaps of the last incremental backup */
   gaps(topics: readonly TopicDefinition[], leftOut: Increment["gaps"]): Gap[] {
     return partitionsOf(topics).flatMap(({ topic: { name, topicId }, index }) => {
       const named = { topic: name, partition: index };

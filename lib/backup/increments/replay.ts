@@ -1,4 +1,7 @@
-/** Applies the increments up to a point to the files of a backup. After a crash, start over from the backup's files. */
+/**
+ * Applies the incremental backups up to a point to the files of a base backup. After a crash, start over from the base
+ * backup's files.
+ */
 
 import { Buffer } from "node:buffer";
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -26,17 +29,17 @@ import { LogTail, type TailImage } from "./log_tail.ts";
 const UNWRITTEN_BYTES = 8 << 20;
 
 export interface ReplayOrder {
-  /** The number of the last increment. */
+  /** The number of the last incremental backup. */
   readonly last: number;
   /** The topics whose records are wanted. */
   readonly topics: readonly TopicDefinition[];
-  /** Has the backup's `__cluster`, which is brought up to date. */
+  /** Has the base backup's `__cluster`, which is brought up to date. */
   readonly root: string;
   /** An existing folder for the new segments. Their names begin with the `linkPrefix` of their partition. */
   readonly tailsFolder: string;
 }
 
-/** The logs that the increments have changed, by `logKey`. */
+/** The logs that the incremental backups have changed, by `logKey`. */
 export type Replayed = ReadonlyMap<string, TailImage>;
 
 /** One replay. */

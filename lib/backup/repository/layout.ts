@@ -35,9 +35,10 @@ export const gapSchema = z.object({
   /** Exclusive. Null if nobody knows where the partition ended. */
   endOffset: z.int().nullable(),
   /**
-   * `damaged`: on the volume, before the upload. `lost`: in the store. For the other causes, the backup has the
+   * `damaged`: on the volume, before the upload. `lost`: in the object store. For the other causes, the backup has the
    * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
-   * Only an increment says `uploading`. `remote`: the records are only in a store that cannot be reached.
+   * Only an incremental backup says `uploading`. `remote`: the records are only in an object store that cannot be
+   * reached.
    */
   cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading", "remote"]),
 });
@@ -82,7 +83,7 @@ export function partitionPath(topicId: string, index: number): string {
   return `topics/${topicId}/${index}`;
 }
 
-/** Returns a vanished topic under a name that does not collide with that of its namesake. */
+/** Returns a vanished topic under a name that does not collide with that of the recreated topic. */
 export function renamedAsLost(topic: TopicDefinition): TopicDefinition {
   return { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` };
 }

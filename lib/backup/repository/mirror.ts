@@ -1,6 +1,6 @@
 /**
- * A standby's copies of what a restore would read from the store. Each name stands for one content, and the store serves
- * whatever is missing here, so the folder is usable after any crash.
+ * A standby's copies of what a restore would read from the object store. Each name stands for one content, and the
+ * object store serves whatever is missing here, so the folder is usable after any crash.
  *
  *     files/<hash>                               a tree, stub, index or file of `__cluster`
  *     backups/…, increments/…, promotions/…      as in the repository

@@ -1,6 +1,7 @@
 /**
  * A promotion or a restore passes a repository to another site, and begins a new *timeline*, as in PostgreSQL. Backups and
- * increments have their timeline in their names, so nothing that the old site still writes is mistaken for the new site's.
+ * incremental backups have their timeline in their names, so nothing that the old site still writes is mistaken for the
+ * new site's.
  *
  * Each *attempt* at such a switch has a number that is never used again, and that becomes the number of the timeline:
  *
@@ -9,8 +10,8 @@
  *     promotions/<n>.done         the *decision*: promoted or cancelled; written once, conditionally
  *     promotions/<n>.heartbeat    written by the timeline's owner every minute; repeats where the timeline begins
  *
- * Either site may cancel, and the conditional write lets only one decision stand. So the old site goes on or the new site
- * starts, and never both.
+ * Either site may cancel, and the conditional write lets only one decision stand. So the old site continues or the new
+ * site starts, and never both.
  *
  * The old site looks for a request after it has decided to delete something, and before it deletes. The new site writes
  * its request before it chooses a backup. So the old site deletes only what that backup does not need.
@@ -18,7 +19,9 @@
 
 import * as z from "zod";
 
-/** Where a timeline leaves the timeline before: after this backup, and after the increment of this number. */
+/**
+ * Where a timeline leaves the timeline before: after this base backup, and after the incremental backup of this number.
+ */
 const branchSchema = z.object({ timeline: z.int(), backupId: z.string(), increment: z.int() });
 /** The branches that lead to a timeline, oldest first. Empty for the first timeline. */
 export type Lineage = readonly z.infer<typeof branchSchema>[];
@@ -39,7 +42,7 @@ const logEndSchema = z.object({
   endOffset: z.int(),
   /** The transactions that were open, and that the new site has aborted. */
   aborted: z.array(z.object({ producerId: z.int(), firstOffset: z.int() })),
-  /** The offsets that the store had lost. */
+  /** The offsets that the object store had lost. */
   lost: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })).optional(),
 });
 /** What a restore has kept of a partition. */
@@ -64,7 +67,10 @@ export type Promotion = z.infer<typeof promotionSchema>;
 const cancellationSchema = z.object({ timeline: z.int(), id: z.undefined().optional(), isCancelled: z.literal(true) });
 
 const stepSchema = z.enum(["answer", "prepare", "stop"]);
-/** `prepare`: bring the store up to date, and go on serving. `stop`: acknowledge nothing more, and upload the rest. */
+/**
+ * `prepare`: bring the object store up to date, and continue serving. `stop`: acknowledge nothing more, and upload the
+ * rest.
+ */
 export type SwitchStep = z.infer<typeof stepSchema>;
 
 const requestSchema = z.object({
@@ -73,14 +79,17 @@ const requestSchema = z.object({
   step: stepSchema,
   /** The keys of the objects that the new site has found missing or damaged. */
   lost: z.array(z.string()),
-  /** The old site cancels an attempt whose request is no longer renewed. Null if the store cannot decide between the two. */
+  /**
+   * The old site cancels an attempt whose request is no longer renewed. Null if the object store cannot decide between
+   * the two.
+   */
   renewals: z.int().nullable(),
 });
 
 const answerSchema = z.object({
   id: z.string(),
   step: stepSchema,
-  /** The increment that has all that the old site has acknowledged, except for what `problem` names. */
+  /** The incremental backup that has all that the old site has acknowledged, except for what `problem` names. */
   increment: z.int().optional(),
   problem: z.string().optional(),
 });
@@ -90,9 +99,12 @@ const heartbeatSchema = z.object({
   /** In wall-clock ms. */
   writtenMs: z.number(),
   isStopped: z.boolean(),
-  /** The repository in which the cluster, or a copy of its data folder, has gone on. */
+  /** The repository in which the cluster, or a copy of its data folder, has continued. */
   movedTo: z.string().optional(),
-  /** The latest backup and the last increment. Together they hold all that was acknowledged before `currentMs`. */
+  /**
+   * The latest base backup and the last incremental backup. Together they hold all that was acknowledged before
+   * `currentMs`.
+   */
   backupId: z.string(),
   increment: z.int(),
   currentMs: z.number(),
@@ -140,7 +152,7 @@ export function isInLineage(backupId: string, lineage: Lineage): boolean {
   return isOfAncestor && lineage.every((branch) => own >= branch.timeline || backupId <= branch.backupId);
 }
 
-/** Tells an idle cluster from one that is stopped, dead or has left. @param nowMs wall-clock time */
+/** Distinguishes an idle cluster from one that is stopped, dead or has left. @param nowMs wall-clock time */
 export function ownerState(heartbeat: Heartbeat | undefined, nowMs: number) {
   if (heartbeat === undefined) return { state: "unknown", text: "no cluster has reported to this repository" } as const;
   const { movedTo, isStopped, writtenMs } = heartbeat;

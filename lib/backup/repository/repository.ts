@@ -59,13 +59,16 @@ export const summarySchema = z.object({
 });
 export type BackupSummary = z.infer<typeof summarySchema>;
 
-/** Where a backup's cut lies among the increments. */
+/** Where a base backup's cut lies among the incremental backups. */
 const chainPlaceSchema = z.object({
-  /** The repository's first name, which all its increments repeat. */
+  /** The repository's first name, which all its incremental backups repeat. */
   origin: z.string(),
-  /** The number of the last increment before the cut. */
+  /** The number of the last incremental backup before the cut. */
   after: z.int(),
-  /** The IDs of the attempts at the next increment that were cut before the backup, and may still reach the store. */
+  /**
+   * The IDs of the attempts at the next incremental backup that were cut before the base backup, and may still reach
+   * the object store.
+   */
   earlierIds: z.array(z.string()),
 });
 export type ChainPlace = z.infer<typeof chainPlaceSchema>;
@@ -76,7 +79,7 @@ export const BACKUP_FORMAT = 1;
 export const backupSchema = summarySchema.extend({
   formatVersion: z.int(),
   root: nodeSchema,
-  /** Version 0.1.0 had no increments. */
+  /** Version 0.1.0 had no incremental backups. */
   chain: chainPlaceSchema.optional(),
   /** The URLs of the repositories that the cluster has come from, oldest first. Version 0.1.0 did not record them. */
   ancestors: z.array(z.string()).optional(),
@@ -113,7 +116,7 @@ export class Repository {
   /** @param objectsAtOnce how many whole objects a reader or writer may hold */
   constructor(readonly store: ObjectStore, readonly mirror: Mirror | undefined, readonly objectsAtOnce: number) {}
 
-  /** Lists a folder of the store and of the mirror; see `ObjectStore.list`. */
+  /** Lists a folder of the object store and of the mirror; see `ObjectStore.list`. */
   async list(folder: string, after?: string): Promise<string[]> {
     const mirrored = await this.mirror?.objects.list(folder, after) ?? [];
     return [...new Set([...await this.store.list(folder, after), ...mirrored])].sort();

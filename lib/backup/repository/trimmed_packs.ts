@@ -46,7 +46,7 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
 }
 
 /**
- * Durably erases all other bytes of a pack. A crash may leave both forms, and the next call goes on from there.
+ * Durably erases all other bytes of a pack. A crash may leave both forms, and the next call continues from there.
  * @param store without the view of {@link withTrimmedPacks}
  * @throws {StoreError} the pack stays as it is then
  */

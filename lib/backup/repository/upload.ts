@@ -83,7 +83,7 @@ export class Upload {
     });
   }
 
-  /** Lets the next upload go on with the segments that have not reached a backup. */
+  /** Lets the next upload continue with the segments that have not reached a backup. */
   saveUnfinished(isInBackup: (path: string) => boolean = () => false): void {
     const { unfinished } = this.options;
     for (const [path, { known, extents }] of this.#begun) {

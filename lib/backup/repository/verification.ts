@@ -40,12 +40,12 @@ export interface Verification {
   readonly losses: readonly Loss[];
   /** Only the holes; see `isHole`. */
   readonly gaps: readonly Gap[];
-  /** Of the records that were taken for intact because the store lists their objects. */
+  /** Of the records that were taken for intact because the object store lists their objects. */
   readonly unreadBytes: number;
 }
 
 export interface VerificationScope {
-  /** So many bytes of objects are read. Beyond that, an object that the store lists counts as intact. */
+  /** So many bytes of objects are read. Beyond that, an object that the object store lists counts as intact. */
   readonly readBytes: number;
   /** So many further bytes are read of the segments that a restored cluster would download: not tiered, and not mirrored. */
   readonly readDownloadBytes?: number | undefined;
@@ -70,7 +70,7 @@ export class Verifier {
     private readonly progress: SharedProgress,
   ) {}
 
-  /** @param listed the keys of the data objects @throws {StoreError} if the store is unavailable */
+  /** @param listed the keys of the data objects @throws {StoreError} if the object store is unavailable */
   async run(id: string, listed: ReadonlySet<string>): Promise<Verification> {
     const gaps = await this.#noting("/", this.#backup(id, listed)) ?? [];
     return { id, losses: [...this.#losses.values()], gaps, unreadBytes: this.#unreadBytes };

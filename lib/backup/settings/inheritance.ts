@@ -36,9 +36,9 @@ const inheritanceSchema = z.object({
   settings: savedSettingsSchema.nullable(),
   /** The URL of the repository that the folder was restored from. */
   repository: z.string().optional(),
-  /** A drill makes no backups in the store of that repository. */
+  /** A drill makes no backups in the object store of that repository. */
   isDrill: z.boolean().optional(),
-  /** Whether a standby's copies have stood in for a store that was not mounted. */
+  /** Whether a standby's copies have stood in for an object store that was not mounted. */
   wasStoreAway: z.boolean().optional(),
 });
 type Inheritance = z.infer<typeof inheritanceSchema>;
@@ -83,7 +83,7 @@ export async function savedTopicDefaults(disk: ReadOnlyDisk, dataFolder: string)
   const { value } = await inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`).read();
   const names = new Set(Object.values(brokerSynonyms).flat().map(({ name }) => name));
   const defaults = Object.entries(value?.settings?.values ?? {}).filter(([name]) => names.has(name));
-  // A cluster that has a backup had a store for tiered topics.
+  // A cluster that has a backup had an object store for tiered topics.
   return BrokerConfig.of({ ...Object.fromEntries(defaults), "remote.log.storage.system.enable": true });
 }
 
@@ -136,7 +136,7 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   return config;
 }
 
-/** A setting that an operator removes goes on being inherited, so each start names them. */
+/** A setting that an operator removes is still inherited, so each start names them. */
 export function reportInherited(logger: Logger, names: readonly string[]): void {
   if (names.length > 0) {
     logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER_SETTING });
@@ -158,7 +158,10 @@ async function isUnmounted(disk: ReadOnlyDisk, url: string | null | undefined): 
   return url?.startsWith("file:") === true && !await exists(disk, fileURLToPath(url));
 }
 
-/** Names the stores that the first broker does not find. Later, a store that is away must not keep brokers down. */
+/**
+ * Names the stores that the first broker does not find. Later, an object store that is unavailable must not keep
+ * brokers down.
+ */
 async function missingMounts({ disk, config }: Setup, { repository, wasStoreAway }: Inheritance): Promise<string[]> {
   const records = await listIfExists(disk, brokersFolder(dataFoldersOf(config)[0]));
   if (wasStoreAway || records.some(({ name }) => name.endsWith(".json"))) return [];

@@ -121,8 +121,8 @@ export function missingProtections(saved: SavedSettings, config: BrokerConfig, g
     `give it again, or do without it by adding its name to ${WAIVER_SETTING}`
   );
   for (const listener of isWaived("listeners", given) ? [] : listenersOf(config)) {
-    const namesake = saved.listeners.find(({ name }) => scopeOf(name) === scopeOf(listener.name));
-    const [fewest = []] = (namesake ? [namesake] : saved.listeners)
+    const sameName = saved.listeners.find(({ name }) => scopeOf(name) === scopeOf(listener.name));
+    const [fewest = []] = (sameName ? [sameName] : saved.listeners)
       .map((former) => [...protectionsOf(former).difference(protectionsOf(listener))])
       .sort((a, b) => a.length - b.length);
     if (fewest.length === 0) continue;

@@ -19,7 +19,7 @@ const TAKEN: Readonly<Record<string, RegExp>> = {
   "__cluster/witnesses": /^[^.].*\.json$/,
 };
 
-/** A restore drops the reservations of producer IDs, so increments need not follow those. */
+/** A restore drops the reservations of producer IDs, so incremental backups need not follow those. */
 const FOLLOWED = Object.keys(TAKEN).filter((folder) => folder !== "__cluster/producer_ids");
 
 const DYNAMIC_BROKER_SETTINGS = /^__cluster\/configs\/broker(s|-\d+)\.json/;
@@ -47,14 +47,17 @@ export async function readClusterFiles(source: ClusterFileSource): Promise<Repla
   return files;
 }
 
-/** Returns whether increments follow a file. No such path leads out of `__cluster`. */
+/** Returns whether incremental backups follow a file. No such path leads out of `__cluster`. */
 export function isInIncrements(path: string): boolean {
   const folder = folderOf(path);
   const isTaken = FOLLOWED.includes(folder) && TAKEN[folder].test(path.slice(folder.length + 1));
   return isTaken || path.replace(/\.copy$/, "") === INHERITANCE_PATH;
 }
 
-/** Returns the names, sizes and times of the files that increments follow, without opening any. @throws {DiskError} */
+/**
+ * Returns the names, sizes and times of the files that incremental backups follow, without opening any.
+ * @throws {DiskError}
+ */
 export async function clusterFileAttributes(source: ClusterFileSource): Promise<string> {
   const attributes = await mapLimited(await listFiles(source, FOLLOWED), 8, async (path) => {
     const found = await source.disk.stat(`${source.dataFolder}/${path}`).catch(ignoreGone);

@@ -95,7 +95,7 @@ export class MirrorUpdate {
     return present.difference(used);
   }
 
-  /** Tiered segments stay in the store. */
+  /** Tiered segments stay in the object store. */
   async #segmentsOf(backup: Backup): Promise<WantedSegment[]> {
     const { repository } = this.options;
     const wanted: WantedSegment[] = [];

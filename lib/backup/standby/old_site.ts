@@ -140,7 +140,7 @@ interface Kept {
   logOf(key: string): LogEnd;
 }
 
-/** What the store cannot give back counts as this site's alone, though the new site may have it on its volume. */
+/** What the object store cannot restore counts as this site's alone, though the new site may have it on its volume. */
 async function findKept(
   { disk, dataFolder }: StandbyVolume,
   stores: Stores,

@@ -2,15 +2,15 @@
  * Makes a standby's data folder the cluster, which takes the repository over. A restore is the same, for a standby that has
  * copied nothing yet. Each step is durable before the next:
  *
- * 1. Stop the standby, and ask the old site for a sign of life; see `../repository/promotions.ts`.
- * 2. Assess the repository. An old site that has answered uploads whatever the store lacks.
- * 3. Tell that site to stop, and wait for its last increment.
+ * 1. Stop the standby, and ask whether the old site is alive; see `../repository/promotions.ts`.
+ * 2. Assess the repository. An old site that has answered uploads whatever the object store lacks.
+ * 3. Tell that site to stop, and wait for its last incremental backup.
  * 4. Write the data folder.
- * 5. Write the decision to the store.
+ * 5. Write the decision to the object store.
  * 6. Remove the standby's state. Only now can a broker start.
  *
- * A failure before step 5 cancels the attempt, so the old site and the standby go on. After a crash, the next command does
- * that first, or else finishes step 6.
+ * A failure before step 5 cancels the attempt, so the old site and the standby continue. After a crash, the next
+ * command does that first, or else finishes step 6.
  */
 
 import { basename } from "node:path";
@@ -52,7 +52,7 @@ import { calledOff, SwitchAttempt } from "./switch_attempt.ts";
 
 /** An old site that has answered gets at least this long for each further step. */
 const STEP_MS = 120_000;
-/** An old site that makes increments gets this long for its first answer. */
+/** An old site that makes incremental backups gets this long for its first answer. */
 const BUSY_SITE_MS = 10_000;
 
 export interface PromotionOptions
@@ -60,7 +60,7 @@ export interface PromotionOptions
   readonly acceptsLosses?: boolean | undefined;
   /** Whether to read every byte first. */
   readonly verifies?: boolean | undefined;
-  /** How long to wait for a sign of life from the old site. */
+  /** How long to wait for the old site to respond. */
   readonly waitMs: number;
   /** The questions that a person has answered in advance. */
   readonly confirmed?: "all" | "all but stopping a site" | undefined;
@@ -87,7 +87,7 @@ export async function restore(options: PromotionOptions, store: string): Promise
   if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} belongs to a standby; use kaas promote`);
   await requireEmpty(options);
   const url = await findBackups(new StoreWork(options, options.access), store, options.id);
-  // No cluster could go on in a repository that was renamed.
+  // No cluster could continue in a repository that was renamed.
   if (!isRepositoryName(basename(url))) return await restoreApart(options, { url }, { dataFolder, isDrill: false });
   return await promote(options, { url, isRestore: true });
 }
@@ -127,7 +127,7 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
   try {
     return await new Promoter(options, folder).run();
   } catch (error) {
-    // The decision may have reached the store, and only its answer been lost.
+    // The decision may have reached the object store, and only its answer been lost.
     const finished = await folder.settle({ isLast: true }).catch((cause) => {
       throw folder.state.attempt?.report ? cause : error;
     });
@@ -156,7 +156,7 @@ async function readState(volume: StandbyVolume): Promise<StandbyState> {
   throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby`);
 }
 
-/** A person has to agree before the promotion goes on. */
+/** A person has to agree before the promotion continues. */
 class Question extends Error {
   constructor(message: string, readonly stopsSite = false) {
     super(message);
@@ -173,7 +173,7 @@ class Sources {
     private readonly state: StandbyState,
     readonly stores: Stores,
     readonly history: History,
-    /** Set if the store cannot be read. The mirror stands in for the store then. */
+    /** Set if the object store cannot be read. The mirror is used instead. */
     readonly outage: StoreError | undefined,
   ) {}
 
@@ -192,7 +192,9 @@ class Sources {
     }
   }
 
-  /** Returns whether the owner has written an increment since an assessment that reached the end of its chain. */
+  /**
+   * Returns whether the owner has written an incremental backup since an assessment that reached the end of its chain.
+   */
   async hasNewIncrement({ url, owner, best }: Assessment): Promise<boolean> {
     const { id, timeMs } = this.options;
     if (typeof best === "string" || best.lacks.lostChanges || id !== undefined || timeMs !== undefined) return false;
@@ -218,7 +220,7 @@ class Sources {
   }
 }
 
-/** Without the store, nobody knows what else the old site has, or still acknowledges. */
+/** Without the object store, nobody knows what else the old site has, or still acknowledges. */
 function withoutOldSite(found: Assessment, error: StoreError): Assessment {
   const { best } = found;
   if (typeof best === "string") return found;
@@ -249,7 +251,8 @@ class PromotedFolder {
 
   /**
    * Ends the folder's last attempt: cancels it, or else finishes it and resolves to its report.
-   * @param isLast whether no new attempt follows @param isForced whether to finish although the store cannot be asked
+   * @param isLast whether no new attempt follows @param isForced whether to finish although the object store cannot be
+   * asked
    */
   async settle({ isLast = false, isForced = false, mustReachStore = false }): Promise<PromotionReport | undefined> {
     const { volume, state: { attempt, isRestore } } = this;
@@ -403,7 +406,7 @@ class Promoter {
     if (isAlive) {
       const { increment = 0, problem } = await ask("stop");
       const expected = { backupId: "", increment, currentMs: 0 };
-      // The replay reads the increments anyway, and clients are waiting.
+      // The replay reads the incremental backups anyway, and clients are waiting.
       if (isLatest) found = await sources.assess({ expected, verified: point.verified, readsIncrements: false });
       point = requirePoint(found, acceptsLosses);
       isLossless = isLatest && problem === undefined && isComplete(point) && point.increment >= increment;
@@ -415,7 +418,7 @@ class Promoter {
     return await this.folder.finish(report);
   }
 
-  /** The brokers record the promotion when the store lets them; see `ownership.ts`. */
+  /** The brokers record the promotion when the object store lets them; see `ownership.ts`. */
   async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
     const { options, folder: { state } } = this;
     // A volume that is not mounted looks like an empty store, but its objects are not lost.

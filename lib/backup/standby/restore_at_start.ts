@@ -44,7 +44,7 @@ export async function restoreAtStart(
   if (await isInterrupted(options)) return await run();
   // A wrong URL must not drive the controllers away.
   await findBackups(new StoreWork(options, options.access), url, id);
-  // Asking the store has taken a while, and the marker allows the removal of everything beside it.
+  // Asking the object store has taken a while, and the marker allows the removal of everything beside it.
   if (await stateOf(options) === "used") return null;
   await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
   await sleep(clock, CONTROLLER_START_MS);

@@ -1,9 +1,9 @@
 /**
- * A *standby* keeps a `Mirror` of what a restore would read. It only reads the store, and pins nothing: after any absence,
- * it goes on with the backup that is the best then.
+ * A *standby* keeps a `Mirror` of what a restore would read. It only reads the object store, and pins nothing: after
+ * any absence, it continues with the backup that is the best then.
  *
- * Most rounds only ask for the next increment, the heartbeat and the next decision, since a listing costs twelve times as
- * much. Anything unexpected in those leads to a whole assessment.
+ * Most rounds only ask for the next incremental backup, the heartbeat and the next decision, since a listing costs
+ * twelve times as much. Anything unexpected in those leads to a whole assessment.
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -30,7 +30,9 @@ import {
   type StandbyVolume,
 } from "./standby_state.ts";
 
-/** Without news, assessments are this far apart, and take at most this part of the time. Both bound their cost. */
+/**
+ * If nothing changes, assessments are this far apart, and take at most this part of the time. Both bound their cost.
+ */
 const MIN_ASSESSMENT_MS = 120_000;
 const ASSESSED_FRACTION = 1 / 200;
 
@@ -38,7 +40,7 @@ const ASSESSED_FRACTION = 1 / 200;
 interface Position {
   readonly chain: Chain;
   readonly timeline: number;
-  /** The number of the attempt whose decision would be news. */
+  /** The number of the attempt whose decision has not been seen yet. */
   attempt: number;
   last?: Increment;
 }
@@ -47,7 +49,7 @@ interface Position {
 export class Standby {
   /** The cluster's time, in wall-clock ms, up to which the mirror has everything; null before the first such point. */
   pointMs: number | null = null;
-  /** When a round last began that brought the mirror to the end of the store, in monotonic ms. */
+  /** When a round last began that brought the mirror to the end of the object store, in monotonic ms. */
   currentMs: number;
   /** Of the last round. */
   problem: string | null = null;
@@ -77,7 +79,7 @@ export class Standby {
     return new Standby(volume, stores, await stores.repository(url), mirror);
   }
 
-  /** What the store says of the cluster. */
+  /** What the object store says of the cluster. */
   get owner(): ReturnType<typeof ownerState> {
     return ownerState(this.#heartbeat, this.volume.clock.wallMs());
   }
@@ -108,7 +110,7 @@ export class Standby {
     return true;
   }
 
-  /** Goes on after a promotion that was interrupted, once somebody has cancelled that. */
+  /** Continues after a promotion that was interrupted, once somebody has cancelled that. */
   async #resume({ id, number }: NonNullable<StandbyState["attempt"]>): Promise<void> {
     const decision = number === undefined ? undefined : await this.repository.switchObject(number, "done");
     if (decision === undefined || decision.id === id) {
@@ -118,7 +120,7 @@ export class Standby {
     this.#fence = null;
   }
 
-  /** Resolves to false if there is other news than increments. */
+  /** Resolves to false if anything other than new incremental backups has appeared. */
   async #followIncrements(): Promise<boolean> {
     const { repository } = this;
     const position = this.#position!;
@@ -215,7 +217,7 @@ export class Standby {
     }
   }
 
-  /** The copy tells a promotion without the store which timeline the mirror has, and up to when. */
+  /** The copy tells a promotion without the object store which timeline the mirror has, and up to when. */
   async #keepHeartbeat(heartbeat: Heartbeat | undefined): Promise<void> {
     if (heartbeat === undefined) return;
     this.#heartbeat = heartbeat;

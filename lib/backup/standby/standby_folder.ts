@@ -119,7 +119,7 @@ async function reportRemovals(volume: StandbyVolume): Promise<void> {
 
 /**
  * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does. Removes
- * the rest of the cluster. After a crash, it goes on with what is left.
+ * the rest of the cluster. After a crash, it continues with what is left.
  */
 async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): Promise<void> {
   const { disk, dataFolder } = volume;

@@ -8,7 +8,7 @@ import { promotionKey, type SwitchAnswer, type SwitchRequest } from "../reposito
 import type { Stores } from "../store_work.ts";
 
 const POLL_MS = 100;
-/** The requests to the store that the old site needs for its first answer. */
+/** The requests to the object store that the old site needs for its first answer. */
 const ROUND_TRIPS_OF_ANSWER = 8;
 /** Several times within the time after which the old site cancels. */
 const RENEWAL_MS = 5000;
@@ -34,7 +34,7 @@ export class SwitchAttempt {
     this.#renewals = repeat(options.clock, RENEWAL_MS, () => this.#write({}).catch(ignoreDiskError));
   }
 
-  /** Asks the old site for a sign of life. @throws {CommandFailure} if another site has just taken the number */
+  /** Asks whether the old site is alive. @throws {CommandFailure} if another site has just taken the number */
   static async begin(options: AttemptOptions): Promise<SwitchAttempt> {
     const { clock, stores, url, number, id } = options;
     const startMs = clock.monotonicMs();
@@ -53,7 +53,7 @@ export class SwitchAttempt {
     }
   }
 
-  /** Whether the store has conditional writes, without which two decisions could both seem to stand. */
+  /** Whether the object store has conditional writes, without which two decisions could both seem to stand. */
   get isConditional(): boolean {
     return this.request.renewals !== null;
   }

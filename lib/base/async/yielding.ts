@@ -2,8 +2,8 @@
  * Divides the event loop among clients. Callers await {@link Yielder.beforeNext} before each step, and report its time.
  *
  * Work goes in rounds, with timers and socket events in between. A client gets one slice of each round, however many
- * connections it has, and waiting clients take turns. A step cannot be interrupted. After a long step, its client rests,
- * since an acknowledgement or the renewal of a session needs many rounds.
+ * connections it has, and waiting clients take turns. A step cannot be interrupted. After a long step, its client is
+ * paused, since an acknowledgement or the renewal of a session needs many rounds.
  */
 
 import { currentClient } from "../client.ts";
@@ -12,7 +12,7 @@ import { afterMicrotasks, sleep, systemClock, yieldToEventLoop } from "../clock.
 /** The time of one client in a round, and of all clients together. */
 export const SLICE_MS = 10;
 const ROUND_MS = 2 * SLICE_MS;
-/** A client that has used this much of a round rests for half as long. */
+/** A client that has used this much of a round is paused for half as long. */
 const LONG_MS = 50;
 const MAX_REST_MS = 100;
 
@@ -26,7 +26,7 @@ export class Yielder {
   /** The client whose turn is next comes first. */
   readonly #waiting = new Map<string, Set<() => void>>();
   readonly #resting = new Set<string>();
-  /** Rests follow one another, so that the long steps of several clients do not. */
+  /** Pauses follow one another, so that the long steps of several clients do not. */
   #rests = Promise.resolve();
   #isServing = false;
 

@@ -1,5 +1,5 @@
 /**
- * The audit trail: log lines about who logged in, who was refused what, and who changed what. Each has the field
+ * The audit trail: log lines about who authenticated, who was refused what, and who changed what. Each has the field
  * `audit` with its kind. Callers never pass passwords, tokens or the values of settings.
  *
  * Each client has its own rate limit for each kind, so a flood hides neither a change nor what others do. What is left
@@ -31,7 +31,7 @@ const MAX_FIELD_LENGTH = 1000;
 
 /** Who did something. A request's context implements this interface. */
 export interface Actor {
-  /** Absent if the client has not logged in. */
+  /** Absent if the client has not authenticated. */
   readonly principal?: Principal;
   readonly clientHost: string;
   readonly clientId?: string | null;
@@ -62,7 +62,7 @@ export class Audit {
 
   /** Records a successful authentication. */
   loggedIn(actor: Actor, fields: LogFields = {}): void {
-    this.#record("login", "logged in", actor, fields);
+    this.#record("login", "authenticated", actor, fields);
   }
 
   /**

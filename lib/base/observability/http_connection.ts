@@ -54,7 +54,7 @@ export class HttpConnection {
   #onInputConsumed = () => {};
 
   constructor(socket: Deno.Conn, private readonly options: HttpConnectionOptions) {
-    // A paused TLS socket would go on decrypting into memory, so the wait for the parser is below TLS.
+    // A paused TLS socket would continue decrypting into memory, so the wait for the parser is below TLS.
     const tcp = streamOf(socket, () => this.#parsed);
     const source = options.tls ? decrypted(tcp, options.tls, () => this.close()) : tcp;
     this.#plain = new Duplex({

@@ -26,7 +26,7 @@ export interface HttpHandler {
   onError(error: unknown): Response;
 }
 
-/** The current TLS settings of a port. Each connection reads them anew. */
+/** The current TLS settings of a port. Each connection reads them again. */
 export interface HttpTls {
   readonly identity: Deno.TlsCertifiedKeyPem;
   readonly policy: {

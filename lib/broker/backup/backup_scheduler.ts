@@ -15,7 +15,9 @@ import type { Healer } from "./healer.ts";
 import type { SegmentMover } from "./segment_mover.ts";
 
 const TICK_MS = 500;
-/** How long a shutdown waits for its last increment, and for a cancelled backup to remove its snapshot. */
+/**
+ * How long a shutdown waits for its last incremental backup, and for a cancelled base backup to remove its snapshot.
+ */
 const STOP_MS = 4000;
 
 interface Loaded {

@@ -10,7 +10,7 @@ import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import type { RemoteReader } from "../../storage/remote/remote_reader.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { Platform } from "../../volume/platform.ts";
@@ -24,7 +24,7 @@ import type { JournalOwners } from "./snapshots/cluster_cut.ts";
 import { CoordinatorCalls } from "./snapshots/coordinator_calls.ts";
 import { Jobs } from "./snapshots/jobs.ts";
 import { SnapshotMaintenance } from "./snapshots/snapshot_maintenance.ts";
-import { SnapshotMember } from "./snapshots/snapshot_member.ts";
+import { SnapshotParticipant } from "./snapshots/snapshot_participant.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicHistory } from "./snapshots/topic_history.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
@@ -46,8 +46,8 @@ export interface BackupServicesOptions {
   readonly coordinators: JournalOwners;
   readonly stores: Stores;
   readonly remote: RemoteReader;
-  /** `stop` closes those of snapshots and increments. */
-  readonly links: Record<"requests" | "snapshots" | "increments", BrokerLinks>;
+  /** `stop` closes those of snapshots and incremental backups. */
+  readonly connections: Record<"requests" | "snapshots" | "increments", InterBrokerConnections>;
   readonly exported: MetricExport;
 }
 
@@ -63,7 +63,7 @@ export interface BackupServices extends BackupScheduler {
 export function createBackupServices(platform: Platform, options: BackupServicesOptions): BackupServices {
   const { disk, clock, logger } = platform;
   const { config, savedSettings, nodeId, clusterId, dataFolder, folders, spaces, session, cluster } = options;
-  const { topics, topicStore, storage, coordinators, stores, remote, links, exported } = options;
+  const { topics, topicStore, storage, coordinators, stores, remote, connections, exported } = options;
   const { partitions, resources, suspects, changes } = storage;
   const { barrier } = changes;
   const { groups, transactions } = coordinators;
@@ -72,7 +72,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
 
   // Snapshots.
   const snapshotStore = new SnapshotStore({ disk, clock, dataFolder, folders });
-  const member = new SnapshotMember({
+  const participant = new SnapshotParticipant({
     ...platform,
     nodeId,
     dataFolder,
@@ -95,8 +95,8 @@ export function createBackupServices(platform: Platform, options: BackupServices
     topics,
     clusterFiles,
     snapshotStore,
-    member,
-    links: links.snapshots,
+    participant,
+    connections: connections.snapshots,
   });
   const maintenance = new SnapshotMaintenance({
     ...platform,
@@ -123,7 +123,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     topics,
     groups,
     transactions,
-    links: links.requests,
+    connections: connections.requests,
   });
   const recovery = new TopicRecovery({
     ...platform,
@@ -161,7 +161,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
       stores,
       snapshots,
       recovery,
-      links: links.increments,
+      connections: connections.increments,
     });
     const mover = new SegmentMover({ ...platform, config, dataFolder, session, topics, partitions, stores });
     return { backups, mover };
@@ -180,8 +180,8 @@ export function createBackupServices(platform: Platform, options: BackupServices
   const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, handOver });
 
   exported.add(() => maintenance.metrics());
-  const closeLinks = () => [links.snapshots, links.increments].forEach((one) => one.close());
-  const { start, stop } = inOrder(maintenance, { stop: closeLinks }, scheduler, demotion);
+  const closeConnections = () => [connections.snapshots, connections.increments].forEach((one) => one.close());
+  const { start, stop } = inOrder(maintenance, { stop: closeConnections }, scheduler, demotion);
   return {
     snapshots,
     recovery,

@@ -1,7 +1,7 @@
 /** The backups of a running cluster: their schedule, and the work that people ask for. The controller does both. */
 
 import type { Assessment, AssessmentQuery } from "../../backup/assessment.ts";
-import { BackupKeeper, type BackupParams } from "../../backup/backup_keeper.ts";
+import { BackupLeader, type BackupParams } from "../../backup/backup_leader.ts";
 import { neededRepositories, repositoryUrl } from "../../backup/backup_state.ts";
 import { findBackups } from "../../backup/catalog.ts";
 import { PIN_RENEWAL_MS, renewPins } from "../../backup/pins.ts";
@@ -42,7 +42,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { storeUrl } from "../../config/backup_settings.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import { describeBackupResponse, restoreTopicRequest } from "../../protocol/messages/snapshots.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
@@ -54,7 +54,7 @@ import type { PartitionChanges } from "../partitions/partition_changes.ts";
 import type { Partition } from "../partitions/partitions.ts";
 import { checkedLines, lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import { Archiver } from "./increments/archiver.ts";
-import { IncrementMember } from "./increments/increment_member.ts";
+import { IncrementParticipant } from "./increments/increment_participant.ts";
 import { awaitsBackup } from "./increments/increment_plan.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import { MetadataChanges } from "./increments/metadata_changes.ts";
@@ -67,16 +67,16 @@ import { StoreCheck } from "./store_check.ts";
 
 /** After a failure, the next backup is tried this soon at the latest. */
 const RETRY_MS = 30_000;
-/** The least time between backups that the increments ask for. */
+/** The least time between base backups that the incremental backups ask for. */
 const URGENT_MS = 5000;
-/** How long a shutdown waits for its last increment. */
+/** How long a shutdown waits for its last incremental backup. */
 const LAST_INCREMENT_MS = 2000;
 /** 1,000 years, which a date can still show. */
 const MAX_ERASURE_MS = 3.2e13;
 const PROGRESS_MS = 250;
 /** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
 const MAX_TICK_MS = 5000;
-/** How long a command waits until the store has the topic that it has brought back. */
+/** How long a command waits until the object store has the topic that it has brought back. */
 const CATCH_UP_MS = 20_000;
 
 export interface BackupsOptions extends Platform {
@@ -95,8 +95,8 @@ export interface BackupsOptions extends Platform {
   readonly stores: Stores;
   readonly snapshots: Snapshots;
   readonly recovery: TopicRecovery;
-  /** The connections for the steps of increments. */
-  readonly links: Pick<BrokerLinks, "call">;
+  /** The connections for the steps of incremental backups. */
+  readonly connections: Pick<InterBrokerConnections, "call">;
 }
 
 type Status = InputOf<typeof describeBackupResponse>;
@@ -115,13 +115,13 @@ export interface ClusterVerification extends VerifiedStore {
 
 /** Methods throw `KafkaError`, `CommandFailure` or `DiskError`. */
 export class Backups {
-  readonly member: IncrementMember;
-  readonly #keeper: BackupKeeper;
+  readonly participant: IncrementParticipant;
+  readonly #backupLeader: BackupLeader;
   readonly #archiver: Archiver;
   readonly #increments: IncrementSchedule;
   /** With what each is doing. */
   readonly #running = new Map<SharedProgress, string>();
-  /** Keeps a sweep from deleting what is being verified or restored. */
+  /** Keeps a garbage collection from deleting what is being verified or restored. */
   readonly #reading = new Mutex();
   /** The last failure of each kind of work, until that work succeeds. */
   readonly #problems = new Map<string, string>();
@@ -140,10 +140,10 @@ export class Backups {
 
   constructor(private readonly options: BackupsOptions) {
     const { disk, clock, random, logger, config, nodeId, clusterId, dataFolder, folders, session, cluster } = options;
-    const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, links } = options;
-    const isKeeper = () => this.#isKeeper;
+    const { topics, topicStore, clusterFiles, coordinators, changes, stores, snapshots, connections } = options;
+    const isBackupLeader = () => this.#isBackupLeader;
     this.#check = new StoreCheck(clock, () => this.#assess({ readBytes: SAMPLE_BYTES }, new SharedProgress()));
-    this.member = new IncrementMember({ random, config, session, coordinators, changes, stores });
+    this.participant = new IncrementParticipant({ random, config, session, coordinators, changes, stores });
     const archiver = this.#archiver = new Archiver({
       disk,
       clock,
@@ -154,14 +154,14 @@ export class Backups {
       dataFolder,
       cluster,
       stores,
-      links,
-      isKeeper,
-      member: this.member,
+      connections,
+      isBackupLeader,
+      participant: this.participant,
       metadata: new MetadataChanges({ clock, topics, topicStore, clusterFiles }),
-      state: () => this.#keeper.state!,
+      state: () => this.#backupLeader.state!,
     });
     this.#increments = new IncrementSchedule({ clock, config, logger, archiver, mayRun: () => this.#mayArchive });
-    this.#keeper = new BackupKeeper({
+    this.#backupLeader = new BackupLeader({
       disk,
       clock,
       random,
@@ -178,18 +178,18 @@ export class Backups {
       dataFolders: folders?.paths ?? [dataFolder],
       folders,
       topicStore,
-      isKeeper,
+      isBackupLeader,
     });
   }
 
-  get #isKeeper(): boolean {
+  get #isBackupLeader(): boolean {
     const { cluster, nodeId, session } = this.options;
     return !this.#isStopped && cluster.controllerId === nodeId && session.isValid();
   }
 
   get #mayArchive(): boolean {
-    if (!this.#isKeeper || !this.#isLoaded) return false;
-    const { url, timeline, takeover, replacedTimeline } = this.#keeper.state!;
+    if (!this.#isBackupLeader || !this.#isLoaded) return false;
+    const { url, timeline, takeover, replacedTimeline } = this.#backupLeader.state!;
     return url === this.#url && replacedTimeline === undefined && (timeline === 0 || takeover !== undefined);
   }
 
@@ -202,7 +202,7 @@ export class Backups {
     { step, lost }: SwitchRequest,
     attempt: number,
   ): Promise<Omit<SwitchAnswer, "id" | "step"> | undefined> {
-    if (!this.#isKeeper) return undefined;
+    if (!this.#isBackupLeader) return undefined;
     try {
       await this.#load();
       if (step === "prepare") await this.#backUpIfNeeded(lost);
@@ -214,28 +214,33 @@ export class Backups {
       const count = Object.keys(gaps).length;
       return count === 0 ? { increment } : { increment, problem: `${counted(count, "partition")} offline or damaged` };
     } catch (error) {
-      return isSettling(error) || !this.#isKeeper ? undefined : { problem: errorText(error, { forPeople: true }) };
+      return isSettling(error) || !this.#isBackupLeader
+        ? undefined
+        : { problem: errorText(error, { forPeople: true }) };
     }
   }
 
-  /** Makes a backup if the store has lost objects, or if increments alone cannot bring the store up to date. */
+  /**
+   * Makes a base backup if the object store has lost objects, or if incremental backups alone cannot bring it up to
+   * date.
+   */
   async #backUpIfNeeded(lost: readonly string[]): Promise<void> {
-    if (lost.length > 0) await this.#keeper.noteLost(lost);
+    if (lost.length > 0) await this.#backupLeader.noteLost(lost);
     const archived = this.#mayArchive && await this.#archiver.archive().catch((error) => {
       if (!this.#archiver.isBackupUrgent) throw error;
     });
     const isNeeded = !archived || Object.values(archived.gaps).some(awaitsBackup) ||
-      this.#keeper.state!.lost.length > 0;
+      this.#backupLeader.state!.lost.length > 0;
     if (isNeeded) await this.#backUp({ checksObjects: true });
   }
 
   /** Notes that a topic is about to appear with the segments of another, so that a backup can refer to those. */
   noteCopy(topicId: string, sourceId: string): void {
-    const { copies } = this.#keeper;
+    const { copies } = this.#backupLeader;
     if (this.#isLoaded && this.#url !== null) copies.set(topicId, copies.get(sourceId) ?? sourceId);
   }
 
-  /** Resolves when the store has a topic that has just come back, or when that takes too long. Never rejects. */
+  /** Resolves when the object store has a topic that has just come back, or when that takes too long. Never rejects. */
   async catchUp(): Promise<void> {
     const { clock, config, session } = this.options;
     if (!this.#mayArchive || !isContinuous(config)) return;
@@ -246,10 +251,12 @@ export class Backups {
   /** Starts the work that is due. */
   tick(): void {
     const nowMs = this.options.clock.monotonicMs();
-    if (this.#isKeeper) this.#keeper.unsavedUptimeMs += Math.min(Math.max(nowMs - this.#tickedMs, 0), MAX_TICK_MS);
+    if (this.#isBackupLeader) {
+      this.#backupLeader.unsavedUptimeMs += Math.min(Math.max(nowMs - this.#tickedMs, 0), MAX_TICK_MS);
+    }
     this.#tickedMs = nowMs;
     if (this.options.cluster.controllerId !== this.options.nodeId) this.#unload();
-    else if (this.#isKeeper && this.#scheduled.isIdle) void this.#scheduled.run(() => this.#runDue());
+    else if (this.#isBackupLeader && this.#scheduled.isIdle) void this.#scheduled.run(() => this.#runDue());
     if (nowMs >= this.#nextHeartbeatMs && this.#heartbeats.isIdle) this.#writeHeartbeat().catch(() => {});
   }
 
@@ -259,7 +266,7 @@ export class Backups {
     await finishesWithin(this.options.clock, LAST_INCREMENT_MS, last);
     this.#isStopped = true;
     for (const progress of this.#running.keys()) progress.cancel();
-    await Promise.all([this.#keeper.settled, this.#archiver.close()]);
+    await Promise.all([this.#backupLeader.settled, this.#archiver.close()]);
   }
 
   async #runDue(): Promise<void> {
@@ -268,47 +275,49 @@ export class Backups {
     // A time in the future comes from a clock that was wrong.
     const hasPassed = (ms: number, sinceMs: number) => Math.abs(clock.wallMs() - sinceMs) >= ms;
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
-    // Increments wait for the state, so no failure postpones the next try.
+    // Incremental backups wait for the state, so no failure postpones the next try.
     await this.#load().catch(() => {});
     if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.barrier.isFrozen) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) await this.#checkOwnership();
-    const { url, pins, lost, gaps, currentMs, sweptMs } = this.#keeper.state!;
+    const { url, pins, lost, gaps, currentMs, sweptMs } = this.#backupLeader.state!;
     const isUrgent = isContinuous(config) && (this.#archiver.isBackupUrgent || lost.length > 0 && gaps.length === 0);
     const waitMs = isUrgent ? Math.min(intervalMs, URGENT_MS) : intervalMs;
     if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || url !== this.#url)) {
       await this.#backUp({}).catch(postpone);
     }
-    if (!hasPassed(sweepIntervalMs(config), sweptMs) || !this.#reading.isIdle) return;
-    if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#sweep()).catch(postpone);
+    if (!hasPassed(gcIntervalMs(config), sweptMs) || !this.#reading.isIdle) return;
+    if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#collectGarbage()).catch(postpone);
   }
 
-  /** The next backup or sweep reports a failure. */
+  /** The next backup or garbage collection reports a failure. */
   async #checkOwnership(): Promise<void> {
-    const hasSucceeded = await this.#keeper.checkOwnership().then(() => true, () => false);
-    const { replacedTimeline, leftUrl, uninformedUrl } = this.#keeper.state!;
+    const hasSucceeded = await this.#backupLeader.checkOwnership().then(() => true, () => false);
+    const { replacedTimeline, leftUrl, uninformedUrl } = this.#backupLeader.state!;
     const retryMs = replacedTimeline === undefined ? RETRY_MS : URGENT_MS;
-    const isDone = hasSucceeded && this.#keeper.pinProblems.length === 0 && !leftUrl && !uninformedUrl;
+    const isDone = hasSucceeded && this.#backupLeader.pinProblems.length === 0 && !leftUrl && !uninformedUrl;
     const waitMs = isDone ? PIN_RENEWAL_MS : retryMs;
     this.#ownershipCheckMs = this.options.clock.monotonicMs() + waitMs;
     if (hasSucceeded) await this.#writeHeartbeat().catch(() => {});
   }
 
-  /** Tells the store that the cluster is alive, and what it has uploaded. No backup, however long, holds that up. */
+  /**
+   * Tells the object store that the cluster is alive, and what it has uploaded. No backup, however long, holds that up.
+   */
   #writeHeartbeat({ isStopped = false } = {}): Promise<void> {
     const { clock, stores } = this.options;
     return this.#heartbeats.run(async () => {
       if (!this.#mayArchive || this.#ownershipCheckMs === -Infinity) return;
       this.#nextHeartbeatMs = clock.monotonicMs() + (isStopped ? Infinity : HEARTBEAT_MS);
-      const { url, takeover: timeline = FIRST_TIMELINE } = this.#keeper.state!;
+      const { url, takeover: timeline = FIRST_TIMELINE } = this.#backupLeader.state!;
       await this.#archiver.readHeartbeat();
       const heartbeat: Heartbeat = { timeline, writtenMs: clock.wallMs(), isStopped, ...this.#uploaded };
       await stores.putJson(url!, promotionKey(timeline.number, "heartbeat"), heartbeat);
     });
   }
 
-  /** What the store must have. */
+  /** What the object store must have. */
   get #uploaded(): Pick<Heartbeat, "backupId" | "increment" | "currentMs"> {
-    const { backups, currentMs } = this.#keeper.state!;
+    const { backups, currentMs } = this.#backupLeader.state!;
     return {
       backupId: backups.at(-1)?.id ?? "",
       increment: this.#archiver.lastNumber,
@@ -320,23 +329,23 @@ export class Backups {
   async #assess(query: Pick<AssessmentQuery, "id" | "readBytes">, progress: SharedProgress): Promise<Assessment> {
     const { stores, logger } = this.options;
     await this.#archiver.readHeartbeat();
-    const { url, lost } = this.#keeper.state!;
+    const { url, lost } = this.#backupLeader.state!;
     const found = await stores.assess(url!, { ...query, suspects: lost, expected: this.#uploaded }, progress);
     const keys = found.losses.map(({ key }) => key).filter((key) => !lost.includes(key));
     if (keys.length > 0) {
       logger.error("objects of a backup are missing or damaged", { url, objects: keys.length });
       // A backup may be running.
-      this.#keeper.noteLost(keys).catch(() => {});
+      this.#backupLeader.noteLost(keys).catch(() => {});
     }
     return found;
   }
 
   /** The cluster's repository, once the state is loaded. */
   get #url(): string | null {
-    return repositoryUrl(this.options.config, this.#keeper.state!);
+    return repositoryUrl(this.options.config, this.#backupLeader.state!);
   }
 
-  /** Another broker is the controller, and may change the state and the store. */
+  /** Another broker is the controller, and may change the state and the object store. */
   #unload(): void {
     this.#isLoaded = false;
     this.#ownershipCheckMs = -Infinity;
@@ -347,14 +356,14 @@ export class Backups {
   }
 
   async #load(): Promise<void> {
-    if (!this.#isLoaded) await this.#reporting("backup", this.#keeper.update());
+    if (!this.#isLoaded) await this.#reporting("backup", this.#backupLeader.update());
     this.#isLoaded = true;
   }
 
-  async #sweep(): Promise<void> {
+  async #collectGarbage(): Promise<void> {
     const objects = await this.#reporting(
       "backup garbage collection",
-      this.#tracked("collecting garbage", (shared) => this.#keeper.sweep(shared)),
+      this.#tracked("collecting garbage", (shared) => this.#backupLeader.collectGarbage(shared)),
     );
     this.#counts.deletedObjects += objects;
     if (objects > 0) this.options.logger.info("unused objects deleted", { objects });
@@ -365,12 +374,12 @@ export class Backups {
     await this.#load();
     this.#requireUrl();
     const report = await this.#backUp({ checksObjects: true, acceptsLosses }, progress);
-    return { ...report, problems: lossProblems(this.#keeper.state!, sees) };
+    return { ...report, problems: lossProblems(this.#backupLeader.state!, sees) };
   }
 
   async #backUp(params: BackupParams, progress?: Progress): Promise<Omit<BackupReport, "problems">> {
     const backUp = async (shared: SharedProgress) => {
-      const backup = await this.#keeper.backUp(shared, params).finally(() =>
+      const backup = await this.#backupLeader.backUp(shared, params).finally(() =>
         this.#counts.uploadedBytes += shared.uploadedBytes
       );
       this.#check.forgetProblems();
@@ -380,7 +389,7 @@ export class Backups {
     return await this.#reporting("backup", this.#tracked("backing up", backUp, progress));
   }
 
-  /** Reads all of a backup, by default the latest with its increments. */
+  /** Reads all of a base backup, by default the latest with its incremental backups. */
   verify(id: string | null, progress?: Progress): Promise<ClusterVerification> {
     return this.#reading.run(async () => {
       const { url, backups } = await this.status();
@@ -394,7 +403,7 @@ export class Backups {
       const backup = typeof found.best === "string" ? undefined : found.best.backup;
       const coverage = backup && await this.options.stores.coverage(backup).catch(ignoreLost);
       const newTopics = [...this.options.topics.all()].filter(({ topicId }) => !coverage?.offsets[topicId]);
-      return { ...verifiedStore(found), unreadableStubs: await this.#keeper.verifyStubs(newTopics) };
+      return { ...verifiedStore(found), unreadableStubs: await this.#backupLeader.verifyStubs(newTopics) };
     });
   }
 
@@ -418,12 +427,12 @@ export class Backups {
       const pins = url === own ? [] : [{ url, key: `pins/${random.uuid()}.json`, backup }];
       const [pinProblem] = await renewPins({ stores, clock }, pins);
       if (url !== own) {
-        await this.#keeper.update((state) => ({
+        await this.#backupLeader.update((state) => ({
           pins: [...state.pins, ...pins],
           stubs: { ...state.stubs, urls: [...state.stubs.urls, url] },
         }));
       }
-      // After a crash, this folder is swept like an unfinished snapshot.
+      // After a crash, this folder is removed like an unfinished snapshot.
       const scratch = snapshotIdOf(clock.wallMs(), random.uuid());
       await using _ = { [Symbol.asyncDispose]: () => snapshots.store.remove(scratch).catch(ignoreDiskError) };
       const source = await RestoreSource.open({ disk, stores }, point);
@@ -475,7 +484,7 @@ export class Backups {
   /** The broker's credentials may reach other clusters' backups. A client gets to see neither their records nor their names. */
   async #findRepositories(own: string | null, url: string | null, id: string | undefined): Promise<string[]> {
     const { stores, config } = this.options;
-    const family = [...own === null ? [] : [own], ...this.#keeper.state!.ancestors.toReversed()];
+    const family = [...own === null ? [] : [own], ...this.#backupLeader.state!.ancestors.toReversed()];
     const given = url?.replace(/\/$/, "") ?? family.at(0) ?? "";
     const meant = family.filter((one) => [one, folderOf(one)].includes(given));
     if (meant.length > 0) return meant;
@@ -489,22 +498,22 @@ export class Backups {
     );
   }
 
-  /** @param assesses whether to find out what the store can give back at this moment */
+  /** @param assesses whether to find out what the object store can restore at this moment */
   async status(sees: TopicVisibility = () => false, assesses = false): Promise<Status & { backups: BackupSummary[] }> {
-    if (!this.#isKeeper) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
+    if (!this.#isBackupLeader) throw new KafkaError(ErrorCode.NOT_CONTROLLER, "the controller has changed: try again");
     await this.#load();
     const { clock, config } = this.options;
     const url = this.#url;
-    const checks = assesses && url === this.#keeper.state!.url && this.#keeper.state!.backups.length > 0;
+    const checks = assesses && url === this.#backupLeader.state!.url && this.#backupLeader.state!.backups.length > 0;
     const checked = checks ? checkedLines(await this.#check.outcome(), clock.monotonicMs(), sees) : undefined;
-    const state = this.#keeper.state!;
+    const state = this.#backupLeader.state!;
     const backups = url === state.url ? state.backups : [];
     const overdue = { ageMs: this.#ageMs, intervalMs: url === null ? 0 : baseIntervalMs(config) };
     const problems = [
       ...checked?.problems ?? [],
       ...this.#problems.values(),
       ...state.replacedTimeline === undefined ? [] : ["this site's promotion is not recorded in the object store yet"],
-      ...this.#keeper.pinProblems,
+      ...this.#backupLeader.pinProblems,
       ...lossProblems(state, sees),
       ...overdueProblems(backups.length > 0, overdue),
       ...backups.length > 0 ? this.#increments.problems(this.#lagMs) : [],
@@ -525,15 +534,15 @@ export class Backups {
       neededUrls: neededRepositories(state, url),
       formerUrls: state.ancestors,
       pins: Object.keys(state.seenPins).map((key) => `${url}/${key}`),
-      erasureMs: Math.min(config.get("backup.retention.ms") + 2 * sweepIntervalMs(config), MAX_ERASURE_MS),
+      erasureMs: Math.min(config.get("backup.retention.ms") + 2 * gcIntervalMs(config), MAX_ERASURE_MS),
     };
   }
 
   get #ageMs(): number {
-    return Math.max(0, this.options.clock.wallMs() - this.#keeper.state!.currentMs);
+    return Math.max(0, this.options.clock.wallMs() - this.#backupLeader.state!.currentMs);
   }
 
-  /** No record that the store lacks is older. */
+  /** No record that the object store lacks is older. */
   get #lagMs(): number {
     return Math.min(this.#ageMs, Math.max(0, this.options.clock.wallMs() - this.#archiver.currentMs));
   }
@@ -555,7 +564,7 @@ export class Backups {
     );
     yield counter("kaas_backup_deleted_objects_total", "Objects deleted by garbage collection.", deletedObjects);
     if (!this.#isLoaded || config.get("backup.url") === null) return;
-    const { backups, lost, gaps, stubs } = this.#keeper.state!;
+    const { backups, lost, gaps, stubs } = this.#backupLeader.state!;
     yield gauge(
       "kaas_backup_age_seconds",
       "Time since the latest base backup was last up to date with the cluster.",
@@ -600,7 +609,7 @@ export class Backups {
       if (this.#problems.delete(task)) logger.info(`${task} works again`);
       return result;
     } catch (error) {
-      if (!this.#isKeeper) throw error;
+      if (!this.#isBackupLeader) throw error;
       const problem = errorText(error, { forPeople: true });
       if (!this.#problems.has(task)) logger.error(`${task} failed`, { problem });
       this.#problems.set(task, `${task} failed: ${problem}`);
@@ -611,7 +620,7 @@ export class Backups {
 }
 
 /** Returns a quarter of the retention, between a minute and six hours. */
-function sweepIntervalMs(config: BrokerConfig): number {
+function gcIntervalMs(config: BrokerConfig): number {
   const derivedMs = Math.min(Math.max(config.get("backup.retention.ms") / 4, 60_000), 6 * 3_600_000);
   return config.get("backup.sweep.interval.ms") ?? Math.round(derivedMs);
 }

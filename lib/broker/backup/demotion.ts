@@ -3,8 +3,9 @@
  *
  * 1. Each broker polls for the next request, and answers that it is alive.
  * 2. Told to stop, the broker *freezes*: it acknowledges nothing more. A durable mark tells other brokers and later starts.
- * 3. The controller brings the store up to date when it is asked to, and says how far.
- * 4. The broker exits if the attempt succeeds, and goes on if it is cancelled. It cancels an attempt that was abandoned.
+ * 3. The controller brings the object store up to date when it is asked to, and says how far.
+ * 4. The broker exits if the attempt succeeds, and continues if it is cancelled. It cancels an attempt that was
+ *    abandoned.
  */
 
 import { type BackupState, backupStateFile, isSuperseded, repositoryUrl } from "../../backup/backup_state.ts";
@@ -29,11 +30,11 @@ const POLL_MS = 1000;
 const QUICK_POLL_MS = 200;
 /** A listing also finds a promotion whose request is lost. */
 const LISTING_MS = 10 * 60_000;
-/** How long a start waits for the store's answer. */
+/** How long a start waits for the object store's answer. */
 const START_MS = 3000;
 /** An attempt whose request is not renewed for this long has been abandoned. */
 const LAPSE_MS = 30_000;
-/** A frozen broker that cannot reach the store gives up after this time. */
+/** A frozen broker that cannot reach the object store gives up after this time. */
 const MAX_CUT_OFF_MS = 10 * 60_000;
 
 interface DemotionOptions extends Platform {
@@ -90,7 +91,7 @@ export class Demotion implements Component {
     const { clock, config, barrier } = this.options;
     const hasUrl = config.get("backup.url") !== null;
     await (hasUrl ? this.#checkVolume() : this.#checkMarks()).catch(ignoreDiskError);
-    // The store is asked again in a second, and a failure of the store is the backups' to report.
+    // The object store is asked again in a second, and the backups report its failures.
     await finishesWithin(clock, START_MS, this.#checkStore().catch(() => {}));
     if (barrier.isFrozen && this.#open === undefined) throw new Error(this.#reason);
     if (!hasUrl) return;
@@ -188,7 +189,7 @@ export class Demotion implements Component {
   async #serve(url: string, open: OpenAttempt): Promise<void> {
     const { clock, stores } = this.options;
     const request = await stores.switchObject(url, open.number, "request");
-    // The store has lost the decision on this site's own promotion, which the controller writes again.
+    // The object store has lost the decision on this site's own promotion, which the controller writes again.
     if (this.#isStopped || (request && request.id === this.#state?.takeover?.id)) return;
     if (request?.renewals !== open.renewals) {
       Object.assign(open, { renewals: request?.renewals, renewedMs: clock.monotonicMs() });
@@ -204,7 +205,7 @@ export class Demotion implements Component {
     open.answered ??= "answer";
     if (step === "stop") await this.#stopFor(open.number);
     if (step === "answer" || step === open.answered || !this.#handingOver.isIdle) return;
-    // A backup may take long, and the polls go on meanwhile.
+    // A backup may take long, and the polls continue meanwhile.
     this.#handingOver.run(async () => {
       const outcome = await this.options.handOver(request, open.number);
       if (outcome === undefined) return;

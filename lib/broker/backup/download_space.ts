@@ -1,4 +1,4 @@
-/** How much of a data folder the downloads from a store may take. */
+/** How much of a data folder the downloads from an object store may take. */
 
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { Disk } from "../../volume/disk/disk.ts";

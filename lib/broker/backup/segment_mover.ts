@@ -1,4 +1,7 @@
-/** Has the partitions that this broker leads move their segments to and from the store; see `lib/storage/log/tiering.ts`. */
+/**
+ * Has the partitions that this broker leads move their segments to and from the object store; see
+ * `lib/storage/log/tiering.ts`.
+ */
 
 import { latestCopies } from "../../backup/segment_copies.ts";
 import type { Stores } from "../../backup/store_work.ts";

@@ -4,7 +4,7 @@ import type { Assessment } from "../../backup/assessment.ts";
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
 
-/** A request is answered after this time, while the assessment of a large repository goes on. */
+/** A request is answered after this time, while the assessment of a large repository continues. */
 const WAIT_MS = 5000;
 /** The outcome of an assessment that took longer is shown for so many times its duration. */
 const KEPT_DURATIONS = 20;
@@ -37,7 +37,7 @@ export class StoreCheck {
     return this.#last;
   }
 
-  /** To be called when a backup may have mended what the last assessment has found. */
+  /** To be called when a backup may have repaired what the last assessment has found. */
   forgetProblems(): void {
     const found = this.#last?.found;
     if (typeof found === "string" || found?.losses.length) this.#last = undefined;

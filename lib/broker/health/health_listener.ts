@@ -55,7 +55,7 @@ export class HealthListener implements Component {
     return `http://${host.includes(":") && !host.startsWith("[") ? `[${host}]` : host}:${port}`;
   }
 
-  /** Lets users log in from now on. @throws {Error} if the volume cannot be used */
+  /** Lets users authenticate from now on. @throws {Error} if the volume cannot be used */
   async admit(authentication: Authentication, secret: ClusterSecret): Promise<void> {
     const isRestricted = authentication.isSecured || this.options.authorizer.mode !== "off";
     // This creates the secret, which `kaas admin partitions --states` reads.

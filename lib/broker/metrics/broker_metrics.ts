@@ -12,7 +12,7 @@ import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
@@ -52,7 +52,7 @@ export interface BrokerMetricsOptions {
   readonly memory: MemoryBudget;
   readonly yielder: Yielder;
   /** Connections for measuring consumer lag. `stop` closes them. */
-  readonly links: BrokerLinks;
+  readonly connections: InterBrokerConnections;
   readonly exported: MetricExport;
 }
 
@@ -77,7 +77,7 @@ export function createBrokerMetrics(
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
   const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, storage } = options;
-  const { traffic, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { traffic, groups, shares, lostFiles, memory, yielder, connections, exported } = options;
   const { partitions, resources, wals, moves } = storage;
   const { nodeId } = membership;
   const { otlp } = exported;
@@ -86,7 +86,7 @@ export function createBrokerMetrics(
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
   const states = new BrokerStates(cluster, assignment, logger);
-  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, links });
+  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, connections });
 
   exported.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");
@@ -119,7 +119,7 @@ export function createBrokerMetrics(
     states.update();
   });
   return {
-    ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),
+    ...inOrder({ stop: () => connections.close() }, rates, led, sizes, lag),
     requests,
     telemetry: new ClientTelemetry({ nodeId, clock, random, config, receiver: otlp?.takesMetrics ? otlp : null }),
     measurements: {

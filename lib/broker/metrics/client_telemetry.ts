@@ -108,7 +108,7 @@ export class ClientTelemetry {
     return isValid ? ErrorCode.NONE : ErrorCode.INVALID_RECORD;
   }
 
-  /** Returns a client's state. It starts anew when its subscription changes. */
+  /** Returns a client's state. It starts over when its subscription changes. */
   #find(instanceId: string, context: RequestContext) {
     const client = selectorsOf(instanceId, context);
     const wanted = mergeSubscriptions(client, this.options.config.clientSubscriptions.values());

@@ -43,7 +43,7 @@ export interface GroupLagOptions {
   readonly shares: SharePartitions;
   readonly probe: LogProbe;
   /** Not shared with other work, which would have to wait behind these requests. */
-  readonly links: Pick<BrokerConnections, "call">;
+  readonly connections: Pick<BrokerConnections, "call">;
 }
 
 /** Measures lag while it is being read. */
@@ -188,13 +188,13 @@ export class GroupLag {
   async #startOffsets(groupId: string): Promise<Position[]> {
     const { groups, shares } = this.options;
     const partitions = partitionsOfTopics(shares, groups.of(groupId).shareTopics.of(groupId) ?? []);
-    const statuses = await fetchShareStatuses(shares, groupId, partitions, { patienceMs: 0 });
+    const statuses = await fetchShareStatuses(shares, groupId, partitions, { timeoutMs: 0 });
     return statuses.map((share, at) => ({ ...partitions[at], offset: share.startOffset, share }));
   }
 
   async #ask(leader: number, positions: readonly LogPosition[]): Promise<Lag[] | undefined> {
-    const { nodeId, probe, links } = this.options;
+    const { nodeId, probe, connections } = this.options;
     if (leader === nodeId) return await probe.lagsOf(positions);
-    return (await links.call(leader, describeLagRequest, describeLagResponse, 0, { positions }))?.results;
+    return (await connections.call(leader, describeLagRequest, describeLagResponse, 0, { positions }))?.results;
   }
 }

@@ -134,7 +134,7 @@ export class FetchSession implements PartitionWatcher {
     for (const listener of this.listeners) listener(partition, readableBytes);
   }
 
-  /** Stops watching. A fetch that still waits goes on with all partitions. */
+  /** Stops watching. A fetch that still waits continues with all partitions. */
   close(): void {
     this.#isClosed = true;
     this.#activateAll();

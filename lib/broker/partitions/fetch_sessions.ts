@@ -152,14 +152,14 @@ export class FetchSessionCache {
     else this.#countByClient.set(client, count);
   }
 
-  #evict(client: string, newcomerPartitions: number, nowMs: number): boolean {
+  #evict(client: string, newSessionPartitions: number, nowMs: number): boolean {
     const [greediest, most] = this.#countByClient.entries().reduce((a, b) => b[1] > a[1] ? b : a);
     const payer = most > (this.#countByClient.get(client) ?? 0) + 1 ? greediest : client;
     const isIdle = ({ lastUsedMs }: FetchSession) => nowMs - lastUsedMs >= EVICTION_MS;
     const oldest = this.#sessions.values().find((one) => isIdle(one) || one.client === payer);
     if (oldest === undefined || !isIdle(oldest)) limitReached("max.incremental.fetch.session.cache.slots", payer);
     if (oldest === undefined) return false;
-    if (!isIdle(oldest) && payer === client && oldest.partitions.size >= newcomerPartitions) return false;
+    if (!isIdle(oldest) && payer === client && oldest.partitions.size >= newSessionPartitions) return false;
     this.#close(oldest.id);
     return true;
   }

@@ -127,7 +127,7 @@ async function copyAndClose(options: FolderMoveOptions, source: string, copy: Fo
   // Free the space of files left by an earlier attempt.
   await copy.removeOthers();
   for (let round = 0; round < MAX_ROUNDS; round++) {
-    // A file that has grown is copied anew, so the active segment has to be short.
+    // A file that has grown is copied again, so the active segment has to be short.
     await options.roll();
     if ((await copy.update(source, paced) ?? 0) < SMALL_BYTES) break;
   }

@@ -1,4 +1,7 @@
-/** Which partitions of a broker may have changes that are not in the store. A quiet partition costs an increment nothing. */
+/**
+ * Which partitions of a broker may have changes that are not in the object store. A quiet partition costs an
+ * incremental backup nothing.
+ */
 
 import type { Clock } from "../../base/clock.ts";
 import { hash } from "../../cluster/membership/shard_layout.ts";
@@ -16,7 +19,10 @@ export class PartitionChanges<Partition extends PartitionId> {
   /** With the monotonic time of the first change: since the last cut, and before that cut. */
   readonly #changed = new Map<Partition, number>();
   readonly #unconfirmed = new Map<Partition, number>();
-  /** No change is older, except in partitions that an increment has left out. Unknown before the first increment. */
+  /**
+   * No change is older, except in partitions that an incremental backup has left out. Unknown before the first
+   * incremental backup.
+   */
   #oldestMs = -Infinity;
 
   constructor(private readonly clock: Clock, readonly barrier: CommitBarrier) {}
@@ -53,13 +59,13 @@ export class PartitionChanges<Partition extends PartitionId> {
     return [...this.#unconfirmed.keys()];
   }
 
-  /** Notes that the store has the last cut. */
+  /** Notes that the object store has the last cut. */
   confirm(isLeftOut: (partition: Partition) => boolean): void {
     for (const partition of this.#unconfirmed.keys()) if (!isLeftOut(partition)) this.#unconfirmed.delete(partition);
     this.#oldestMs = this.#changed.values().next().value ?? Infinity;
   }
 
-  /** Returns the age of the oldest change, of this partition or its broker, that is not in the store. */
+  /** Returns the age of the oldest change, of this partition or its broker, that is not in the object store. */
   lagMs(partition: Partition): number {
     return this.clock.monotonicMs() - Math.min(this.#oldestMs, this.#unconfirmed.get(partition) ?? Infinity);
   }

@@ -22,7 +22,10 @@ export interface WalNeedsOptions extends Platform {
 /** `lost`: the topic's folder is missing without a deletion, and may be put back. */
 type TopicFate = "present" | "deleted" | "purged" | "lost";
 
-/** Returns the judge for one sweep of a WAL in `walDataFolder`. In doubt, entries are needed. */
+/**
+ * Returns the predicate that says which entries are needed, for one sweep of a WAL in `walDataFolder`. In doubt,
+ * entries are needed.
+ */
 export function walNeeds(options: WalNeedsOptions, walDataFolder: string): EntriesNeeded {
   const { disk, dataFolder, store, partitions } = options;
   const verdicts = new Map<string, Promise<boolean>>();
@@ -41,14 +44,14 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
 
   async function hasPointer(
     directory: string,
-    { walId, memberId }: LeftEntries,
+    { walId, logId }: LeftEntries,
     pointersOf = neededWals,
   ): Promise<boolean> {
     const entries = await disk.list(directory).catch(ignoreNotFound);
     // A missing folder may be put back.
     if (entries === undefined) return true;
     const state = partitionStateOf(entries.map(({ name }) => ({ name, size: 0 })));
-    return pointersOf(state).some((pointer) => pointer.walId === walId && pointer.memberId === memberId);
+    return pointersOf(state).some((pointer) => pointer.walId === walId && pointer.logId === logId);
   }
 
   async function areNeeded(entries: LeftEntries): Promise<boolean> {
@@ -65,12 +68,12 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
       return await hasPointer(directory, entries);
     }
     await partitions.get(name, index)?.opened();
-    // The listing may have been that of a namesake.
+    // The listing may have been that of a recreated topic.
     return await hasPointer(directory, entries) || !await store.isPresent(topic);
   }
 
   const judge = async (entries: LeftEntries) => await areNeeded(entries).catch(ignoreDiskError) ?? true;
-  return (entries) => once(verdicts, `${entries.walId}/${entries.memberId}`, () => judge(entries));
+  return (entries) => once(verdicts, `${entries.walId}/${entries.logId}`, () => judge(entries));
 }
 
 function once<T>(known: Map<string, T>, key: string, find: () => T): T {

@@ -3,7 +3,7 @@
  * ID resolves everywhere at once.
  *
  * The owner has all brokers forget before it answers a change that concerns such a reply. A broker that misses this, or
- * whose owner is replaced, finds out by asking for the revision. Meanwhile it goes on, since an ID means one schema.
+ * whose owner is replaced, finds out by asking for the revision. Meanwhile it continues, since an ID means one schema.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";

@@ -19,7 +19,7 @@ import { BROKER_PRINCIPAL } from "../../base/principal.ts";
 import { readGeneration, skippedSchemaIds } from "../../cluster/membership/generation_file.ts";
 import { SCHEMA_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import { type BufferSizes, FULL_SIZES } from "../../config/memory_plan.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import { forwardRegistryCallRequest, forwardRegistryCallResponse } from "../../protocol/messages/schema_registry.ts";
 import {
   refuseCall,
@@ -66,7 +66,7 @@ export interface SchemaServiceOptions extends Platform {
   readonly threadModule: string | null;
   readonly sizes?: BufferSizes["schemas"];
   /** Connections to the other brokers, which `stop` closes. */
-  readonly links: Record<"quick" | "slow", BrokerLinks>;
+  readonly connections: Record<"quick" | "slow", InterBrokerConnections>;
 }
 
 export class SchemaService {
@@ -106,11 +106,11 @@ export class SchemaService {
     this.#isStopped = true;
     this.#known.forget();
     this.#thread.close();
-    for (const links of Object.values(this.options.links)) links.close();
+    for (const connections of Object.values(this.options.connections)) connections.close();
   }
 
   async #askOwner(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
-    const { clock, sessionMs, links, memory: { console: pool } } = this.options;
+    const { clock, sessionMs, connections, memory: { console: pool } } = this.options;
     const lane = isSlow(call) ? "slow" : "quick";
     const client = clientOf(caller);
     const bytes = CALL_BYTES + call.path.length + 2 * call.body.length;
@@ -124,7 +124,7 @@ export class SchemaService {
     }
     pool.charge(client, bytes);
     try {
-      return await this.#queues[lane].run(client, () => this.#route(call, caller, links[lane], deadlineMs));
+      return await this.#queues[lane].run(client, () => this.#route(call, caller, connections[lane], deadlineMs));
     } catch (error) {
       return replyOfRefusal(error);
     } finally {
@@ -159,11 +159,11 @@ export class SchemaService {
 
   /** Waits for each broker until it has answered, or counts as dead. */
   async #makeAllForget(): Promise<void> {
-    const { clock, cluster, nodeId, links, sessionMs } = this.options;
+    const { clock, cluster, nodeId, connections, sessionMs } = this.options;
     this.#known.forget();
     await Promise.all(
       cluster.nodeIds().filter((other) => other !== nodeId).map((other) => {
-        const telling = links.quick.call(
+        const telling = connections.quick.call(
           other,
           forwardRegistryCallRequest,
           forwardRegistryCallResponse,
@@ -176,13 +176,18 @@ export class SchemaService {
     );
   }
 
-  async #route(call: RegistryCall, caller: Caller, links: BrokerLinks, deadlineMs: number): Promise<RegistryReply> {
+  async #route(
+    call: RegistryCall,
+    caller: Caller,
+    connections: InterBrokerConnections,
+    deadlineMs: number,
+  ): Promise<RegistryReply> {
     const { clock, shards } = this.options;
-    if (!isRepeatable(call)) await this.#route(PROBE, caller, links, deadlineMs);
+    if (!isRepeatable(call)) await this.#route(PROBE, caller, connections, deadlineMs);
     const backoff = new Backoff({ minMs: 10, maxMs: 250 });
     do {
       const reply =
-        await (shards.owned.size > 0 ? this.#answerAsOwner(call, caller) : this.#forward(call, caller, links));
+        await (shards.owned.size > 0 ? this.#answerAsOwner(call, caller) : this.#forward(call, caller, connections));
       if (reply !== null) return reply;
       await sleep(clock, backoff.nextMs());
     } while (!this.#isStopped && clock.monotonicMs() < deadlineMs);
@@ -193,14 +198,21 @@ export class SchemaService {
   async #forward(
     call: RegistryCall,
     caller: Caller,
-    links: BrokerLinks,
+    connections: InterBrokerConnections,
   ): Promise<RegistryReply | null> {
     const { clock, cluster, nodeId } = this.options;
     const ownerNow = () => cluster.coordinatorOf(SCHEMA_SHARDS, 0);
     const owner = ownerNow();
     if (owner === null || owner === nodeId) return null;
     const request = requestOf(call, caller);
-    const asking = links.call(owner, forwardRegistryCallRequest, forwardRegistryCallResponse, 0, request, FORWARD_MS);
+    const asking = connections.call(
+      owner,
+      forwardRegistryCallRequest,
+      forwardRegistryCallResponse,
+      0,
+      request,
+      FORWARD_MS,
+    );
     const reply = await unlessHung(clock, () => ownerNow() !== owner, asking) ? await asking : null;
     if (reply === null && !isRepeatable(call)) {
       refuseCall("NO_OWNER", "the broker that owns the registry stopped responding; the deletion may have happened");

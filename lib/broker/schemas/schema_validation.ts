@@ -1,8 +1,8 @@
 /**
  * Checks that records name a schema of their topic's subject. As in Confluent's brokers, the data itself is not decoded.
  *
- * A schema that was accepted is confirmed in the background, so producers go on while the registry fails over. A refusal
- * is never remembered, so a schema counts as soon as it is registered.
+ * A schema that was accepted is confirmed in the background, so producers continue while the registry fails over. A
+ * refusal is never remembered, so a schema counts as soon as it is registered.
  */
 
 import { andThen } from "../../base/async/yielding.ts";

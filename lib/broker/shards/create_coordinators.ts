@@ -11,7 +11,7 @@ import {
 import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
@@ -32,7 +32,7 @@ export interface CreateCoordinatorsOptions {
   readonly guardedDisk?: GuardedDisk;
   readonly membership: Membership;
   readonly cluster: Cluster;
-  readonly links: BrokerLinks;
+  readonly connections: InterBrokerConnections;
   readonly topics: Topics;
   readonly deleted: DeletedTopics;
   readonly partitions: Partitions;
@@ -57,7 +57,7 @@ export function createCoordinators(
   { disk, clock, random, logger }: Platform,
   options: CreateCoordinatorsOptions,
 ): Coordinators {
-  const { config, dataFolder, guardedDisk, membership: session, cluster, links } = options;
+  const { config, dataFolder, guardedDisk, membership: session, cluster, connections } = options;
   const { topics, deleted, partitions, authorizer, memory, barrier, lostFiles } = options;
   const { nodeId } = session;
   const shardOptions = (kind: string): OwnedShardsOptions => ({
@@ -91,7 +91,7 @@ export function createCoordinators(
     deleted,
     writeMarkers: (participants, marker) =>
       writeMarkers(
-        { partitions, topics, groups, verificationGuards, clock, cluster, nodeId, links },
+        { partitions, topics, groups, verificationGuards, clock, cluster, nodeId, connections },
         participants,
         marker,
       ),

@@ -16,7 +16,7 @@ export interface TransactionContext {
   readonly clock: Clock;
   readonly session: Session;
   readonly cluster: Cluster;
-  readonly links: Pick<BrokerConnections, "call">;
+  readonly connections: Pick<BrokerConnections, "call">;
   readonly topics: Topics;
   readonly partitions: Partitions;
   readonly groups: GroupCoordinators;

@@ -24,7 +24,7 @@ const WRITE_MARKERS_VERSION = 2;
 
 /** Ends a transaction in local and remote participants. Resolves with one code each: NONE once durable. */
 export async function writeMarkers(
-  broker: MarkerContext & Pick<TransactionContext, "cluster" | "links" | "nodeId">,
+  broker: MarkerContext & Pick<TransactionContext, "cluster" | "connections" | "nodeId">,
   participants: readonly TopicPartition[],
   marker: SentMarker,
 ): Promise<ErrorCode[]> {
@@ -112,13 +112,13 @@ async function writeMarker(
 }
 
 async function endRemotely(
-  { links }: Pick<TransactionContext, "links">,
+  { connections }: Pick<TransactionContext, "connections">,
   nodeId: number,
   participants: readonly TopicPartition[],
   { producerId, producerEpoch, coordinatorEpoch, result, bumpsEpoch, decidedMs = 0 }: SentMarker,
 ): Promise<ErrorCode[]> {
   const topics = Map.groupBy(participants, ({ topic }) => topic);
-  const reply = await links.call(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, WRITE_MARKERS_VERSION, {
+  const reply = await connections.call(nodeId, writeTxnMarkersRequest, writeTxnMarkersResponse, WRITE_MARKERS_VERSION, {
     decidedMs,
     markers: [{
       producerId,

@@ -33,7 +33,7 @@ interface Verification {
 
 type ParticipatingBroker = Pick<
   TransactionContext,
-  "transactions" | "cluster" | "links" | "verificationGuards" | "nodeId" | "partitions" | "groups"
+  "transactions" | "cluster" | "connections" | "verificationGuards" | "nodeId" | "partitions" | "groups"
 >;
 
 const ADD_PARTITIONS_VERSION = 5;
@@ -97,7 +97,7 @@ async function verifyRemotely(
   participants: readonly TopicPartition[],
   joins: boolean,
 ): Promise<Verification> {
-  const { verificationGuards, links } = broker;
+  const { verificationGuards, connections } = broker;
   const taken = new Map<string, { readonly guard: VerificationGuard; readonly owner: unknown }>();
   const topics = new Map<string, number[]>();
   for (const participant of participants) {
@@ -109,7 +109,7 @@ async function verifyRemotely(
     if (!topics.has(participant.topic)) topics.set(participant.topic, []);
     topics.get(participant.topic)!.push(participant.partition);
   }
-  const reply = await links.call(
+  const reply = await connections.call(
     owner,
     addPartitionsToTxnRequest,
     addPartitionsToTxnResponse,

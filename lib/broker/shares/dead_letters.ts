@@ -44,7 +44,7 @@ export class DeadLetters {
 
   /** Writes one batch with the first of these offsets. Resolves to those, once they are durable. @throws {KafkaError} */
   async write(source: Source, groupId: string, runs: readonly OffsetRun[], rules: ShareRules): Promise<OffsetSpan[]> {
-    const { nodeId, cluster, links } = this.context;
+    const { nodeId, cluster, connections } = this.context;
     const { name, topicId, partitionCount, settings } = await this.#topic(rules.deadLetterTopic);
     return await this.#sources.run(`${source.partition.topic}/${source.partition.index}`, async () => {
       const maxBytes = Math.min(settings["max.message.bytes"], settings["segment.bytes"]) - HEADER_BYTES;
@@ -59,7 +59,7 @@ export class DeadLetters {
       const leader = cluster.leadershipOf(name, partition)?.nodeId ?? nodeId;
       const reply = leader === nodeId
         ? await this.append(request)
-        : await links.call(leader, appendDeadLettersRequest, appendDeadLettersResponse, 0, request);
+        : await connections.call(leader, appendDeadLettersRequest, appendDeadLettersResponse, 0, request);
       const errorCode = (reply?.errorCode ?? ErrorCode.NETWORK_EXCEPTION) as ErrorCode;
       if (errorCode !== ErrorCode.NONE) {
         throw new KafkaError(errorCode, `${name}/${partition}: ${reply?.errorMessage ?? errorName(errorCode)}`);

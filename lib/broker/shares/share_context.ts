@@ -24,7 +24,7 @@ export interface ShareContext {
   readonly groups: GroupCoordinators;
   readonly batchThread: BatchThread;
   readonly memory: MemoryBudget;
-  readonly links: Pick<BrokerConnections, "call">;
+  readonly connections: Pick<BrokerConnections, "call">;
 }
 
 /** A partition, by its topic's ID. */

@@ -17,7 +17,7 @@ const PARTITIONS_PER_REQUEST = 100;
 /** A hung partition must not stop the measuring of all groups. */
 const LOCAL_TIMEOUT_MS = 5000;
 /** How long to ask again for partitions that are moving or being opened. */
-const PATIENCE_MS = 2000;
+const TIMEOUT_MS = 2000;
 
 /** Returns all partitions of those of these topics that exist. */
 export function partitionsOfTopics(
@@ -38,9 +38,9 @@ export async function fetchShareStatuses(
   shares: SharePartitions,
   groupId: string,
   positions: readonly Position[],
-  { resets = false, patienceMs = PATIENCE_MS } = {},
+  { resets = false, timeoutMs = TIMEOUT_MS } = {},
 ): Promise<ShareStatus[]> {
-  const { nodeId, topics, cluster, links, clock } = shares.context;
+  const { nodeId, topics, cluster, connections, clock } = shares.context;
   const items = positions.map(({ topic, partition, startOffset = -1 }) => {
     const { topicId = "", partitionCount = 0 } = topics.get(topic) ?? {};
     const exists = partition >= 0 && partition < partitionCount;
@@ -60,7 +60,7 @@ export async function fetchShareStatuses(
       };
       const results = leader === nodeId
         ? await within(clock, resets ? Infinity : LOCAL_TIMEOUT_MS, shares.state(request), undefined)
-        : (await links.call(leader, shareStateRequest, shareStateResponse, 0, request))?.results;
+        : (await connections.call(leader, shareStateRequest, shareStateResponse, 0, request))?.results;
       if (results === undefined) return;
       results.forEach((status, at) => {
         if (status.errorCode === ErrorCode.NONE || status.errorCode === ErrorCode.KAFKA_STORAGE_ERROR) {
@@ -76,7 +76,7 @@ export async function fetchShareStatuses(
     );
     await Promise.all(Array.from(byLeader, ask));
     return pending().length === 0;
-  }, { intervalMs: 100, timeoutMs: patienceMs });
+  }, { intervalMs: 100, timeoutMs });
   return items.map(({ status }) => status);
 }
 

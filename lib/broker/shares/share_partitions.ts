@@ -219,11 +219,11 @@ export class SharePartitions {
 
   /** Asks the coordinator whether the group uses the topic. Returns its initial partitions. @throws {KafkaError} */
   async #verify(groupId: string, topic: string) {
-    const { nodeId, groups, links } = this.context;
+    const { nodeId, groups, connections } = this.context;
     const coordinatorId = this.#coordinatorOf(groupId) ?? nodeId;
     const reply = coordinatorId === nodeId
       ? groups.of(groupId).shareTopics.verify(groupId, topic)
-      : await links.call(coordinatorId, verifyShareTopicRequest, verifyShareTopicResponse, 0, { groupId, topic });
+      : await connections.call(coordinatorId, verifyShareTopicRequest, verifyShareTopicResponse, 0, { groupId, topic });
     if (reply?.errorCode === ErrorCode.NONE) return reply.initialPartitions.at(0);
     // Clients retry this error, and have no other for a coordinator that is away.
     throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, "The group is not known to subscribe to this topic.");

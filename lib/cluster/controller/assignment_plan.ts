@@ -44,7 +44,7 @@ export interface PlannedBroker extends ListedBroker {
   /** Epoch of the broker's session. */
   readonly brokerEpoch: number;
   readonly given: BrokerRegistration["given"];
-  /** The last sign of life of a dead broker, in wall-clock ms. */
+  /** When a dead broker was last seen alive, in wall-clock ms. */
   readonly diedMs?: number;
   /** Number of topic changes that it has reported. */
   readonly changes: number;
@@ -385,7 +385,7 @@ class Plan {
         this.#countIn(topic, id) < this.#countIn(topic, broker)
       );
     };
-    // Where the search for a movable entry goes on, for each broker that may have one left.
+    // Where the search for a movable entry continues, for each broker that may have one left.
     const positions = new Map(this.#eligible.map((id) => [id, start]));
     while (positions.size > 0 && !isDone()) {
       const source = [...positions.keys()].sort(byCount).at(-1)!;

@@ -21,7 +21,7 @@ const MIN_SILENT_MS = 3000;
 /** An observer that has not looked for this long may have been paused, together with the broker. */
 const MAX_GAP_MS = 1000;
 /** A broker that has come back from a revocation gets its whole session timeout for this long. */
-const PATIENCE_MS = 10 * 60_000;
+const FLAPPING_WINDOW_MS = 10 * 60_000;
 
 export type Evidence = "refuses connections" | "is silent";
 
@@ -50,7 +50,7 @@ export class FailureDetector {
     const last = this.#verdicts.get(record.nodeId);
     // A killed process that is started again and again is no false alarm.
     const isFlapping = evidence === "is silent" && last?.evidence === evidence && last.epoch < record.epoch &&
-      nowMs - last.atMs < PATIENCE_MS;
+      nowMs - last.atMs < FLAPPING_WINDOW_MS;
     if (evidence === undefined || isFlapping) return undefined;
     this.#verdicts.set(record.nodeId, { epoch: record.epoch, evidence, atMs: nowMs });
     return evidence;

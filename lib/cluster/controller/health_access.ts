@@ -25,7 +25,7 @@ export interface HealthAccessOptions {
   principalOf(authorization: string, clientHost: string): Promise<Principal | null>;
 }
 
-/** Whether a process with these settings asks for a log-in on its health listener. */
+/** Whether a process with these settings asks for authentication on its health listener. */
 export function healthNeedsLogin(config: BrokerConfig): boolean {
   return !config.get("health.anonymous.enable") &&
     listenerSecurities(config).some(({ hasSasl, clientAuth }) => hasSasl || clientAuth !== "none");
@@ -42,7 +42,7 @@ export function healthAccess({ config, authorizer, needsLogin, principalOf }: He
   };
 }
 
-/** Returns the check of a dedicated controller. It asks for a log-in if its own settings or the brokers do. */
+/** Returns the check of a dedicated controller. It asks for authentication if its own settings or the brokers do. */
 export function controllerAccess(
   stateFiles: StateOptions,
   config: BrokerConfig,

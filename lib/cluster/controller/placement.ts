@@ -1,6 +1,6 @@
 /**
- * Draining and rebalancing. Orders are files on the volume, which the controller obeys. They are durable when a call
- * resolves. The moves of a rebalance are predicted by running the controller's planner.
+ * Draining and rebalancing. Requests are files on the volume, which the controller carries out. They are durable when a
+ * call resolves. The moves of a rebalance are predicted by running the controller's planner.
  */
 
 import { CommandFailure } from "../../base/command_errors.ts";

@@ -119,14 +119,14 @@ export async function startController(
   // The controller, and its heartbeats to the brokers.
   const stateFiles: StateOptions = { disk, clock, logger, lock, dataFolder };
   const secret = new ClusterSecret(stateFiles);
-  const links = new BrokerConnections({
+  const connections = new BrokerConnections({
     clock,
     logger,
     clientId: name,
     addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
-  const heartbeats = new Heartbeats({ clock, links, brokers });
+  const heartbeats = new Heartbeats({ clock, connections, brokers });
   const controller = createController(platform, {
     volume,
     holder: name,
@@ -174,7 +174,7 @@ export async function startController(
     presence,
     operator,
     election,
-    { stop: () => links.close() },
+    { stop: () => connections.close() },
     lock,
     logins,
     controller,

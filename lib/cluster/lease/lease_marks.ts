@@ -34,7 +34,7 @@ export class LeaseMarks {
     return createMarker(this.disk, `${this.path}.${epoch}`);
   }
 
-  /** Keeps versions 0.1.0 and 0.2.0 from acquiring the lease, for good. */
+  /** Keeps versions 0.1.0 and 0.2.0 from acquiring the lease, permanently. */
   async claimLockOutEpoch(): Promise<void> {
     await this.claim(LOCK_OUT_EPOCH);
   }

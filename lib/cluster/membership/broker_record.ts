@@ -37,18 +37,18 @@ const recordSchema = z.looseObject({
     name: z.string(),
     host: z.string(),
     port: z.int(),
-    /** Marks the listener at which other brokers log in. */
+    /** Marks the listener at which other brokers authenticate. */
     interBroker: z.enum(["plain", "tls"]).optional(),
   })),
   /** How many workers this node's broker has, each with a record of its own; 1 if absent. */
   workers: z.int().positive().optional(),
   /** URL of the broker's health checks; null if it has none. */
   health: z.string().nullable().optional(),
-  /** How clients can log in (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
+  /** How clients can authenticate (`tls`, or a SASL mechanism in lower case), and `acls` if those are enforced. */
   security: z.array(z.string()).optional(),
-  /** Whether the broker's health listener asks for a log-in. Dedicated controllers then do so too. */
+  /** Whether the broker's health listener asks for authentication. Dedicated controllers then do so too. */
   healthNeedsLogin: z.boolean().optional(),
-  /** The broker's `delete.topic.enable`, which the Kubernetes operator obeys too; true if absent. */
+  /** The broker's `delete.topic.enable`, which the Kubernetes operator honors too; true if absent. */
   deletesTopics: z.boolean().optional(),
   /** Whether the broker's `delete.topic.retention.ms` was positive at its start; true if absent. */
   keepsDeletedTopics: z.boolean().optional(),
@@ -56,7 +56,7 @@ const recordSchema = z.looseObject({
   noRoom: z.string().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
   writtenMs: z.number().optional(),
-  /** Whether an operator has declared the broker gone for good. The record then only preserves the broker epoch. */
+  /** Whether an operator has declared the broker gone permanently. The record then only preserves the broker epoch. */
   unregistered: z.boolean().optional(),
   /** What `reachability.ts` has measured. Only the first worker of a broker has it. */
   silence: silenceSchema.optional(),

@@ -5,8 +5,8 @@
  *   A broker that hears it watches no leases, and reads the assignment only when there is a new one.
  * - A broker sends its record to the controller when the record changes, and to anybody in a response.
  *
- * The volume stays the authority. A heartbeat renews no session and assigns nothing, and every record is also written
- * with the next renewal. Where heartbeats do not get through, both sides poll.
+ * The volume stays the source of truth. A heartbeat renews no session and assigns nothing, and every record is also
+ * written with the next renewal. Where heartbeats do not get through, both sides poll.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -49,7 +49,7 @@ interface Peer {
 
 export interface HeartbeatsOptions {
   readonly clock: Clock;
-  readonly links: Pick<BrokerConnections, "call" | "wasRefused">;
+  readonly connections: Pick<BrokerConnections, "call" | "wasRefused">;
   readonly brokers: LeaseWatch<BrokerRecord>;
   /** Absent in a dedicated controller, which has no listener and learns everything from responses. */
   readonly membership?: Pick<Membership, "nodeId" | "record" | "isValid">;
@@ -195,21 +195,27 @@ export class Heartbeats implements StateChangeNotifier {
   }
 
   async #exchange(nodeId: number, peer: Peer): Promise<void> {
-    const { clock, links, membership } = this.options;
+    const { clock, connections, membership } = this.options;
     while (peer.queued !== null) {
       const { hasRecord, ...update } = peer.queued;
       peer.queued = null;
       peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, clock.monotonicMs());
       const known = this.#others().find((record) => record.nodeId === nodeId);
-      const response = await links.call(nodeId, brokerHeartbeatRequest, brokerHeartbeatResponse, HEARTBEAT_VERSION, {
-        brokerId: membership?.nodeId ?? -1,
-        currentMetadataOffset: 0,
-        wantFence: false,
-        wantShutDown: false,
-        knownRecord: versionOf(known),
-        record: encoded(hasRecord && membership?.record),
-        ...update,
-      });
+      const response = await connections.call(
+        nodeId,
+        brokerHeartbeatRequest,
+        brokerHeartbeatResponse,
+        HEARTBEAT_VERSION,
+        {
+          brokerId: membership?.nodeId ?? -1,
+          currentMetadataOffset: 0,
+          wantFence: false,
+          wantShutDown: false,
+          knownRecord: versionOf(known),
+          record: encoded(hasRecord && membership?.record),
+          ...update,
+        },
+      );
       const record = response && decoded(response.record);
       // A wrong address can lead to another broker.
       const isAnswered = response?.errorCode === 0 && (record?.nodeId ?? nodeId) === nodeId;
@@ -217,7 +223,7 @@ export class Heartbeats implements StateChangeNotifier {
       const epoch = (record ?? known)?.epoch;
       if (isAnswered && epoch !== undefined) peer.answered = { epoch, atMs: clock.monotonicMs() };
       const wasRefused = peer.isRefused;
-      peer.isRefused = response === null && links.wasRefused(nodeId);
+      peer.isRefused = response === null && connections.wasRefused(nodeId);
       if (peer.isRefused && !wasRefused && peer.answered) this.#noteRefusal(nodeId);
       this.#hear(record);
     }

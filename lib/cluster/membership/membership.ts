@@ -428,8 +428,8 @@ export class Membership implements Session {
 }
 
 /**
- * Marks a node whose session has ended as gone for good; durable when it resolves. The mark is a later, released session.
- * So it fences a paused process, never replaces a live one, and ends when a broker starts with that node id.
+ * Marks a node whose session has ended as gone permanently; durable when it resolves. The mark is a later, released
+ * session. So it fences a paused process, never replaces a live one, and ends when a broker starts with that node id.
  * @throws {LeaseHeldError} if the node has returned
  * @throws {DiskError}
  */

@@ -1,6 +1,7 @@
 /**
  * `DATA/__cluster/backup/offsets.json`: which offsets of each partition the latest backup has. With this file, a takeover
- * tells lost records from an unfinished write, and does not wait for the store. A missing or older file only proves less.
+ * distinguishes lost records from an unfinished write, and does not wait for the object store. A missing or older file
+ * only proves less.
  */
 
 import * as z from "zod";

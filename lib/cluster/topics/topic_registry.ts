@@ -659,10 +659,13 @@ export function stateOf({ partitionCount, overrides }: Pick<Topic, "partitionCou
 
 /** Refuses a name whose path already exists on the volume. `present` are the names in the data folder. */
 function folderTaken(name: string, present: readonly string[]): Refusal {
-  const twin = present.find((other) => other.toLowerCase() === name.toLowerCase());
-  return twin === undefined || present.includes(name)
+  const colliding = present.find((other) => other.toLowerCase() === name.toLowerCase());
+  return colliding === undefined || present.includes(name)
     ? refuse(ErrorCode.TOPIC_ALREADY_EXISTS, `a folder named ${name} exists on the volume, but is not a valid topic`)
-    : refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, `topic name ${name} collides with ${twin}: the volume ignores case`);
+    : refuse(
+      ErrorCode.INVALID_TOPIC_EXCEPTION,
+      `topic name ${name} collides with ${colliding}: the volume ignores case`,
+    );
 }
 
 function range(first: number, end: number): number[] {

@@ -365,7 +365,7 @@ export class FolderTopicStore {
     return this.#tombstoneOf(topic).exists();
   }
 
-  /** Writes a topic's tombstone, which tells its deletion from its loss. */
+  /** Writes a topic's tombstone, which distinguishes its deletion from its loss. */
   recordDeletion(topic: TopicIdentity): Promise<void> {
     return this.#tombstoneOf(topic).record();
   }

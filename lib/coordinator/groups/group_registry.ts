@@ -104,7 +104,7 @@ const WHOLE_IDLE_GROUPS = 32;
 /** A larger group, such as one with a large topology, would take long to restore. */
 const MAX_RESTORED_BYTES = 16 * 1024;
 const MAX_RESTORED_OFFSETS = 256;
-/** Departures outlast deleted offsets, and readers judge the cost of an idle group by its offsets. */
+/** Departures outlast deleted offsets, and readers estimate the cost of an idle group by its offsets. */
 const MAX_SPARE_DEPARTURES = 16;
 /** The event loop runs whenever so many entries or groups have been loaded. */
 const LOADED_AT_ONCE = 4096;

@@ -66,7 +66,7 @@ export class OffsetLedger {
     );
   }
 
-  /** Returns by how much these offsets would raise {@link bytes} for good, or until their transaction ends. */
+  /** Returns by how much these offsets would raise {@link bytes} permanently, or until their transaction ends. */
   growthBy(offsets: readonly PartitionOffset[], producerId?: number): number {
     if (producerId === undefined) return offsets.reduce((sum, one) => sum + Math.max(0, this.visible.growthBy(one)), 0);
     const replaced = this.#pending.get(producerId);

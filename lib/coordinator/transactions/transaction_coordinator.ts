@@ -69,7 +69,7 @@ export interface TransactionEnvironment {
 /** Selects the transactions that include a topic of some name. */
 export interface TopicAbort {
   readonly topic: string;
-  /** Transactions that the topic has joined under this ID go on. */
+  /** Transactions that the topic has joined under this ID continue. */
   readonly sparedTopicId: string;
   /** For this long, or until the next abort for the topic, producers that add the topic must retry. */
   readonly pauseMs: number;

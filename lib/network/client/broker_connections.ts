@@ -28,7 +28,7 @@ const TIMEOUT_MS = 5000;
 /** The connections to other brokers, by node id. */
 export class BrokerConnections {
   readonly #connections = new Map<number, Connection>();
-  /** Brokers at which the last log-in failed. Each is logged once. */
+  /** Brokers at which the last authentication failed. Each is logged once. */
   readonly #refusing = new Set<number>();
   /** Brokers at whose address nothing was listening at the last attempt to connect. */
   readonly #absent = new Set<number>();
@@ -113,4 +113,4 @@ export class BrokerConnections {
 }
 
 /** Connections to the other brokers, real or simulated. */
-export type BrokerLinks = Pick<BrokerConnections, "call" | "wasRefused" | "close">;
+export type InterBrokerConnections = Pick<BrokerConnections, "call" | "wasRefused" | "close">;

@@ -1,4 +1,4 @@
-/** Opens TLS connections to brokers, for callers that judge the certificate themselves. */
+/** Opens TLS connections to brokers, for callers that assess the certificate themselves. */
 
 import { once } from "node:events";
 import { createConnection } from "node:net";
@@ -11,19 +11,20 @@ import { StreamSocket } from "../stream_socket.ts";
 import { hasFullTls, peerChain, REISSUE_ADVICE } from "../tls_support.ts";
 
 /**
- * The log-in that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other side has
- * its key. Deno 2.6 checks that only together with the issuer, which must then be public or among `authorities` (PEM).
- * @param authorities null for a port that this process has bound, where nobody can be in between
+ * The authentication that follows depends on the certificate (see `cluster_secret.ts`), so it suffices that the other
+ * side has its key. Deno 2.6 checks that only together with the issuer, which must then be public or among `caCerts`
+ * (PEM).
+ * @param caCerts null for a port that this process has bound, where nobody can be in between
  * @throws {UntrustedBroker}
  * @throws {Error} if the connection fails
  */
 export async function connectToBroker(
   host: string,
   port: number,
-  authorities: readonly string[] | null,
+  caCerts: readonly string[] | null,
   signal: AbortSignal,
 ) {
-  const { socket, chain } = await connectWithProof({ host, port, servername: BROKER_SERVER_NAME }, authorities, signal);
+  const { socket, chain } = await connectWithProof({ host, port, servername: BROKER_SERVER_NAME }, caCerts, signal);
   return { socket, serverCertificate: chain[0] };
 }
 
@@ -34,14 +35,14 @@ export async function connectToBroker(
  */
 export async function connectWithProof(
   options: ConnectionOptions & HostAndPort,
-  authorities: readonly string[] | null,
+  caCerts: readonly string[] | null,
   signal: AbortSignal,
 ) {
-  const trust = hasFullTls || authorities === null
+  const trust = hasFullTls || caCerts === null
     ? { rejectUnauthorized: false }
-    : { rejectUnauthorized: true, ca: [...authorities], checkServerIdentity: () => undefined };
+    : { rejectUnauthorized: true, ca: [...caCerts], checkServerIdentity: () => undefined };
   const first = await handshake({ ...options, ...trust }, signal);
-  if (authorities === null || isVersion3(first.chain[0])) return first;
+  if (caCerts === null || isVersion3(first.chain[0])) return first;
   first.socket.close();
   if (!hasFullTls) throw new UntrustedBroker();
   const transcript = new Transcript();

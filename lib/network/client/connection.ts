@@ -27,7 +27,7 @@ export type SendRequest = <Input, Value>(
   value: Input,
 ) => Promise<Value>;
 
-/** An open socket, and how to log in on that socket. */
+/** An open socket, and how to authenticate on that socket. */
 export interface Transport {
   readonly socket: Socket;
   readonly hasTls?: boolean;
@@ -53,7 +53,7 @@ const RENEWAL_FRACTION = 0.8;
 /** A larger response size means that the peer is not a Kafka broker. */
 const MAX_RESPONSE_BYTES = 256 * 1024 * 1024;
 
-/** Starts to connect when it is constructed. Requests wait until the connection has logged in. */
+/** Starts to connect when it is constructed. Requests wait until the connection has authenticated. */
 export class Connection {
   /** `host:port`. */
   readonly address: string;
@@ -61,7 +61,7 @@ export class Connection {
   readonly #closing = new AbortController();
   /** Why the connection is closed; null while it is open. */
   #failure: CommandFailure | null = null;
-  /** Held while a request is written, and throughout a log-in. */
+  /** Held while a request is written, and throughout authentication. */
   readonly #sending = new Mutex();
   /** The awaited response frames, by correlation id. */
   readonly #inFlight = new Map<number, PromiseWithResolvers<Uint8Array>>();
@@ -89,9 +89,9 @@ export class Connection {
   }
 
   /**
-   * Resolves when the connection has logged in.
+   * Resolves when the connection has authenticated.
    * @throws {ConnectionFailure}
-   * @throws {CommandFailure} if the log-in fails, since a retry would not help
+   * @throws {CommandFailure} if the authentication fails, since a retry would not help
    */
   async ready(timeoutMs: number): Promise<void> {
     await this.#within(timeoutMs, this.#opened.promise);
@@ -149,7 +149,7 @@ export class Connection {
     // A TCP connect cannot be cancelled.
     if (this.isClosed) return transport.socket.close();
     this.#transport = transport;
-    // A broker closes the connection after it has refused a log-in. That last response must be handled first.
+    // A broker closes the connection after it has refused an authentication. That last response must be handled first.
     this.#receive().catch((error) => nextTurn().then(() => this.#fail(error)));
     if (this.options.negotiatesVersions) {
       const sent = await this.#send(apiVersionsRequest, { clientSoftwareName: "", clientSoftwareVersion: "" }, 0);

@@ -7,7 +7,7 @@ import type { Socket } from "../server/connection.ts";
 export interface InterBrokerAddress extends HostAndPort {
   readonly interBroker?: "plain" | "tls";
   /** The issuers to trust, in PEM; see `broker_tls.ts`. */
-  readonly authorities?: readonly string[] | null | undefined;
+  readonly caCerts?: readonly string[] | null | undefined;
 }
 
 /** Connects without TLS. @throws {Error} */
@@ -22,9 +22,9 @@ export async function connectTcp({ host, port }: HostAndPort): Promise<Socket> {
  * @throws {UntrustedBroker | Error}
  */
 export async function connectInterBroker(
-  { host, port, interBroker, authorities = [] }: InterBrokerAddress,
+  { host, port, interBroker, caCerts = [] }: InterBrokerAddress,
   signal: AbortSignal,
 ): Promise<{ socket: Socket; serverCertificate: Uint8Array | null }> {
   if (interBroker !== "tls") return { socket: await connectTcp({ host, port }), serverCertificate: null };
-  return await (await import("./broker_tls.ts")).connectToBroker(host, port, authorities, signal);
+  return await (await import("./broker_tls.ts")).connectToBroker(host, port, caCerts, signal);
 }

@@ -132,7 +132,7 @@ export class Connection implements ExchangeOwner {
   #holder: Exchange | null = null;
   /** Whether the parked request waits for its turn, or has just got it. */
   #turn: "awaited" | "granted" | null = null;
-  /** Tells a Kafka client from a probe in another protocol. */
+  /** Distinguishes a Kafka client from a probe in another protocol. */
   #hasRequested = false;
   #writing = false;
   #advanceQueued = false;

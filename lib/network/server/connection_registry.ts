@@ -5,7 +5,10 @@ import { parseAddress, parseHostAddress } from "../../base/ip_address.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { Connection, type ConnectionOrigin, type ConnectionServices, type Socket } from "./connection.ts";
 
-/** A listener rests for a millisecond after this many clients that have yet to log in. Log-ins are slower anyway. */
+/**
+ * A listener pauses for a millisecond after this many clients that have yet to authenticate. Authentications are slower
+ * anyway.
+ */
 const LOGINS_PER_PAUSE = 2;
 
 /** The current limits. They may change at runtime. */

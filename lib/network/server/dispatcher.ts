@@ -54,7 +54,7 @@ import {
 } from "./handler.ts";
 import type { SaslReply } from "./login.ts";
 
-/** Clients that have not logged in can cause log lines too. */
+/** Clients that have not authenticated can cause log lines too. */
 const MAX_LOGGED_ID_LENGTH = 256;
 /** Approximate memory of an element of a request, with its part of the response. */
 const ELEMENT_BYTES = 384;
@@ -65,7 +65,10 @@ const LARGE_BYTES = 2 << 20;
 const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
-/** Requests and responses up to this size need no room in their client's share, so they pass its unread responses. */
+/**
+ * Requests and responses up to this size do not count against their client's memory limit, so they pass its unread
+ * responses.
+ */
 const SMALL_BYTES = 64 << 10;
 /** Small requests wait too once this multiple of the pool is used. */
 const OVERDRAFT = 1.25;
@@ -184,7 +187,7 @@ export interface DispatcherOptions {
   readonly maxElements?: (context: RequestContext) => number;
 }
 
-/** Tells a bad request from a {@link MalformedFrame} that its handler has run into. */
+/** Distinguishes a bad request from a {@link MalformedFrame} that its handler has run into. */
 class MalformedRequest extends Error {}
 
 interface Decoded {
@@ -343,7 +346,7 @@ export class Dispatcher {
     }
     const reply = await this.#inTurn(exchange, () => {
       const outcome = this.#handle(exchange, request);
-      // An asynchronous handler goes on before anything else can run.
+      // An asynchronous handler continues before anything else can run.
       const startMs = this.#clock.monotonicMs();
       void afterMicrotasks().then(() => this.yielder.worked(this.#clock.monotonicMs() - startMs, exchange.lane));
       return outcome;
@@ -420,7 +423,7 @@ export class Dispatcher {
       return;
     }
     const wantedBytes = bytes + (memory?.bytes ?? 0);
-    // Requests that kept memory while they wait for more could block one another for good.
+    // Requests that kept memory while they wait for more could block one another forever.
     memory?.release();
     exchange.release?.();
     exchange.response = exchange.release = null;
@@ -534,7 +537,9 @@ export class Dispatcher {
   }
 }
 
-/** Log-in requests have no quota: all clients and brokers are anonymous at that point, and would share a quota. */
+/**
+ * Authentication requests have no quota: all clients and brokers are anonymous at that point, and would share a quota.
+ */
 function isLoggingIn({ apiKey, connectionState: { login } }: Exchange): boolean {
   return login?.isPending || apiKey === saslHandshakeRequest.apiKey || apiKey === saslAuthenticateRequest.apiKey;
 }

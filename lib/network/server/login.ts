@@ -3,7 +3,7 @@
 import type { ErrorCode } from "../../base/errors.ts";
 import type { Principal } from "../../base/principal.ts";
 
-/** The TLS server name by which a broker announces that it will log in without a certificate. */
+/** The TLS server name by which a broker announces that it will authenticate without a certificate. */
 export const BROKER_SERVER_NAME = "kaas-broker.invalid";
 
 /** The outcome of a TLS handshake. Certificates are DER. */
@@ -25,15 +25,15 @@ export interface SaslReply {
   readonly sessionLifetimeMs: number;
 }
 
-/** The authentication state of one connection. Closes the connection if a log-in fails or is revoked. */
+/** The authentication state of one connection. Closes the connection if an authentication fails or is revoked. */
 export interface Login {
   /** Whether the next frame is a SASL token without a request header, as after SaslHandshake v0. */
   readonly expectsBareToken: boolean;
   /** Whether the client has proved who it is, by SASL or with a certificate. */
   readonly isAuthenticated: boolean;
-  /** Whether the client has yet to log in before it is served. */
+  /** Whether the client has yet to authenticate before it is served. */
   readonly isPending: boolean;
-  /** Undefined until the client has logged in. */
+  /** Undefined until the client has authenticated. */
   readonly principal: Principal | undefined;
   /** Runs the TLS handshake and judges its outcome. Never rejects. */
   secure(handshake: TlsHandshake): Promise<void>;

@@ -30,7 +30,7 @@ function response<S extends Shape>(apiKey: number, name: string, shape: S) {
   });
 }
 
-/** Long work goes on after its response. The client chooses the id, so a repeated request starts nothing. */
+/** Long work continues after its response. The client chooses the id, so a repeated request starts nothing. */
 const job = { jobId: uuid() };
 
 /** Waits briefly for the end of a job of the same principal on this broker. The error is the job's. */
@@ -110,7 +110,7 @@ export const cloneTopicRequest = request(917, "CloneTopic", {
 });
 export const cloneTopicResponse = response(917, "CloneTopic", {});
 
-/** Between brokers; see `lib/broker/backup/snapshots/snapshot_member.ts`. */
+/** Between brokers; see `lib/broker/backup/snapshots/snapshot_participant.ts`. */
 export const snapshotStepRequest = request(918, "SnapshotStep", {
   step: string(),
   id: string().default(""),
@@ -144,7 +144,10 @@ const logPosition = {
   sharesVersion: string(),
 };
 
-/** Between brokers; see `lib/broker/backup/increments/increment_member.ts`. Each step uses the fields under its name. */
+/**
+ * Between brokers; see `lib/broker/backup/increments/increment_participant.ts`. Each step uses the fields under its
+ * name.
+ */
 export const incrementStepRequest = request(928, "IncrementStep", {
   step: string(),
   id: string().default(""),
@@ -222,7 +225,7 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   /** The cluster's repository; null without `backup.url`. */
   url: string().nullable(),
   intervalMs: int64(),
-  /** Since the store last equalled the cluster; -1 without a backup. */
+  /** Since the object store was last up to date; -1 without a backup. */
   ageMs: int64(),
   /** Oldest first. */
   backups: array(struct({ id: string(), takenMs: int64(), bytes: int64() })),
@@ -233,7 +236,7 @@ export const describeBackupResponse = response(920, "DescribeBackup", {
   neededUrls: array(string()).default([]),
   /** The URLs of other clusters' pins in the repository. */
   pins: array(string()).default([]),
-  /** How long deleted records stay in the store after the next backup, at most. */
+  /** How long deleted records stay in the object store after the next backup, at most. */
   erasureMs: int64().default(-1),
   /** The repositories that the cluster has come from. It deletes nothing there. */
   formerUrls: array(string()).default([]),

@@ -61,7 +61,7 @@ export function recompressBatch(
   return batch;
 }
 
-/** Returns a copy of a producer's well-formed batch in which the offset deltas are 0, 1, 2, …, compressed anew. */
+/** Returns a copy of a producer's well-formed batch in which the offset deltas are 0, 1, 2, …, compressed again. */
 export function renumberBatch(batch: Uint8Array, maxUnpackedBytes: number): Uint8Array | RecordsFault {
   const cursor = openRecords(batch, 0, maxUnpackedBytes);
   if (cursor instanceof RecordsFault) return cursor;

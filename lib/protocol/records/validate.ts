@@ -4,7 +4,7 @@
  *
  * Every record is read, because one malformed record would stop all consumers of the partition. Header fields that
  * follow from the records are corrected: the max timestamp is computed, and the records are numbered 0, 1, 2, …
- * A batch is compressed anew if some consumers could not decompress it.
+ * A batch is compressed again if some consumers could not decompress it.
  *
  * Kafka rejects a base offset other than 0. Here the append overwrites it.
  */

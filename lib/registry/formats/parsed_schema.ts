@@ -18,7 +18,7 @@ export interface SchemaSource {
  */
 export type TextForm = "plain" | "normalized" | "resolved" | "serialized" | "padded";
 
-/** Tells a serialized descriptor from the text of a Protobuf schema. */
+/** Distinguishes a serialized descriptor from the text of a Protobuf schema. */
 export const BASE64 = /^[A-Za-z\d+/]+=*$/;
 
 /** A valid schema. Methods throw {@link SchemaError}. */

@@ -38,7 +38,7 @@ export interface AccountsOptions {
   readonly tokens: TokenStore | null;
 }
 
-/** A client that is logging in. */
+/** A client that is authenticating. */
 export interface LoginAttempt {
   readonly clientHost: string;
   /** Aborted when the client disconnects. */

@@ -52,7 +52,7 @@ export interface AuthenticationOptions {
   brokerMechanisms?(): readonly string[];
 }
 
-/** Authenticates the clients of a process. Nobody can log in before `start`. */
+/** Authenticates the clients of a process. Nobody can authenticate before `start`. */
 export class Authentication {
   readonly users: UserStore;
   /** Null unless `delegation.token.secret.key` is set. */
@@ -86,7 +86,7 @@ export class Authentication {
     const { clock, logger, config, secret, tls } = this.options;
     await Promise.all([this.users.reload(), this.tokens?.file.load()]);
     if (this.#securities.some(({ hasSasl }) => hasSasl)) this.accounts.saltKey = await secret.derive("salts");
-    // Commands on this machine log in with the secret, and cannot create it.
+    // Commands on this machine authenticate with the secret, and cannot create it.
     if (this.isSecured || config.get("authorizer.class.name")) await secret.derive("brokers");
     for (const [option, password] of jaasOptions(config.get("sasl.users") ?? "")) {
       if (option.startsWith("user_") && password !== "") {
@@ -177,7 +177,7 @@ export class Authentication {
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
     // PLAIN accepts any stored credential. Without PLAIN, a disabled mechanism's credential opens no listener.
     const enabled = [...listeners.flatMap(({ mechanisms }) => mechanisms), ...this.options.brokerMechanisms?.() ?? []];
-    // Where clients have only certificates, the setting alone lets a scraper log in.
+    // Where clients have only certificates, the setting alone lets a scraper authenticate.
     const { config } = this.options;
     if (enabled.length === 0 && config.given()["sasl.enabled.mechanisms"]) {
       enabled.push(...config.get("sasl.enabled.mechanisms"));

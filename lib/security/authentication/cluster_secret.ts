@@ -1,6 +1,6 @@
 /**
  * The secret by which brokers and controllers know one another: `DATA/__cluster/secret.json`. The file is created on
- * first use. Processes log in with SCRAM, so the secret is never sent and both sides prove that they have it.
+ * first use. Processes authenticate with SCRAM, so the secret is never sent and both sides prove that they have it.
  *
  * Over TLS, the SCRAM key also depends on the server's certificate. A man in the middle presents another one and fails, so
  * brokers need neither a trust store nor matching host names.
@@ -20,7 +20,7 @@ import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } f
 export const BROKER_MECHANISM = "KAAS-BROKER";
 export const BROKER_SCRAM = "SCRAM-SHA-256";
 
-/** On a slower volume, a log-in goes ahead with the secret that is known. */
+/** On a slower volume, an authentication goes ahead with the secret that is known. */
 const REREAD_MS = 100;
 
 const fileSchema = z.looseObject({ secret: z.string().min(32) });
@@ -30,7 +30,10 @@ function connectionKey(brokersKey: Uint8Array, serverCertificate: Uint8Array | n
   return { saltedPassword, salt: new Uint8Array(), iterations: MIN_ITERATIONS };
 }
 
-/** Returns a log-in with the secret that has only the rights of a user at an address. The console uses it. */
+/**
+ * Returns a way to authenticate with the secret that has only the permissions of a user at an address. The console uses
+ * it.
+ */
 export function impersonationCredentials(
   user: string,
   clientHost: string,
@@ -41,7 +44,7 @@ export function impersonationCredentials(
   return { mechanism: BROKER_MECHANISM, scram: BROKER_SCRAM, user: `${clientHost} ${user}`, key };
 }
 
-/** Returns who logs in with the secret under this SCRAM name: a broker, or the user that it acts for. */
+/** Returns who authenticates with the secret under this SCRAM name: a broker, or the user that it acts for. */
 export function principalOfBrokerLogin(name: string): Principal {
   const [clientHost, ...user] = name.split(" ");
   return user.length === 0 ? BROKER_PRINCIPAL : { ...userPrincipal(user.join(" ")), clientHost };
@@ -81,7 +84,7 @@ export class ClusterSecret {
     return isSameSecret(Uint8Array.fromHex(authorization.slice("Kaas ".length)), await this.derive("health"));
   }
 
-  /** Logs in at another broker; see {@link authenticate}. @throws {Error} */
+  /** Authenticates at another broker; see {@link authenticate}. @throws {Error} */
   async logIn(exchange: SendRequest, serverCertificate: Uint8Array | null): Promise<number> {
     return await logInAsBroker(exchange, await this.brokerKey(serverCertificate));
   }

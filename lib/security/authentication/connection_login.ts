@@ -27,9 +27,9 @@ import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
-/** A log-in takes five at most. */
+/** An authentication takes five at most. */
 const MAX_REQUESTS_BEFORE_LOGIN = 16;
-/** Enough for a log-in with a client certificate and SCRAM. */
+/** Enough for an authentication with a client certificate and SCRAM. */
 const MAX_TURNS_WITH_PRIORITY = 10;
 
 /** What the connections of one listener share. */
@@ -41,7 +41,7 @@ export interface ListenerLogins {
   readonly security: ListenerSecurity;
   readonly pending: PendingLogins;
   readonly failures: FailedLogins;
-  /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
+  /** The authentications whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
   /** Validates a client's certificates. @throws {Error} */
   certify(chain: readonly Uint8Array[]): LoginProof;
@@ -77,7 +77,7 @@ export class ConnectionLogin implements Login {
   #earlyRequests = 0;
   #turns = 0;
   #deadline: Timer | null = null;
-  /** When the log-in must be over, in monotonic ms. */
+  /** When the authentication must be over, in monotonic ms. */
   #deadlineMs = Infinity;
   readonly #closed = new AbortController();
 

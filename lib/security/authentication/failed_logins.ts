@@ -7,8 +7,8 @@
  * An address can have many users, so those that cause no failures are spared:
  * - A claim that has failed before is delayed and refused sooner, and so is a user with several such claims. Neither
  *   retries nor guesses at one user bring the address to the point where its other claims wait.
- * - A user whose last log-in with this address and client ID succeeded does not wait. One failure ends that trust, and
- *   the address pays for the failure, so the rate of guesses stays the same.
+ * - A user whose last authentication with this address and client ID succeeded does not wait. One failure ends that
+ *   trust, and the address pays for the failure, so the rate of guesses stays the same.
  */
 
 import { FairCache, limitReached } from "../../base/client.ts";
@@ -24,7 +24,7 @@ const MAX_CLAIMS = 10_000;
 /** So many different claims may fail for a user before that counts as guessing. */
 const MAX_OUTDATED_CLAIMS = 3;
 
-/** A log-in that was not judged. */
+/** An authentication attempt whose credentials were not checked. */
 export class TooManyFailures extends LoginFailure {}
 
 /** Who tries what. */
@@ -32,7 +32,7 @@ interface Applicant {
   readonly clientHost: string;
   /** The name with the password. SCRAM does not reveal whether a password is the same again, so there the name alone. */
   readonly claim: string;
-  /** If so, the client ID tells an outdated application from the user's others. */
+  /** If so, the client ID distinguishes an outdated application from the user's others. */
   readonly hidesPassword?: boolean;
   readonly user?: string;
   readonly clientId?: string | null;
@@ -54,7 +54,7 @@ export class FailedLogins {
   constructor(private readonly clock: Clock, private readonly rate: number) {}
 
   /**
-   * Runs a step of a log-in, and settles like the step once its outcome may be told.
+   * Runs a step of an authentication, and settles like the step once its outcome may be told.
    * @param isVerdict whether a result shows that the password is right
    * @throws {LoginFailure}
    */

@@ -1,4 +1,4 @@
-/** Bounds what the clients of one listener can cost before they have logged in. */
+/** Bounds what the clients of one listener can cost before they have authenticated. */
 
 import { SLICE_MS } from "../../base/async/yielding.ts";
 import { afterMicrotasks, type Clock, nextTurn, sleep } from "../../base/clock.ts";
@@ -9,12 +9,12 @@ import { memoryOfFrame } from "../../network/server/frame_buffers.ts";
 const SMALL_FRAME_BYTES = 16 * 1024 - 4;
 /** The memory of the larger frames that clients may send at once. */
 const MAX_LARGE_BYTES = 32 << 20;
-/** The pause between turns, so that log-ins never take the whole event loop. */
+/** The pause between turns, so that authentications never take the whole event loop. */
 const PAUSE_MS = 2;
 /** Timers fire late on a busy broker. One step runs per this many ms of delay, or a burst would time out. */
 const MS_PER_STEP = 4;
 const MAX_STEPS_PER_TURN = 32;
-/** A log-in behind so many others waits noticeably. */
+/** An authentication behind so many others waits noticeably. */
 const LONG_QUEUE = 100;
 
 interface Pending {
@@ -28,7 +28,7 @@ export class PendingLogins {
   readonly #largeSenders = new Map<Pending, number>();
   #largeBytes = 0;
   readonly #waitingSenders = new Map<Pending, { readonly bytes: number; granted(): void }>();
-  /** Log-ins that wait for their first step, and log-ins that wait for a later step. */
+  /** Authentications that wait for their first step, and authentications that wait for a later step. */
   readonly #beginning = new Map<Pending, () => void>();
   readonly #continuing = new Map<Pending, () => void>();
   #count = 0;
@@ -56,7 +56,7 @@ export class PendingLogins {
     this.#count++;
   }
 
-  /** Removes a connection that has logged in or closed, and ends its wait for a turn. */
+  /** Removes a connection that has authenticated or closed, and ends its wait for a turn. */
   delete(connection: Pending): void {
     const own = this.#byHost.get(connection.clientHost);
     if (own?.delete(connection)) this.#count--;
@@ -67,7 +67,7 @@ export class PendingLogins {
     this.#release(connection);
   }
 
-  /** Returns whether a frame is short enough for a client that has not logged in. */
+  /** Returns whether a frame is short enough for a client that has not authenticated. */
   allowsLength({ clientHost }: Pending, bytes: number): boolean {
     if (bytes > this.maxFrameBytes) this.reportLimit?.("sasl.server.max.receive.size", clientHost);
     return bytes <= this.maxFrameBytes;
@@ -100,8 +100,8 @@ export class PendingLogins {
   }
 
   /**
-   * Resolves when the connection may take its next step. Log-ins that have begun come first, so that those of a burst
-   * end one after the other, and not all together at its end.
+   * Resolves when the connection may take its next step. Authentications that have begun come first, so that those of a
+   * burst end one after the other, and not all together at its end.
    */
   turn(connection: Pending, hasBegun = false): Promise<void> {
     if (this.#beginning.size + this.#continuing.size >= LONG_QUEUE) {
@@ -135,7 +135,10 @@ export class PendingLogins {
     this.#isPacing = false;
   }
 
-  /** Moves a connection to the end of the eviction order. Otherwise a large burst would evict every log-in halfway. */
+  /**
+   * Moves a connection to the end of the eviction order. Otherwise a large burst would evict every authentication
+   * halfway.
+   */
   #progressed(connection: Pending): void {
     const own = this.#byHost.get(connection.clientHost);
     if (!own?.delete(connection)) return;

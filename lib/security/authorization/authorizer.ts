@@ -14,7 +14,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { type Acl, type AclOperation, CLUSTER, operationBits, operationCodes, type ResourceKind } from "./acl.ts";
 import { type AclPolicy, AclTable, EVERY_OPERATION, type Subject, superUsersOf } from "./acl_table.ts";
 
-/** Clients choose the names, so the cache starts anew when it has about this size. */
+/** Clients choose the names, so the cache starts over when it has about this size. */
 const MAX_CACHE_BYTES = 32 << 20;
 const ENTRY_BYTES = 64;
 /** Further denials of one request are only counted. */

@@ -17,7 +17,7 @@ import {
   xor,
 } from "./scram.ts";
 
-/** What a client logs in with. For a delegation token, the user is its id and the password its HMAC in base64. */
+/** What a client authenticates with. For a delegation token, the user is its id and the password its HMAC in base64. */
 export type SaslCredentials =
   | {
     readonly mechanism: "PLAIN" | ScramMechanism;

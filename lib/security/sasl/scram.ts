@@ -26,7 +26,7 @@ export interface ScramCredential {
   readonly iterations: number;
 }
 
-/** A hashed password. The hash suffices to log in, and so is never stored. */
+/** A hashed password. The hash suffices to authenticate, and so is never stored. */
 export interface SaltedPassword {
   readonly salt: Uint8Array;
   readonly iterations: number;

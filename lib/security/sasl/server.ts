@@ -12,7 +12,7 @@ import {
   xor,
 } from "./scram.ts";
 
-/** A log-in has failed. The message is for the audit trail, not for the client, and never quotes a secret. */
+/** An authentication has failed. The message is for the audit trail, not for the client, and never quotes a secret. */
 export class LoginFailure extends Error {
   override readonly name = "LoginFailure";
 

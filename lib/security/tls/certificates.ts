@@ -38,7 +38,9 @@ export class Certificate {
   readonly publicKey: Buffer;
   readonly #native: X509Certificate;
   readonly isVersion3: boolean;
-  /** The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one anew. */
+  /**
+   * The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one again.
+   */
   readonly #isCanonical: boolean;
   /**
    * Whether the certificate has the obsolete unique IDs. The runtime may not check the key of a certificate that it
@@ -93,7 +95,7 @@ export class Certificate {
     return extension ? membersOf(parseDer(extension.der)) : [];
   }
 
-  /** Returns whether this authority's name constraints allow a certificate below it. */
+  /** Returns whether this CA's name constraints allow a certificate below it. */
   permits(other: Certificate, isServer: boolean): boolean {
     const extension = this.#extensions.get(NAME_CONSTRAINTS);
     return extension === undefined || meetsConstraints(other, parseDer(extension.der), isServer);
@@ -121,8 +123,8 @@ export class Certificate {
       return "may not sign";
     }
     if (depth === 0) return null;
-    const [isAuthority, pathLength] = constraints ? membersOf(constraints) : [];
-    if (!isAuthority || !hasTag(isAuthority, "BOOLEAN") || !contentOf(isAuthority)[0]) return "is not a CA";
+    const [isCa, pathLength] = constraints ? membersOf(constraints) : [];
+    if (!isCa || !hasTag(isCa, "BOOLEAN") || !contentOf(isCa)[0]) return "is not a CA";
     const maxDepth = pathLength ? parseInt(contentOf(pathLength).toString("hex"), 16) + 1 : Infinity;
     return depth <= maxDepth ? null : "exceeds its path length constraint: too many CAs are below it";
   }
@@ -130,7 +132,7 @@ export class Certificate {
 
 /** Whom a listener trusts. */
 export interface Trust {
-  readonly authorities: readonly Certificate[];
+  readonly caCerts: readonly Certificate[];
   readonly revoked: ReadonlySet<string>;
 }
 
@@ -145,11 +147,11 @@ export function verifiedPath(
   nowMs: number,
   role: Role = "client",
 ): Certificate[] {
-  const candidates = [...trust.authorities, ...presented].filter((one) => one.isValidAt(nowMs));
+  const candidates = [...trust.caCerts, ...presented].filter((one) => one.isValidAt(nowMs));
   const path: Certificate[] = [];
   for (let next: Certificate | undefined = presented[0]; next !== undefined;) {
     const certificate: Certificate = next;
-    const isTrusted = isIn(trust.authorities, certificate);
+    const isTrusted = isIn(trust.caCerts, certificate);
     const problem = trust.revoked.has(certificate.id)
       ? "is revoked"
       : certificate.isValidAt(nowMs)
@@ -163,10 +165,10 @@ export function verifiedPath(
     path.push(certificate);
     if (isTrusted && certificate.issuer === certificate.subject) break;
     next = candidates.find((one) =>
-      (!isTrusted || isIn(trust.authorities, one)) && !isIn(path, one) && certificate.isSignedBy(one)
+      (!isTrusted || isIn(trust.caCerts, one)) && !isIn(path, one) && certificate.isSignedBy(one)
     );
   }
-  if (!isIn(trust.authorities, path[path.length - 1])) {
+  if (!isIn(trust.caCerts, path[path.length - 1])) {
     throw new Error(`certificate ${presented[0].subject} is not from a trusted CA`);
   }
   return path;
@@ -178,13 +180,13 @@ export function trustedPart(path: readonly Certificate[], presented: readonly Ce
 }
 
 /**
- * Returns whether a verified path holds under the present trust. An authority that was renewed with its key does.
+ * Returns whether a verified path holds under the present trust. A CA that was renewed with its key does.
  * @param needed see {@link trustedPart}
  */
 export function isStillTrusted(path: readonly Certificate[], needed: readonly Certificate[], trust: Trust): boolean {
   return !path.some(({ id }) => trust.revoked.has(id)) &&
     needed.every(({ subject, publicKey }) =>
-      trust.authorities.some((one) => one.subject === subject && one.publicKey.equals(publicKey))
+      trust.caCerts.some((one) => one.subject === subject && one.publicKey.equals(publicKey))
     );
 }
 

@@ -1,5 +1,5 @@
 /**
- * TLS for commands. The runtime's own client comes first: it is the fastest, and knows the public authorities. What it
+ * TLS for commands. The runtime's own client comes first: it is the fastest, and knows the public CAs. What it
  * refuses and Java accepts, such as a self-signed certificate or one with only a common name, is verified here instead.
  */
 
@@ -15,7 +15,7 @@ import { Certificate, verifiedPath } from "./certificates.ts";
 import { certificatesIn, identityIn, storeAsPem } from "./key_stores.ts";
 import { TlsPolicy } from "./tls_policy.ts";
 
-/** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the public certificate authorities. */
+/** Where Debian, Red Hat, SUSE, and Alpine or macOS keep the public CAs. */
 const CA_BUNDLES = [
   "/etc/ssl/certs/ca-certificates.crt",
   "/etc/pki/tls/certs/ca-bundle.crt",
@@ -105,8 +105,8 @@ function verifyServer(
   try {
     // Deno 2.6 shows only the first certificate, but has checked the chain.
     if (hasFullTls) {
-      const authorities = isIssuedByTrusted || !trustsPublic ? trusted : systemAuthorities();
-      verifiedPath(chain, { authorities, revoked: new Set() }, Date.now(), "server");
+      const caCerts = isIssuedByTrusted || !trustsPublic ? trusted : systemCaCerts();
+      verifiedPath(chain, { caCerts, revoked: new Set() }, Date.now(), "server");
     }
   } catch (error) {
     const { message } = error as Error;
@@ -125,10 +125,10 @@ function verifyServer(
 }
 
 /**
- * Returns the public authorities of the operating system; none if it has no bundle. Deno 2.9 shows its own list only
+ * Returns the public CAs of the operating system; none if it has no bundle. Deno 2.9 shows its own list only
  * with an unrestricted `--allow-sys`: it asks for the permission `ca`, which that flag does not accept.
  */
-function systemAuthorities(): Certificate[] {
+function systemCaCerts(): Certificate[] {
   for (const path of CA_BUNDLES) {
     try {
       return certificatesIn(Deno.readTextFileSync(path));

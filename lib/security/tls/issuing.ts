@@ -15,7 +15,7 @@ export interface CertificateRequest {
   readonly commonName: string;
   /** The names and addresses of a server. Without any, the certificate is only for a client. */
   readonly hosts?: readonly string[];
-  /** Null to create a certificate authority. */
+  /** Null to create a CA. */
   readonly issuer: KeyPair | null;
   /** The key of a certificate that is being renewed, in PEM. By default, a key is created. */
   readonly key?: string;

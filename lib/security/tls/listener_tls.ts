@@ -1,5 +1,5 @@
 /**
- * The key, trusted authorities and revocation lists of one listener. Each follows its files independently. Content that
+ * The key, trusted CAs and revocation lists of one listener. Each follows its files independently. Content that
  * is not valid fails the start; later it is logged, and the previous content stays in use.
  */
 
@@ -26,7 +26,7 @@ export interface CertifiedClient {
   /** The result of the mapping rules. */
   readonly name: string | null;
   readonly certificate: Certificate;
-  /** Returns false once the certificate is revoked, or its authority is no longer trusted. */
+  /** Returns false once the certificate is revoked, or its CA is no longer trusted. */
   isValid(): boolean;
 }
 
@@ -44,7 +44,7 @@ export class ListenerTls {
   /** These are replaced, never changed. */
   identity!: Identity;
   policy!: TlsPolicy;
-  authorities: readonly Certificate[] = [];
+  caCerts: readonly Certificate[] = [];
   revoked: ReadonlySet<string> = new Set();
   readonly #sources: Source[];
   readonly #nameOf: PrincipalMapper;
@@ -96,7 +96,7 @@ export class ListenerTls {
 
   /** The certificates of both stores, in PEM. */
   get knownIssuers(): string[] {
-    return [this.identity.cert, ...this.authorities.map(({ pem }) => pem)];
+    return [this.identity.cert, ...this.caCerts.map(({ pem }) => pem)];
   }
 
   /** Puts changed files into effect. Resolves to the problems of the files that were refused. */
@@ -179,7 +179,7 @@ export class ListenerTls {
       title: "trust store",
       paths: isInline ? [] : [security.get("ssl.truststore.location")!],
       apply: ([file]) =>
-        this.authorities = certificatesIn(
+        this.caCerts = certificatesIn(
           isInline
             ? security.get("ssl.truststore.certificates")!
             : storeAsPem(file, security.get("ssl.truststore.password")),

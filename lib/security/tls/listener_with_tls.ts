@@ -84,7 +84,7 @@ async function bindTls(
 
 /** The TLS handshakes of one listener. */
 class Handshakes {
-  #current: Pick<ListenerTls, "identity" | "authorities"> & Record<"usual" | "tls12", SecureContext> | null = null;
+  #current: Pick<ListenerTls, "identity" | "caCerts"> & Record<"usual" | "tls12", SecureContext> | null = null;
   /** By address: whether its latest failure calls for TLS 1.2, in which a version 1 certificate can be checked. */
   readonly #needsTls12 = new FairCache<boolean>(MAX_ADDRESSES);
 
@@ -139,11 +139,11 @@ class Handshakes {
   }
 
   #contexts() {
-    const { identity, authorities, policy: { versions } } = this.tls;
-    if (this.#current?.identity !== identity || this.#current.authorities !== authorities) {
-      const options = { cert: identity.cert, key: identity.key, ca: authorities.map(({ pem }) => pem), ...versions };
+    const { identity, caCerts, policy: { versions } } = this.tls;
+    if (this.#current?.identity !== identity || this.#current.caCerts !== caCerts) {
+      const options = { cert: identity.cert, key: identity.key, ca: caCerts.map(({ pem }) => pem), ...versions };
       const tls12 = createSecureContext({ ...options, maxVersion: versions.minVersion });
-      this.#current = { identity, authorities, usual: createSecureContext(options), tls12 };
+      this.#current = { identity, caCerts, usual: createSecureContext(options), tls12 };
     }
     return this.#current;
   }
@@ -174,7 +174,7 @@ class KeyCheck {
     this.recorder = new HandshakeRecorder(socket, tcp, (sender, bytes) => this.#transcript?.record(sender, bytes));
   }
 
-  /** After the handshake: returns whether the client has the key, and if so lets the connection go on. */
+  /** After the handshake: returns whether the client has the key, and if so lets the connection continue. */
   passes(certificate: Uint8Array | undefined): boolean {
     const { socket, recorder } = this;
     const isProved = certificate === undefined || isVersion3(certificate) ||

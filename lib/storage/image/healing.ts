@@ -45,7 +45,7 @@ import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 
-/** A log in a backup. Every method throws `StoreError`, and finds nothing of what the store has lost. */
+/** A log in a backup. Every method throws `StoreError`, and finds nothing of what the object store has lost. */
 export interface BackedUpLog {
   readonly image: LogImage;
   readonly isLatest: boolean;
@@ -55,7 +55,10 @@ export interface BackedUpLog {
 }
 
 export interface HealingOptions {
-  /** Yields the log in the latest backup, and then in earlier backups for as long as the store has lost something. */
+  /**
+   * Yields the log in the latest backup, and then in earlier backups for as long as the object store has lost
+   * something.
+   */
   backups(): AsyncIterable<BackedUpLog>;
   /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
   readonly acceptsLosses?: boolean;
@@ -84,9 +87,9 @@ interface HealedSegment {
   write(path: TemporaryPath): Promise<unknown>;
   readonly sizeBytes: number;
   readonly gaps: readonly OffsetRange[];
-  /** Whether the store has had every block that was needed. */
+  /** Whether the object store has had every block that was needed. */
   readonly isCopyWhole: boolean;
-  /** Set if the records stay in the store. */
+  /** Set if the records stay in the object store. */
   readonly stub: Stub | undefined;
   /** Null if the next reader has to find them in the log. */
   readonly aborted: AbortedTransactions | null;

@@ -1,4 +1,6 @@
-/** The end of a log at one moment. Appends go on, but no segment is removed or replaced until the cut is disposed of. */
+/**
+ * The end of a log at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of.
+ */
 
 import { ErrorCode } from "../../base/errors.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";

@@ -83,7 +83,7 @@ export type PlaceFile = (segment: SegmentImage, name: string, path: string) => P
 export interface DetachOptions {
   /** The producers whose open transactions commit. All others abort. */
   readonly committing: { has(producerId: number): boolean };
-  /** Returns the leader epoch with which the log goes on, given that of its image. */
+  /** Returns the leader epoch with which the log continues, given that of its image. */
   epochAfter(epoch: number): number;
   /** Whether the producers' sequences stay. Under a new topic ID they must not: a producer may begin there at 0. */
   readonly keepsProducers?: boolean;

@@ -5,7 +5,7 @@
  *     .copy       the same bytes, read if the snapshot is damaged
  *     .log        an empty batch, and then later changes
  *     .<n>.synced an empty file: at least n bytes of the log were synced
- *     .salvage    an operator's consent to go on with what is readable
+ *     .salvage    an operator's consent to continue with what is readable
  *
  * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
  * not been cut or emptied.

@@ -16,7 +16,7 @@ export class LogDamage {
   readonly suspects = new Set<Segment>();
   /** The offsets that neither the volume nor the backup has. */
   beyondRepair: readonly OffsetRange[] = [];
-  /** Why the last attempt to heal has failed, for example because the store is away. */
+  /** Why the last attempt to heal has failed, for example because the object store is unavailable. */
   healingFailure: string | null = null;
 
   constructor(readonly backup: LogBackup | undefined) {}
@@ -25,7 +25,7 @@ export class LogDamage {
     return this.backup !== undefined;
   }
 
-  /** Whether retention and compaction wait for the healing. They never wait for a store in trouble. */
+  /** Whether retention and compaction wait for the healing. They never wait for a failing object store. */
   get holdsRemovals(): boolean {
     return this.suspects.size > 0 && this.healingFailure === null;
   }

@@ -14,7 +14,7 @@ import { segmentStem, walPointerName } from "../../partition_state.ts";
 import { baseOffset, HEADER_BYTES } from "../../protocol/records/batch.ts";
 import type { Segment } from "../segment/segment.ts";
 import { encodeLabel, MAX_BATCHES_BYTES, type WalLabel } from "../wal/wal_entry.ts";
-import type { CommittedPiece, WalMember } from "../wal/wal_member.ts";
+import type { CommittedPiece, WalLog } from "../wal/wal_log.ts";
 import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import type { LogState } from "./log_state.ts";
@@ -40,7 +40,7 @@ interface LogWalParts extends WalAccess {
   flush(): Promise<unknown>;
 }
 
-export class LogWal implements WalMember {
+export class LogWal implements WalLog {
   readonly id: number;
   readonly label: Uint8Array;
   readonly #state: LogState;
@@ -69,7 +69,7 @@ export class LogWal implements WalMember {
   readonly #pointerChanges = new Mutex();
 
   constructor({ state, wal, label, commit, flush }: LogWalParts) {
-    this.id = wal.newMemberId();
+    this.id = wal.newLogId();
     this.label = encodeLabel(label);
     this.#state = state;
     this.#wal = wal;
@@ -111,8 +111,8 @@ export class LogWal implements WalMember {
     this.#takenOffset = endOffset;
     this.#takenAtMs = nowMs;
     return {
-      member: this,
-      memberId: this.id,
+      log: this,
+      logId: this.id,
       label: null,
       segment,
       segmentBase: segment.baseOffset,
@@ -237,7 +237,7 @@ export class LogWal implements WalMember {
     try {
       const address = await this.#wal.address();
       if (address === null || this.#isLeaving) return this.refused();
-      this.#pointerPath = `${folder}/${walPointerName({ ...address, epoch, memberId: this.id })}`;
+      this.#pointerPath = `${folder}/${walPointerName({ ...address, epoch, logId: this.id })}`;
       await fence.create(this.#pointerPath);
       await fence.sync();
     } catch (error) {

@@ -40,7 +40,7 @@ const shareEntry = entryType(0, "Share", { groupId: string() }, {
   runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
 });
 
-/** An empty file that tells a lost journal from one that has never existed. */
+/** An empty file that distinguishes a lost journal from one that has never existed. */
 export const SHARE_WITNESS = `${SHARE_PREFIX}begun`;
 /** How long a failure to open the journal is answered from memory. */
 const REOPEN_MS = 2000;

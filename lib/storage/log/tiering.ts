@@ -5,7 +5,7 @@
  * Invariants:
  * - A .log file is removed only after its copy has been read back and its stub is durable. A stub is removed only
  *   after its .log file is durable. A crash in between leaves both.
- * - No lock of the log is held while a move waits for the store, and no takeover has to scan a tiered segment.
+ * - No lock of the log is held while a move waits for the object store, and no takeover has to scan a tiered segment.
  */
 
 import { basename } from "node:path";
@@ -73,7 +73,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   await downloadAll(parts, options);
 }
 
-/** Finds out whether the store works again, even if the consumer has given up. */
+/** Finds out whether the object store works again, even if the consumer has given up. */
 async function retryFailedReads({ segments }: LogState): Promise<void> {
   for (const { remoteFailure, file } of segments.all) {
     if (remoteFailure === null) continue;
@@ -134,7 +134,8 @@ async function offload(parts: SegmentChangeParts, segment: Segment, copies: Segm
     segment.hasStub = true;
     await stubFile(state.disk, segment.stubPath).write(fence, stub);
   });
-  // From now on a sweep finds the stub. Until now only the backup has kept the objects, however long this process paused.
+  // From now on a garbage collection finds the stub. Until now only the backup has kept the objects, however long this
+  // process paused.
   if (JSON.stringify((await copies.stub(name))?.extents) !== JSON.stringify(copy.extents)) return;
   await changing(parts, segment, async () => {
     await switchTo(state, segment, stub);

@@ -1,4 +1,7 @@
-/** A stored file is a list of extents. The checksums are in that list, so a store cannot pass off other bytes as these. */
+/**
+ * A stored file is a list of extents. The checksums are in that list, so an object store cannot pass off other bytes as
+ * these.
+ */
 
 import * as z from "zod";
 import { crc32c } from "../../protocol/records/crc32c.ts";

@@ -18,7 +18,7 @@ export interface ObjectStore {
   put(key: string, bytes: Uint8Array): Promise<void>;
   /**
    * Like {@link put}, unless the key is taken, perhaps by an earlier attempt of this very call. Resolves to whether it has
-   * written. A store without conditional writes always does.
+   * written. An object store without conditional writes always does.
    */
   create(key: string, bytes: Uint8Array): Promise<boolean>;
   /** The result is not verified, and may even have another length. */
@@ -34,7 +34,7 @@ export interface ObjectStore {
 
 /** A failed request. To a log it is an I/O error, never a missing file. */
 export class StoreError extends DiskError {
-  /** @param problem `missing` only if the store has said so about this very object */
+  /** @param problem `missing` only if the object store has said so about this very object */
   constructor(readonly problem: "missing" | "damaged" | "unavailable", url: string, readonly detail = "") {
     super("io", "request", url);
     this.message = `${url} is ${problem}${detail && `: ${detail}`}`;
@@ -51,7 +51,10 @@ export function ignoreLost(error: unknown): undefined {
   if (!isLost(error)) throw error;
 }
 
-/** Returns a view of `store` in which an object is damaged if its reads keep failing while the store answers otherwise. */
+/**
+ * Returns a view of `store` in which an object is damaged if its reads keep failing while the object store answers
+ * otherwise.
+ */
 export function withUnreadableAsDamaged(store: ObjectStore): ObjectStore {
   return {
     ...store,
@@ -66,7 +69,7 @@ export function withUnreadableAsDamaged(store: ObjectStore): ObjectStore {
   };
 }
 
-/** Stands in for a store that is away: it has no objects, and each change fails with `outage`. */
+/** Stands in for an object store that is unavailable: it has no objects, and each change fails with `outage`. */
 export function emptyStore(url: string, outage: StoreError): ObjectStore {
   const refuse = () => Promise.reject(outage);
   const get = (key: string) => Promise.reject(new StoreError("missing", `${url}/${key}`));

@@ -11,10 +11,10 @@ const MIN_CACHED_BYTES = 64 << 10;
 const BLOCKS_AHEAD = 8;
 /** A block is dropped after this long. */
 const KEPT_MS = 10_000;
-/** A failure is cached too, so that consumers that retry at once do not flood the store. */
+/** A failure is cached too, so that consumers that retry at once do not flood the object store. */
 const FAILURE_KEPT_MS = 1000;
 
-/** Returns the verified bytes of an extent in the store at `url`. @throws {StoreError} */
+/** Returns the verified bytes of an extent in the object store at `url`. @throws {StoreError} */
 export type ExtentSource = (url: string, extent: Extent) => Promise<Uint8Array>;
 
 interface Cached {

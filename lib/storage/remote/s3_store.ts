@@ -22,7 +22,7 @@ const NOT_IMPLEMENTED = 501;
 const TRANSIENT_CODES = ["RequestTimeout", "BadDigest", "ConditionalRequestConflict"];
 const decoder = new TextDecoder();
 
-/** The store has answered that the request is wrong, so it is not repeated. */
+/** The object store has answered that the request is wrong, so it is not repeated. */
 class RefusedError extends StoreError {
   status = 0;
 }
@@ -41,7 +41,8 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     { target = escapedPath(prefix + key), headers = {}, body }: RequestParts = {},
   ) {
     const name = `${url}/${key}`;
-    // A small request that has got no answer should not hold up increments or a switch for as long as a large one may take.
+    // A small request that has got no answer should not hold up incremental backups or a switch for as long as a large
+    // one may take.
     let answerMs = MIN_ANSWER_MS + deadline.timeoutMs * (body?.length ?? 0) / LARGE_WRITE_BYTES;
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });

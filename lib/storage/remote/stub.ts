@@ -21,7 +21,7 @@ export const checkedRecordsSchema = z.object({
 export type CheckedRecords = z.infer<typeof checkedRecordsSchema>;
 
 export const stubSchema = z.object({
-  /** The store of the extents. */
+  /** The object store of the extents. */
   url: z.string(),
   extents: z.array(extentSchema),
   /** When the .log file was last written, in wall-clock ms. */

@@ -1,5 +1,5 @@
 /**
- * Lets recovery tell damage from an unfinished write, without a second write or sync.
+ * Lets recovery distinguish damage from an unfinished write, without a second write or sync.
  *
  * A stored batch is a *continuation* if bytes before it may have been unsynced when it was written. The sign bit of its
  * leader epoch says so: the CRC does not cover that field, and readers clear the bit. Any other batch proves that

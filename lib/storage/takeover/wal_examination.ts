@@ -60,7 +60,7 @@ export interface WalExamination {
 }
 
 export interface AwaitedExamination {
-  /** Set if the WAL can mend some of the gaps: the segment's file gets these patches, and this size. */
+  /** Set if the WAL can repair some of the gaps: the segment's file gets these patches, and this size. */
   readonly mended: { readonly patches: readonly Patch[]; readonly sizeBytes: number } | null;
   readonly loss: WalLoss | null;
 }

@@ -1,7 +1,7 @@
 /**
  * Completes a former leader's last segment from that leader's write-ahead log.
  *
- * The replay writes the very bytes that the write-back would have written. So it may be repeated, it mends a torn
+ * The replay writes the very bytes that the write-back would have written. So it may be repeated, it repairs a torn
  * write-back, and it does not race with a deposed leader or a late successor. The records keep their leader epoch.
  * `awaited_wals.ts` deals with the records that a damaged WAL has lost.
  */

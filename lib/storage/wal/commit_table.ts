@@ -5,7 +5,7 @@
  *      4 int32  number of the commit in that set, from 0
  *      8 int32  number of the set's commits that were durable
  *     12 int16  1 if no commit follows in that set
- *     14        rows: int32 member id, int64 offset after the batches, int16 label length, label
+ *     14        rows: int32 log id, int64 offset after the batches, int16 label length, label
  *
  * The commits of a set go to its {@link LANES} files in turn, and each repeats the table of the commit before. So if an
  * entry, a table or a whole file is lost, another file still says which logs have lost which offsets.
@@ -28,8 +28,8 @@ export interface CommitTable<Label = WalLabel> {
   readonly number: number;
   readonly durableCount: number;
   readonly isLast: boolean;
-  /** A member's first row in a set has its label. */
-  readonly rows: readonly { readonly memberId: number; readonly endOffset: number; readonly label: Label | null }[];
+  /** A log's first row in a set has its label. */
+  readonly rows: readonly { readonly logId: number; readonly endOffset: number; readonly label: Label | null }[];
 }
 
 export function laneOf(commitNumber: number): number {
@@ -45,8 +45,8 @@ export function encodeTable({ sequence, number, durableCount, isLast, rows }: Co
   writeInt32(bytes, 8, durableCount);
   writeInt16(bytes, 12, Number(isLast));
   let at = TABLE_HEADER_BYTES;
-  for (const { memberId, endOffset, label } of rows) {
-    writeInt32(bytes, at, memberId);
+  for (const { logId, endOffset, label } of rows) {
+    writeInt32(bytes, at, logId);
     writeInt64(bytes, at + 4, endOffset);
     at += ROW_BYTES;
     if (label === null) continue;
@@ -66,7 +66,7 @@ export function tableIn(entry: WalEntry): CommitTable | null {
     const labelStart = at + ROW_BYTES;
     const end = labelStart + readInt16(bytes, at + 12);
     const label = end > labelStart ? decodeLabel(bytes.subarray(labelStart, end)) : null;
-    rows.push({ memberId: readInt32(bytes, at), endOffset: readInt64(bytes, at + 4), label });
+    rows.push({ logId: readInt32(bytes, at), endOffset: readInt64(bytes, at + 4), label });
     at = end;
   }
   return {

@@ -1,7 +1,7 @@
 /**
  * Decides whether small commits go to the write-ahead log. A few logs on a fast disk do better without: they sync their
- * own segments, write nothing twice, and need no replay. The WAL pays if many logs can share a sync, or if a batch would
- * otherwise wait for a slow sync of its own log.
+ * own segments, write nothing twice, and need no replay. The WAL is worthwhile if many logs can share a sync, or if a
+ * batch would otherwise wait for a slow sync of its own log.
  */
 
 /** The logs with small commits are counted in periods of this length. */
@@ -19,13 +19,13 @@ export class WalAdmission {
    * Notes a small commit of a log, and returns whether that commit should go to the WAL.
    * @param meetsSlowSync whether a slow sync is under way that the commit could overlap
    */
-  admits(memberId: number, nowMs: number, meetsSlowSync: boolean): boolean {
+  admits(logId: number, nowMs: number, meetsSlowSync: boolean): boolean {
     if (nowMs >= this.#periodEndMs) {
       this.#periodEndMs = nowMs + PERIOD_MS;
       this.#recentIds.clear();
     }
     const isDecided = this.#wantedUntilMs > this.#periodEndMs;
-    if (!isDecided && (meetsSlowSync || this.#recentIds.add(memberId).size > this.fewLogs)) {
+    if (!isDecided && (meetsSlowSync || this.#recentIds.add(logId).size > this.fewLogs)) {
       this.#wantedUntilMs = this.#periodEndMs + PERIOD_MS;
     }
     return nowMs < this.#wantedUntilMs;

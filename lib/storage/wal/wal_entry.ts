@@ -7,7 +7,7 @@
  *      8 uint32  CRC-32C of the label and the body
  *     12 int16   flags            1: begins a commit; 2: follows a write-back; 4: is a table
  *     14 int16   label length     0, except in files of kaas 0.2.0, which have no tables
- *     16 int32   member id
+ *     16 int32   log id
  *     20 int32   length of the body
  *     24 int32   position in the segment
  *     28 int64   base offset of the segment
@@ -40,7 +40,7 @@ const FOLLOWS_WRITE_BACK = 2;
 const IS_TABLE = 4;
 const SCANNED_BYTES = 1024 * 1024;
 
-/** The partition of a member. Only sweeps need it: a takeover knows the member id from its pointer. */
+/** The partition of a log. Only sweeps need it: a takeover knows the log id from its pointer. */
 export interface WalLabel {
   readonly topic: string;
   readonly topicId: string;
@@ -49,7 +49,7 @@ export interface WalLabel {
 
 /** Whole batches of one segment. */
 export interface SegmentPiece {
-  readonly memberId: number;
+  readonly logId: number;
   readonly segmentBase: number;
   readonly position: number;
   readonly length: number;
@@ -72,7 +72,7 @@ export interface WalEntry extends SegmentPiece {
 export interface WalScan {
   /** Where the next scan of a growing file starts: at the end, or at the first bytes that may still be being written. */
   readonly resumePosition: number;
-  /** Where entries of unknown members were last lost; null if none were. */
+  /** Where entries of unknown logs were last lost; null if none were. */
   readonly lossPosition: number | null;
 }
 
@@ -88,7 +88,7 @@ export function writePiece(bytes: Uint8Array, start: number, walId: number, piec
 /** Writes an entry with a table at `start` of a commit's bytes. Returns the entry's end. */
 export function writeTable(bytes: Uint8Array, start: number, walId: number, table: Uint8Array): number {
   bytes.set(table, start + ENTRY_HEADER_BYTES);
-  const noPiece = { memberId: 0, segmentBase: 0, position: 0, length: table.length, endOffset: 0 };
+  const noPiece = { logId: 0, segmentBase: 0, position: 0, length: table.length, endOffset: 0 };
   return writeHeader(bytes, start, walId, noPiece, IS_TABLE);
 }
 
@@ -105,7 +105,7 @@ function writeHeader(
   writeInt32(bytes, start + 8, crc32c(bytes, body, end));
   writeInt16(bytes, start + 12, start === 0 ? flags | BEGINS_COMMIT : flags);
   writeInt16(bytes, start + 14, 0);
-  writeInt32(bytes, start + 16, piece.memberId);
+  writeInt32(bytes, start + 16, piece.logId);
   writeInt32(bytes, start + 20, piece.length);
   writeInt32(bytes, start + 24, piece.position);
   writeInt64(bytes, start + 28, piece.segmentBase);
@@ -188,7 +188,7 @@ function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalE
     filePosition,
     isTable: (readInt16(bytes, start + 12) & IS_TABLE) !== 0,
     followsWriteBack: (readInt16(bytes, start + 12) & FOLLOWS_WRITE_BACK) !== 0,
-    memberId: readInt32(bytes, start + 16),
+    logId: readInt32(bytes, start + 16),
     length: end - labelEnd,
     position: readInt32(bytes, start + 24),
     segmentBase: readInt64(bytes, start + 28),

@@ -57,12 +57,12 @@ export interface WalListing {
 
 /** Whose entries a file set has. */
 export interface SetContents {
-  /** By member id. A label is null if it is lost. */
+  /** By log id. A label is null if it is lost. */
   readonly labels: Map<number, WalLabel | null>;
-  /** The members that have batches in each file, by the file's name. */
-  readonly membersIn: Map<string, Set<number>>;
-  /** Whether the set may have had entries of further members. */
-  hasUnknownMembers: boolean;
+  /** The logs that have batches in each file, by the file's name. */
+  readonly logsIn: Map<string, Set<number>>;
+  /** Whether the set may have had entries of further logs. */
+  hasUnknownLogs: boolean;
   /** Whether the set shows by itself which of its commits were durable. */
   isClosed: boolean;
 }
@@ -131,40 +131,39 @@ export async function scanWalFile(
   }
 }
 
-/** Returns whether an error concerns one file for good, and not the volume for a while. */
+/** Returns whether an error concerns one file permanently, and not the volume for a while. */
 export function isFileLost(error: unknown): error is DiskError {
   return error instanceof DiskError && ["not-found", "io", "permission"].includes(error.kind);
 }
 
 /** Reads the files of one set. @throws {DiskError} unless a file is merely lost */
 export async function readSet(disk: ReadOnlyDisk, folder: string, set: readonly WalFile[]): Promise<SetContents> {
-  const contents: SetContents = { labels: new Map(), membersIn: new Map(), hasUnknownMembers: false, isClosed: false };
+  const contents: SetContents = { labels: new Map(), logsIn: new Map(), hasUnknownLogs: false, isClosed: false };
   const { labels } = contents;
-  const note = (memberId: number, label: WalLabel | null) =>
-    labels.set(memberId, label ?? labels.get(memberId) ?? null);
+  const note = (logId: number, label: WalLabel | null) => labels.set(logId, label ?? labels.get(logId) ?? null);
   const commits = new KnownCommits();
   for (const file of set) {
-    const members = new Set<number>();
+    const logs = new Set<number>();
     const visit = (entry: WalEntry) => {
       const table = tableIn(entry);
       if (table?.sequence === file.sequence && commits.add(table)) {
-        for (const { memberId, label } of table.rows) note(memberId, label);
+        for (const { logId, label } of table.rows) note(logId, label);
       }
       if (entry.isTable) return;
-      note(entry.memberId, entry.label);
-      members.add(entry.memberId);
+      note(entry.logId, entry.label);
+      logs.add(entry.logId);
     };
     try {
       const { lossPosition } = await scanWalFile(disk, { folder, file }, visit);
-      contents.membersIn.set(walFileName(file), members);
-      contents.hasUnknownMembers ||= file.lane === null && lossPosition !== null;
+      contents.logsIn.set(walFileName(file), logs);
+      contents.hasUnknownLogs ||= file.lane === null && lossPosition !== null;
     } catch (error) {
       if (!isFileLost(error)) throw error;
       commits.lostLanes.add(file.lane ?? 0);
     }
   }
   commits.expectDurable();
-  contents.hasUnknownMembers ||= commits.lastUnknown() !== null || labels.values().some((label) => label === null);
+  contents.hasUnknownLogs ||= commits.lastUnknown() !== null || labels.values().some((label) => label === null);
   contents.isClosed = commits.isClosed || set[0].lane === null;
   return contents;
 }

@@ -39,8 +39,8 @@ const ASKED_AT_ONCE = 8;
 /** So many manifests without files stay, for the pointers that no takeover has removed yet. Each start opens such partitions. */
 const KEPT_MANIFESTS = 16;
 
-/** The entries of one member in one file set. */
-export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "memberId"> {
+/** The entries of one log in one file set. */
+export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
   readonly sequence: number;
 }
 
@@ -148,24 +148,24 @@ export class WalFolder implements AsyncDisposable {
 
   async #isNeeded([{ walId, sequence }]: readonly WalFile[], kept: KeptSet, areNeeded: EntriesNeeded) {
     let isNeeded = false;
-    await mapLimited([...kept.labels], ASKED_AT_ONCE, async ([memberId, label]) => {
-      if (label === null || kept.unneededIds.has(memberId)) return;
-      if (await areNeeded({ ...label, walId, memberId, sequence })) isNeeded = true;
-      else kept.unneededIds.add(memberId);
+    await mapLimited([...kept.labels], ASKED_AT_ONCE, async ([logId, label]) => {
+      if (label === null || kept.unneededIds.has(logId)) return;
+      if (await areNeeded({ ...label, walId, logId, sequence })) isNeeded = true;
+      else kept.unneededIds.add(logId);
     });
     const { disk, folder } = this.fence;
-    return isNeeded || (kept.hasUnknownMembers && await isPointedTo(disk, folderOf(folderOf(folder)), walId));
+    return isNeeded || (kept.hasUnknownLogs && await isPointedTo(disk, folderOf(folderOf(folder)), walId));
   }
 
-  /** Replaces the files that have batches of unneeded members. Those of kaas 0.2.0 would lose their evidence of damage. */
-  async #dropUnneeded(set: readonly WalFile[], { membersIn, unneededIds }: KeptSet): Promise<void> {
+  /** Replaces the files that have batches of unneeded logs. Those of kaas 0.2.0 would lose their evidence of damage. */
+  async #dropUnneeded(set: readonly WalFile[], { logsIn, unneededIds }: KeptSet): Promise<void> {
     const { disk, folder } = this.fence;
     let version = Math.max(...set.map(({ version }) => version));
     for (const file of set) {
-      if (file.lane === null || (membersIn.get(walFileName(file))?.isDisjointFrom(unneededIds) ?? true)) continue;
+      if (file.lane === null || (logsIn.get(walFileName(file))?.isDisjointFrom(unneededIds) ?? true)) continue;
       const kept: Uint8Array[] = [];
-      await scanWalFile(disk, { folder, file }, ({ memberId, isTable, bytes }) => {
-        if (bytes !== null && (isTable || !unneededIds.has(memberId))) kept.push(bytes.slice());
+      await scanWalFile(disk, { folder, file }, ({ logId, isTable, bytes }) => {
+        if (bytes !== null && (isTable || !unneededIds.has(logId))) kept.push(bytes.slice());
       });
       const next = { ...file, version: ++version };
       await this.#changing.run(async () => {

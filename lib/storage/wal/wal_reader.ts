@@ -52,7 +52,7 @@ export class WalReader {
     const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer);
     this.#wals.set(key, wal);
     try {
-      return await wal.tailOf(disk, pointer.memberId);
+      return await wal.tailOf(disk, pointer.logId);
     } finally {
       wal.expiry?.cancel();
       wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
@@ -67,7 +67,7 @@ interface CommitId {
 }
 
 /** The entries of one log, by end offset, because an entry may be read twice. */
-class ReadMember {
+class ReadLog {
   readonly pieces = new Map<number, LoggedPiece>();
   /** The entries that the tables name. */
   readonly commits = new Map<number, CommitId>();
@@ -94,15 +94,15 @@ class ReadWal {
   expiry: Timer | undefined;
   /** The files that the manifest lists; null if the manifest is lost. */
   #listed: readonly WalFile[] | null = null;
-  readonly #members = new Map<number, ReadMember>();
+  readonly #logs = new Map<number, ReadLog>();
   /** By sequence number. Files of kaas 0.2.0 have no tables, and their entries count as synced. */
   readonly #sets = new Map<number, KnownCommits>();
-  /** Where reading goes on in each file, by name; Infinity if the file is complete. */
+  /** Where reading continues in each file, by name; Infinity if the file is complete. */
   readonly #positions = new Map<string, number>();
   /** Where a file of kaas 0.2.0 has last lost entries, by sequence number. */
   readonly #lossPositions = new Map<number, number>();
   #readErrors: DiskError[] = [];
-  /** The last synced commit whose members are unknown. */
+  /** The last synced commit whose logs are unknown. */
   #lastUnknown: CommitId | undefined;
   #tableCount = 0;
   readonly #reading = new Mutex();
@@ -112,7 +112,7 @@ class ReadWal {
   constructor(private readonly folder: string, private readonly id: Pick<WalPointer, "manifestId" | "walId">) {}
 
   /** Reads what is new, and answers. Callers that arrive during a read share the next read. */
-  tailOf(disk: ReadOnlyDisk, memberId: number): Promise<LoggedTail> {
+  tailOf(disk: ReadOnlyDisk, logId: number): Promise<LoggedTail> {
     const question = ++this.#questions;
     return this.#reading.run(async () => {
       if (this.#answered < question) {
@@ -120,7 +120,7 @@ class ReadWal {
         await this.#catchUp(disk);
         this.#answered = asked;
       }
-      return this.#answer(this.#members.get(memberId) ?? new ReadMember());
+      return this.#answer(this.#logs.get(logId) ?? new ReadLog());
     });
   }
 
@@ -137,7 +137,7 @@ class ReadWal {
     }
   }
 
-  #answer({ pieces, commits }: ReadMember): LoggedTail {
+  #answer({ pieces, commits }: ReadLog): LoggedTail {
     const unknown = this.#lastUnknown;
     const synced = [...commits].filter(([, { sequence, number }]) =>
       this.#sets.get(sequence)?.wasSynced(number) ?? true
@@ -202,17 +202,17 @@ class ReadWal {
     if (table !== null && this.#commitsOf(table.sequence).add(table)) {
       this.#tableCount++;
       const commit = { sequence: table.sequence, number: table.number };
-      for (const { memberId, endOffset } of table.rows) this.#member(memberId).addRow(endOffset, commit);
+      for (const { logId, endOffset } of table.rows) this.#log(logId).addRow(endOffset, commit);
     }
     if (entry.isTable) return;
-    const member = this.#member(entry.memberId);
-    member.addPiece(entry);
-    if (lane === null) member.addRow(entry.endOffset, { sequence, number: entry.filePosition });
+    const log = this.#log(entry.logId);
+    log.addPiece(entry);
+    if (lane === null) log.addRow(entry.endOffset, { sequence, number: entry.filePosition });
   }
 
-  #member(memberId: number): ReadMember {
-    if (!this.#members.has(memberId)) this.#members.set(memberId, new ReadMember());
-    return this.#members.get(memberId)!;
+  #log(logId: number): ReadLog {
+    if (!this.#logs.has(logId)) this.#logs.set(logId, new ReadLog());
+    return this.#logs.get(logId)!;
   }
 
   #commitsOf(sequence: number): KnownCommits {

@@ -11,7 +11,7 @@ import { encodeTable, laneOf, ROW_BYTES, TABLE_HEADER_BYTES } from "./commit_tab
 import { ENTRY_HEADER_BYTES, MAX_BATCHES_BYTES, writePiece, writeTable } from "./wal_entry.ts";
 import type { WalFile } from "./wal_files.ts";
 import type { WalFolder } from "./wal_folder.ts";
-import type { CommittedPiece, WalMember } from "./wal_member.ts";
+import type { CommittedPiece, WalLog } from "./wal_log.ts";
 
 const MAX_COMMIT_BYTES = 2 * 1024 * 1024;
 /** Writes and syncs to a removed file still succeed, so each file is looked for at this interval. */
@@ -38,8 +38,8 @@ export class WalWriter {
   hasFailed = false;
   /** The table that the next commit repeats. */
   lastTable: Uint8Array | null = null;
-  /** The members that have entries in the set, and the offset after their last entry. */
-  readonly members = new Map<WalMember, number>();
+  /** The logs that have entries in the set, and the offset after their last entry. */
+  readonly logs = new Map<WalLog, number>();
   readonly #lanes: readonly Lane[];
   readonly #walId: number;
 
@@ -57,19 +57,19 @@ export class WalWriter {
     });
   }
 
-  /** Takes the pieces for the next commit from the front of `queue`, and removes their members from the queue. */
-  takePieces(queue: WalMember[]): CommittedPiece[] {
+  /** Takes the pieces for the next commit from the front of `queue`, and removes their logs from the queue. */
+  takePieces(queue: WalLog[]): CommittedPiece[] {
     const nowMs = this.clock.monotonicMs();
     const pieces: CommittedPiece[] = [];
     let batchesBytes = 0;
     let tableBytes = TABLE_HEADER_BYTES;
     let count = 0;
     while (count < queue.length && batchesBytes < MAX_COMMIT_BYTES && tableBytes < MAX_BATCHES_BYTES) {
-      const member = queue[count++];
-      const piece = member.takePiece(nowMs);
+      const log = queue[count++];
+      const piece = log.takePiece(nowMs);
       if (piece === null) continue;
-      if (!this.members.has(member)) piece.label = member.label;
-      this.members.set(member, piece.endOffset);
+      if (!this.logs.has(log)) piece.label = log.label;
+      this.logs.set(log, piece.endOffset);
       pieces.push(piece);
       batchesBytes += piece.length;
       tableBytes += ROW_BYTES + (piece.label?.length ?? 0);

@@ -31,7 +31,7 @@ import { CommitPipeline } from "./commit_pipeline.ts";
 import { WalAdmission } from "./wal_admission.ts";
 import { type WalFile, walFolderOf } from "./wal_files.ts";
 import { type EntriesNeeded, WalFolder } from "./wal_folder.ts";
-import type { CommittedPiece, WalMember } from "./wal_member.ts";
+import type { CommittedPiece, WalLog } from "./wal_log.ts";
 import { WalWriter } from "./wal_writer.ts";
 
 const MIB = 1024 * 1024;
@@ -62,7 +62,7 @@ const PROOF_MS = 100;
 const POINTER_CHECK_MS = 1000;
 const POINTERS_AT_ONCE = 4;
 /** The WAL gives up on an operation after this long, and is not used for as long after a failure. */
-const PATIENCE_MS = 5000;
+const TIMEOUT_MS = 5000;
 
 export interface WalOptions extends Platform {
   readonly dataFolder: string;
@@ -103,15 +103,15 @@ export class WriteAheadLog {
   /** The set that is being written back, and the part of its logs that are done. */
   #former: WalWriter | null = null;
   #progress = 1;
-  /** The members of this session's sets, until those are removed; by sequence number. */
-  readonly #sets = new Map<number, WalWriter["members"]>();
-  #lastMemberId = 0;
+  /** The logs of this session's sets, until those are removed; by sequence number. */
+  readonly #sets = new Map<number, WalWriter["logs"]>();
+  #lastLogId = 0;
   #lastSequence = 0;
   /** Sets up to this sequence number are left to sweeps. */
   #retiredSequence = 0;
-  readonly #queue: WalMember[] = [];
-  /** The members that have a pointer to this WAL. */
-  readonly #pointing = new Set<WalMember>();
+  readonly #queue: WalLog[] = [];
+  /** The logs that have a pointer to this WAL. */
+  readonly #pointing = new Set<WalLog>();
   #beginning: Promise<void> | null = null;
   #committing: Promise<void> | null = null;
   #cycling: Promise<void> | null = null;
@@ -141,15 +141,15 @@ export class WriteAheadLog {
     return (this.#active?.bytes ?? 0) + (this.#former?.bytes ?? 0);
   }
 
-  newMemberId(): number {
-    return ++this.#lastMemberId;
+  newLogId(): number {
+    return ++this.#lastLogId;
   }
 
   /**
    * Notes that a log has a small commit. Returns whether the log should bring that commit here.
    * @param isSyncing whether the log is syncing its segment
    */
-  admits({ id }: WalMember, isSyncing: boolean): boolean {
+  admits({ id }: WalLog, isSyncing: boolean): boolean {
     const { pipeline } = this;
     if (this.#queue.length === 0) this.#admittedAtMs = this.#options.clock.monotonicMs();
     const meetsSlowSync = pipeline.isSlow && (isSyncing || pipeline.isBusy);
@@ -162,10 +162,10 @@ export class WriteAheadLog {
     return this.#active && { nodeId: this.#options.nodeId, manifestId: this.#walId, walId: this.#walId };
   }
 
-  /** Notes whether a member has a pointer to this WAL. */
-  setPointing(member: WalMember, isPointing: boolean): void {
-    if (isPointing) this.#pointing.add(member);
-    else this.#pointing.delete(member);
+  /** Notes whether a log has a pointer to this WAL. */
+  setPointing(log: WalLog, isPointing: boolean): void {
+    if (isPointing) this.#pointing.add(log);
+    else this.#pointing.delete(log);
     if (this.#pointing.size > 0 && !this.#isClosed) {
       this.#pointerTimer ??= onTicks(this.#options.clock, POINTER_CHECK_MS, () => this.#dropIdlePointers());
     } else {
@@ -174,9 +174,9 @@ export class WriteAheadLog {
     }
   }
 
-  /** Has the next commit take a piece from a member, whose pointer must be durable. */
-  enqueue(member: WalMember): void {
-    this.#queue.push(member);
+  /** Has the next commit take a piece from a log, whose pointer must be durable. */
+  enqueue(log: WalLog): void {
+    this.#queue.push(log);
     this.#committing ??= this.#commitQueued();
   }
 
@@ -191,11 +191,11 @@ export class WriteAheadLog {
     }
     const stays = await folder.sweep(isLeft, async (entries) => {
       if (entries.walId !== this.#walId) return await areNeeded(entries);
-      const members = this.#sets.get(entries.sequence);
-      const member = members?.keys().find(({ id }) => id === entries.memberId);
-      if (member === undefined) return false;
-      if (!await areNeeded(entries)) members!.delete(member);
-      return members!.has(member);
+      const logs = this.#sets.get(entries.sequence);
+      const log = logs?.keys().find(({ id }) => id === entries.logId);
+      if (log === undefined) return false;
+      if (!await areNeeded(entries)) logs!.delete(log);
+      return logs!.has(log);
     });
     this.hasLeftovers = stays || this.#retiredSequence > retiredSequence;
   }
@@ -230,7 +230,7 @@ export class WriteAheadLog {
     await null;
     while (this.#queue.length > 0) {
       if (!this.#isUsable()) {
-        for (const member of this.#queue.splice(0)) member.refused();
+        for (const log of this.#queue.splice(0)) log.refused();
         continue;
       }
       const obstacle = this.#obstacle();
@@ -265,10 +265,10 @@ export class WriteAheadLog {
     this.#counters.commits++;
     this.#counters.writtenBytes += writer.bytes - bytesBefore;
     this.pipeline.add(writing, (isDurable) => {
-      if (!isDurable) return pieces.forEach(({ member }) => member.commitFailed());
+      if (!isDurable) return pieces.forEach(({ log }) => log.commitFailed());
       writer.durableCount++;
-      this.#options.barrier.pass(() => pieces.forEach((piece) => piece.member.committed(piece)))
-        .catch((error) => pieces.forEach(({ member }) => member.fail(error)));
+      this.#options.barrier.pass(() => pieces.forEach((piece) => piece.log.committed(piece)))
+        .catch((error) => pieces.forEach(({ log }) => log.fail(error)));
     });
   }
 
@@ -283,7 +283,7 @@ export class WriteAheadLog {
       const writer = this.#active;
       const isBusy = this.#counters.commits > commits || this.pipeline.isBusy || this.#switching !== null;
       if (isBusy) return this.#proveWhenIdle();
-      if (writer === null || writer.members.size === 0 || !this.#isUsable()) return;
+      if (writer === null || writer.logs.size === 0 || !this.#isUsable()) return;
       this.#commit(writer, []);
       this.#commit(writer, []);
     });
@@ -312,7 +312,7 @@ export class WriteAheadLog {
   }
 
   get #logCount(): number {
-    return Math.max(this.#active?.members.size ?? 0, this.#former?.members.size ?? 0);
+    return Math.max(this.#active?.logs.size ?? 0, this.#former?.logs.size ?? 0);
   }
 
   /** Returns how far the active set is, by its size or by the time since `sinceMs`; 1 is its end. */
@@ -342,7 +342,7 @@ export class WriteAheadLog {
       await closing;
       await this.#retire(writer);
       this.#former = null;
-    } while (this.#active?.members.size);
+    } while (this.#active?.logs.size);
     this.#cycling = null;
   }
 
@@ -355,24 +355,24 @@ export class WriteAheadLog {
     this.hasLeftovers ||= this.#sets.has(writer.sequence);
   }
 
-  /** Forgets the members of a set that have been written back, and removes the set if none is left. */
+  /** Forgets the logs of a set that have been written back, and removes the set if none is left. */
   async #removeIfWrittenBack(folder: WalFolder, sequence: number): Promise<void> {
-    const members = this.#sets.get(sequence)!;
-    for (const [member, endOffset] of members) if (member.flushedOffset >= endOffset) members.delete(member);
-    if (members.size > 0) return;
+    const logs = this.#sets.get(sequence)!;
+    for (const [log, endOffset] of logs) if (log.flushedOffset >= endOffset) logs.delete(log);
+    if (logs.size > 0) return;
     await folder.remove(sequence);
     this.#sets.delete(sequence);
   }
 
   /** Writes back the logs that need a set, as fast as the next set advances. */
-  async #writeBack({ members }: WalWriter): Promise<void> {
+  async #writeBack({ logs }: WalWriter): Promise<void> {
     const sinceMs = this.#options.clock.monotonicMs();
-    const due = [...members].filter(([member, endOffset]) => member.flushedOffset < endOffset);
-    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, [member, endOffset]]) => {
+    const due = [...logs].filter(([log, endOffset]) => log.flushedOffset < endOffset);
+    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, [log, endOffset]]) => {
       while (this.#advance(sinceMs) < COMPLETION_TARGET * at / due.length) await this.#whenTicked();
-      if (!this.#isClosed && member.flushedOffset < endOffset) {
+      if (!this.#isClosed && log.flushedOffset < endOffset) {
         this.#counters.writeBacks++;
-        await member.writeBack();
+        await log.writeBack();
       }
       this.#progress += 1 / due.length;
       this.#tick();
@@ -383,11 +383,11 @@ export class WriteAheadLog {
   /** A log without a pointer is not concerned by damage in the WAL, and its takeover need not read the WAL. */
   async #dropIdlePointers(): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
-    const members = this.#pointing.values();
+    const logs = this.#pointing.values();
     const hasFailed = !this.#isUsable(nowMs);
     await Promise.all(Array.from({ length: POINTERS_AT_ONCE }, async () => {
-      for (const member of members) {
-        const dropping = this.#isClosed ? null : member.dropPointerIfIdle(nowMs, hasFailed);
+      for (const log of logs) {
+        const dropping = this.#isClosed ? null : log.dropPointerIfIdle(nowMs, hasFailed);
         if (dropping !== null) await dropping;
       }
     }));
@@ -408,7 +408,7 @@ export class WriteAheadLog {
     const files = folder && await this.#attempt(folder.create(++this.#lastSequence));
     if (folder === null || files === null) return null;
     const writer = new WalWriter(folder, files, clock, handles);
-    this.#sets.set(writer.sequence, writer.members);
+    this.#sets.set(writer.sequence, writer.logs);
     return writer;
   }
 
@@ -436,7 +436,7 @@ export class WriteAheadLog {
   async #attempt<T>(work: Promise<T>): Promise<T | null> {
     const { clock, logger, dataFolder: folder } = this.#options;
     try {
-      if (await finishesWithin(clock, PATIENCE_MS, work)) return await work;
+      if (await finishesWithin(clock, TIMEOUT_MS, work)) return await work;
       throw new DiskError("hung", "use the write-ahead log of", folder);
     } catch (error) {
       if (!(error instanceof DiskError)) reportError(error);
@@ -447,7 +447,7 @@ export class WriteAheadLog {
           error: errorText(error),
         });
       }
-      this.#pause(error instanceof FencedError ? Infinity : PATIENCE_MS);
+      this.#pause(error instanceof FencedError ? Infinity : TIMEOUT_MS);
       this.#hungCount++;
       whenSettled(work, () => this.#hungCount--);
       return null;

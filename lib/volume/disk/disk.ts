@@ -73,7 +73,7 @@ export interface FileHandle {
   truncate(size: number): Promise<void>;
   /** Returns the current size in bytes. */
   size(): Promise<number>;
-  /** Tells this file from an earlier or later file with the same path. The first word is the inode number. */
+  /** Distinguishes this file from an earlier or later file with the same path. The first word is the inode number. */
   identity(): Promise<string>;
   /** Rejects further operations, waits for those in flight, and closes the descriptor. Idempotent; never rejects. */
   close(): Promise<void>;

@@ -99,7 +99,7 @@ export class JsonFile<T> {
     return copy.kind === "missing" ? content : copy;
   }
 
-  /** For callers that cannot go on after damage. Null if the file is missing. @throws {DamagedFileError} */
+  /** For callers that cannot continue after damage. Null if the file is missing. @throws {DamagedFileError} */
   async readOrThrow(): Promise<T | null> {
     const content = await this.read();
     if (content.kind === "damaged") throw new DamagedFileError(this.path, content.why);

@@ -46,7 +46,7 @@ Deno.test("The documented drill keeps old records, and backups go on", {
   });
 });
 
-Deno.test("After the Job, a secured cluster stays closed, and the printed log-in works", { ignore }, async () => {
+Deno.test("After the Job, a secured cluster stays closed, and the printed credentials work", { ignore }, async () => {
   using root = new OwnRoot();
   const address = `127.0.0.1:${freePort(2)}`;
   const broker = `kaas broker --data /data --listen ${address} --workers 2`;

@@ -1,4 +1,4 @@
-/** Broker processes and a real S3 server: the drill for a lost volume, a store in trouble, and credentials. */
+/** Broker processes and a real S3 server: the drill for a lost volume, a failing object store, and credentials. */
 
 import assert from "node:assert/strict";
 import { mapLimited } from "../../../lib/base/async/map_limited.ts";
@@ -45,7 +45,7 @@ Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder
     fn: () => overTls(s3),
   });
   await t.step("a listing has several pages, and a refusal is not a missing object", () => requests(s3));
-  await t.step("producers go on while the store hangs or is dead", () => trouble(s3));
+  await t.step("producers go on while the object store hangs or is dead", () => trouble(s3));
 });
 
 Deno.test("A key is sent as it is signed: escaped", async () => {

@@ -14,7 +14,7 @@ const settings = {
   "group.share.heartbeat.interval.ms": "500",
   "errors.deadletterqueue.auto.create.topics.enable": "true",
 };
-const PATIENCE_MS = 120_000;
+const TIMEOUT_MS = 120_000;
 
 /** Returns the deliveries of each key, in order. */
 function deliveriesOf({ events }: Running<unknown>) {
@@ -52,7 +52,7 @@ clusterTest("Share consumers accept, release and reject through a kill and a sto
     });
   };
   const waitFor = (holds: () => boolean | Promise<boolean>, what: string) =>
-    Promise.race([until(holds, what, PATIENCE_MS), ...members.map(({ result }) => result)]);
+    Promise.race([until(holds, what, TIMEOUT_MS), ...members.map(({ result }) => result)]);
   const drained = async () => {
     await waitFor(() => members.every((member) => deliveriesOf(member).size === total), "all deliveries");
     const lags = async () => (await run("kafka-share-groups", "--describe --all-groups")).match(/ jobs +\d +\d+ +0\b/g);

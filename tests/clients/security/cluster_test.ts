@@ -181,7 +181,7 @@ securityTest("Who passes as a broker", async (pki, t) => {
     await logInAt(broker.ports.SSL, dataFolder);
     await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /cannot authenticate to .*: Authentication failed/);
   });
-  await t.step("not a man in the middle who relays the log-in", async () => {
+  await t.step("not a man in the middle who relays the authentication", async () => {
     using listener = Deno.listenTls({
       hostname: "127.0.0.1",
       port: 0,

@@ -1,4 +1,4 @@
-/** Real clients, Kafka's tools and kaas's own client log in with every mechanism, at every kind of listener. */
+/** Real clients, Kafka's tools and kaas's own client authenticate with every mechanism, at every kind of listener. */
 
 import assert from "node:assert/strict";
 import { secureConnector } from "../../../lib/admin/operations/security.ts";
@@ -188,7 +188,7 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
 }
 
 securityTest(
-  "Real clients log in",
+  "Real clients authenticate",
   async (pki, t) => {
     await using stack = new AsyncDisposableStack();
     const oidc = stack.adopt(ClientProcess.start("oidc", PASSWORD)!, (process) => process.close());

@@ -67,7 +67,7 @@ Deno.test({
 
 Deno.test({
   name:
-    "The Java AdminClient waits for controller_mutation_rate and creates its topics; without its patience it is told",
+    "The Java AdminClient waits for controller_mutation_rate and creates its topics; without retries it gets the error",
   ignore,
   fn: () =>
     withClient(async (client, broker) => {

@@ -12,18 +12,18 @@ import { joined, requestFrame } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
 import { succeeds } from "../../support/processes/programs.ts";
-import { AUTHORITY, type Pki } from "../../support/security/pki.ts";
+import { CA_EXTENSIONS, type Pki } from "../../support/security/pki.ts";
 import { getsIn, isServed, loggedIn, scram } from "../../support/security/sasl_steps.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
 
 /** Issues client certificates, and returns for each whether it is good. */
 function issueClients(pki: Pki): Record<string, boolean> {
-  pki.issue("other", { issuer: "other", subject: "/CN=ca", extensions: AUTHORITY });
+  pki.issue("other", { issuer: "other", subject: "/CN=ca", extensions: CA_EXTENSIONS });
   pki.issue("middle", { key: "rsa:2048", extensions: ["basicConstraints=CA:TRUE,pathlen:0"] });
-  pki.issue("low", { issuer: "middle", extensions: AUTHORITY });
+  pki.issue("low", { issuer: "middle", extensions: CA_EXTENSIONS });
   pki.issue("narrow", {
     extensions: [
-      ...AUTHORITY,
+      ...CA_EXTENSIONS,
       "nameConstraints=permitted;DNS:example.org,permitted;IP:10.0.0.0/255.0.0.0,excluded;DNS:bad.example.org",
     ],
   });
@@ -87,7 +87,7 @@ securityTest("Client certificates", async (pki, t) => {
         assert.equal((await visit([listener], null, { tls12 })).served, listener === "ASKING");
       }
     }
-    await broker.logged(/logged in.*User:CHAINED/);
+    await broker.logged(/authenticated.*User:CHAINED/);
   });
   await t.step("a session from another listener proves nothing", async () => {
     for (const listener of ["STRICT", "INNER"]) {
@@ -106,7 +106,7 @@ securityTest("Client certificates", async (pki, t) => {
     assert.ok(!await getsIn(broker.connectTls("SASL_SSL", "alice")));
     await assert.rejects(getsIn(broker.connectTls("SASL_SSL"), scram()));
   });
-  await t.step("revocation closes connections, also below a revoked authority", async () => {
+  await t.step("revocation closes connections, also below a revoked CA", async () => {
     using chained = await broker.connectTls("STRICT", "chained");
     using spared = await broker.connectTls("STRICT", "edwards");
     using alice = await loggedIn(broker.connectTls("SASL_SSL", "alice"));
@@ -184,11 +184,11 @@ securityTest("Encryption", async (pki, t) => {
     assert.ok(await getsIn(broker.connectTls("SSL")));
   });
   await t.step("a renewal takes effect by itself, or when the location is set again", async () => {
-    for (const authority of ["second", "third"]) {
-      pki.issue(authority, { issuer: authority, extensions: AUTHORITY });
-      pki.issue("broker", { issuer: authority });
-      const isRenewed = () => getsIn(broker.connectTls("SSL", undefined, authority));
-      if (authority === "second") await until(isRenewed, "the renewal");
+    for (const ca of ["second", "third"]) {
+      pki.issue(ca, { issuer: ca, extensions: CA_EXTENSIONS });
+      pki.issue("broker", { issuer: ca });
+      const isRenewed = () => getsIn(broker.connectTls("SSL", undefined, ca));
+      if (ca === "second") await until(isRenewed, "the renewal");
       else assert.deepEqual([(await set(location, "broker.pem")).err, await isRenewed()], ["", true]);
     }
     assert.ok(await isServed(client));
@@ -207,13 +207,13 @@ securityTest("Encryption", async (pki, t) => {
   });
 });
 
-securityTest("A connection needs the intermediate authorities that its client did not present", (pki) => {
-  pki.issue("middle", { extensions: AUTHORITY });
+securityTest("A connection needs the intermediate CAs that its client did not present", (pki) => {
+  pki.issue("middle", { extensions: CA_EXTENSIONS });
   pki.issue("chained", { issuer: "middle" });
   const [own, middle, root] = ["chained", "middle", "ca"].map((name) =>
     new Certificate(new X509Certificate(pki.read(`${name}.crt`)).raw)
   );
-  const trustIn = (...authorities: Certificate[]) => ({ authorities, revoked: new Set<string>() });
+  const trustIn = (...caCerts: Certificate[]) => ({ caCerts, revoked: new Set<string>() });
   for (const presented of [[own], [own, middle]]) {
     const path = verifiedPath(presented, trustIn(root, middle), Date.now());
     assert.equal(isStillTrusted(path, trustedPart(path, presented), trustIn(root)), presented.includes(middle));

@@ -187,9 +187,9 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       await errorOf("RSA", "rsa.crt"),
     ], ["", "", ""]);
   });
-  await t.step("without a check of the host, commands trust no public authority", () => {
+  await t.step("without a check of the host, commands trust no public CA", () => {
     const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");
-    // The runtime adds DENO_CERT to the public authorities.
+    // The runtime adds DENO_CERT to the public CAs.
     const connects = (trusted: string) =>
       succeeds(
         "env",
@@ -201,7 +201,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       );
     assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
   });
-  await t.step("--tls without --tls-ca trusts the public authorities, with the shipped permissions", async () => {
+  await t.step("--tls without --tls-ca trusts the public caCerts, with the shipped permissions", async () => {
     const [program, ...flags] = kaasCommand().slice(0, -1);
     const args = [...flags, "topics", "list", "-b", broker.address("RSA"), "--tls"];
     const asPublic = await new Deno.Command(program, { args, env: { DENO_CERT: pki.path("ca.crt") } }).output();

@@ -18,7 +18,7 @@ import { Registrations, registryOwnerIn } from "../../support/schemas/registrati
 import { Rest } from "../../support/schemas/rest.ts";
 import { deleteTopic } from "./healthy_cases.ts";
 import { type Guest, MOUNT } from "./lab/lab.ts";
-import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+import { DATA, HEALTH_PORT, type LabBroker, type LabCluster, TIMEOUT_MS } from "./lab/lab_cluster.ts";
 
 const REPLAY_ATTEMPTS = 3;
 
@@ -40,9 +40,9 @@ async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Pro
       "request.timeout.ms": "5000",
       "socket.connection.setup.timeout.ms": "2000",
       "socket.connection.setup.timeout.max.ms": "2000",
-      "delivery.timeout.ms": String(PATIENCE_MS),
-      "max.block.ms": String(PATIENCE_MS),
-      "transaction.timeout.ms": String(PATIENCE_MS),
+      "delivery.timeout.ms": String(TIMEOUT_MS),
+      "max.block.ms": String(TIMEOUT_MS),
+      "transaction.timeout.ms": String(TIMEOUT_MS),
     };
     const writers = topics.map((topic, i) =>
       client.write({ topic, partitions, config, everyMs: 50, idempotent: true, ...i > 0 && { transactionalId: topic } })
@@ -66,7 +66,7 @@ export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "o
   return underLoad(cluster, async (progress) => {
     const before = expiries();
     await victim.guest.turn(fault);
-    await until(async () => (await cluster.metadata()).brokers.length === others.length, "a failover", PATIENCE_MS);
+    await until(async () => (await cluster.metadata()).brokers.length === others.length, "a failover", TIMEOUT_MS);
     await progress();
     if (fault === "cut") await assertAnswers(victim);
     await victim.guest.turn(fault === "off" ? "on" : "heal");
@@ -81,7 +81,7 @@ export function survivesKillOf(cluster: LabCluster, victim: LabBroker): Promise<
   return underLoad(cluster, async (progress) => {
     const before = revocations();
     await victim.stop("KILL");
-    await until(() => revocations() > before, "a revocation", PATIENCE_MS);
+    await until(() => revocations() > before, "a revocation", TIMEOUT_MS);
     await progress();
     await cluster.start();
   });
@@ -93,7 +93,7 @@ export function survivesRevocationOf(cluster: LabCluster, victim: LabBroker): Pr
   return underLoad(cluster, async () => {
     await victim.guest.sh("kill -STOP $(cat /run/kaas.pid)");
     const isReplaced = async () => (await cluster.metadata([], others[0])).brokers.length === others.length;
-    await until(isReplaced, "a failover", PATIENCE_MS);
+    await until(isReplaced, "a failover", TIMEOUT_MS);
     await victim.guest.sh("kill -CONT $(cat /run/kaas.pid)");
     await cluster.start();
   });
@@ -119,25 +119,25 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   const pointerCount = () => count(`${topic}/*/*-${leader.nodeId}-*.wal`);
   await cluster.createTopic(topic, 200, {}, leader.nodeId);
   const load = new KeyedLoad(cluster, topic, 200, 200);
-  await load.progress(5, PATIENCE_MS);
-  await until(async () => await load.send().then(pointerCount) >= 200, "all partitions to use the WAL", PATIENCE_MS);
+  await load.progress(5, TIMEOUT_MS);
+  await until(async () => await load.send().then(pointerCount) >= 200, "all partitions to use the WAL", TIMEOUT_MS);
 
   // The successor is frozen from within its machine, as soon as it has a segment of the topic open.
   const freezing = successor.guest.sh(
     `pid=$(cat /run/kaas.pid); until ls -l /proc/$pid/fd 2>/dev/null | grep -q '/${topic}/.*log$'; do sleep 0.05; done; kill -STOP $pid`,
   ).then(() => true, () => false);
-  const busy = load.progress(10, 2 * PATIENCE_MS);
-  await load.progress(2, PATIENCE_MS);
+  const busy = load.progress(10, 2 * TIMEOUT_MS);
+  await load.progress(2, TIMEOUT_MS);
   await leader.guest.turn("off");
   const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
   await successor.guest.turn("off");
   const isInterrupted = isFrozen && await pointerCount() > 0;
 
   await busy;
-  await load.progress(1, PATIENCE_MS);
+  await load.progress(1, TIMEOUT_MS);
   await load.verify();
   const isSwept = async () => await count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
-  await until(isSwept, "the dead machine's WAL to be removed", PATIENCE_MS);
+  await until(isSwept, "the dead machine's WAL to be removed", TIMEOUT_MS);
   assert.equal(await count(".wal@kaas/*/.nfs*"), 0);
   await deleteTopic(survivor, topic);
   for (const { guest } of [leader, successor]) await guest.turn("on");
@@ -150,7 +150,7 @@ export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void
   const leader = await cluster.plainBroker();
   await cluster.createTopic("overlap", 4, {}, leader.nodeId);
   const load = new KeyedLoad(cluster, "overlap", 4, 200);
-  await load.progress(1, PATIENCE_MS);
+  await load.progress(1, TIMEOUT_MS);
   await lab.delay(40);
   let isLoading = true;
   const loading = Promise.all(Array.from({ length: 8 }, async (_, producer) => {
@@ -158,7 +158,7 @@ export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void
     while (isLoading) await load.send();
   }));
   try {
-    await until(async () => await mostCommitsInFlight(lab.server, leader) > 2, "commits that overlap", PATIENCE_MS);
+    await until(async () => await mostCommitsInFlight(lab.server, leader) > 2, "commits that overlap", TIMEOUT_MS);
     await leader.guest.turn("cut");
     await leader.guest.turn("off");
   } finally {
@@ -166,7 +166,7 @@ export async function survivesLossAmidCommits(cluster: LabCluster): Promise<void
     await lab.delay(0);
   }
   await loading;
-  await load.progress(1, PATIENCE_MS);
+  await load.progress(1, TIMEOUT_MS);
   await load.verify();
   await deleteTopic(cluster.reachable[0], "overlap");
   for (const action of ["heal", "on"] as const) await leader.guest.turn(action);
@@ -198,9 +198,9 @@ export async function exitsWithoutVolume(cluster: LabCluster): Promise<void> {
   const stopping = victim.stop("TERM");
   // Linux keeps the remains of any process with open NFS files until the server answers, even after SIGKILL.
   const hasExited = async () => await victim.guest.sh("ls /proc/$(cat /run/kaas.pid)/fd || true") === "";
-  await until(hasExited, "the broker's exit", PATIENCE_MS);
+  await until(hasExited, "the broker's exit", TIMEOUT_MS);
   await assert.rejects(Deno.connect({ hostname: victim.host, port: victim.port }), Deno.errors.ConnectionRefused);
-  await load.progress(5, PATIENCE_MS);
+  await load.progress(5, TIMEOUT_MS);
   await victim.guest.turn("heal");
   assert.equal(await stopping, 1);
   await load.verify();
@@ -223,7 +223,7 @@ export async function survivesFullExport(cluster: LabCluster): Promise<void> {
   await cluster.produce("kept", 0);
   await underLoad(cluster, async () => {
     await server.sh(`cat /dev/zero >${MOUNT}/filler || sync`);
-    await until(() => brokers.every(({ logs }) => logs.includes("data folder is full")), "a full folder", PATIENCE_MS);
+    await until(() => brokers.every(({ logs }) => logs.includes("data folder is full")), "a full folder", TIMEOUT_MS);
     assert.deepEqual((await cluster.readAll("kept", 0))[0], [0, "x"]);
     await deleteTopic(brokers[0], "dropped");
     await server.sh(`rm ${MOUNT}/filler`);
@@ -235,7 +235,7 @@ async function assertAnswers(broker: LabBroker): Promise<void> {
   const software = { clientSoftwareName: "test", clientSoftwareVersion: "1" };
   assert.equal((await askAny([broker], apiVersionsRequest, apiVersionsResponse, 3, software)).errorCode, 0);
   const ask = (path: string) =>
-    fetch(`http://${broker.host}:${HEALTH_PORT}${path}`, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    fetch(`http://${broker.host}:${HEALTH_PORT}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
   assert.equal((await ask("/livez")).status, 200);
   await until(async () => /volume does not respond/.test(await (await ask("/healthz")).text()), "a reason");
   // Some clients give up if their first request is not answered. A client that asks again is sent away.

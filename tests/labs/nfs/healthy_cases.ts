@@ -16,7 +16,7 @@ import { startCommand } from "../../support/clients/record_commands.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { type Lab, MOUNT, outputOf } from "./lab/lab.ts";
-import { DATA, kaasInGuest, type LabBroker, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+import { DATA, kaasInGuest, type LabBroker, type LabCluster, TIMEOUT_MS } from "./lab/lab_cluster.ts";
 
 const RECREATIONS = 30;
 
@@ -28,7 +28,7 @@ async function admin({ host, port }: LabBroker, command: string): Promise<string
 }
 
 export async function deleteTopic(broker: LabBroker, name: string): Promise<void> {
-  const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [], timeoutMs: PATIENCE_MS };
+  const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [], timeoutMs: TIMEOUT_MS };
   const { responses } = await askAny([broker], deleteTopicsRequest, deleteTopicsResponse, 6, request);
   assert.equal(responses[0].errorCode, 0);
 }
@@ -69,7 +69,7 @@ export async function onlyLeadersHoldFiles(cluster: LabCluster): Promise<void> {
       await becomes(() => holders(topic), [leader.nodeId]);
     }
     const bytes = async () => Number(await server.sh(`cat ${DATA}/${topic}/0/*.log | wc -c`));
-    await until(async () => await bytes() < 70_000, `${topic} to shrink`, PATIENCE_MS);
+    await until(async () => await bytes() < 70_000, `${topic} to shrink`, TIMEOUT_MS);
   }
   const hiddenFiles = () => server.sh(`find ${DATA} -name '.nfs*' || true`);
   await becomes(hiddenFiles, "");
@@ -125,7 +125,7 @@ export async function recreatedTopicsAgree(cluster: LabCluster): Promise<void> {
 
 export async function topicsComeBack(cluster: LabCluster): Promise<void> {
   const { brokers } = cluster;
-  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${PATIENCE_MS / 1000}`);
+  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${TIMEOUT_MS / 1000}`);
   const onEach = <T>(run: (partition: number) => Promise<T>) =>
     Promise.all(brokers.map((_, partition) => run(partition)));
   const has = (topic: string, ...values: string[]) =>
@@ -152,7 +152,7 @@ export async function topicsComeBack(cluster: LabCluster): Promise<void> {
 
 export async function backupsRestore(cluster: LabCluster): Promise<void> {
   const { brokers, lab: { server } } = cluster;
-  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${PATIENCE_MS / 1000}`);
+  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${TIMEOUT_MS / 1000}`);
   const readAll = (topic: string) => Promise.all(brokers.map((_, partition) => cluster.readAll(topic, partition)));
   await cluster.createTopic("tiered", brokers.length);
   for (const value of ["a", "b", "c"]) {
@@ -183,7 +183,7 @@ export async function backupsRestore(cluster: LabCluster): Promise<void> {
 }
 
 export async function changesReachAllBrokers(cluster: LabCluster): Promise<void> {
-  const clients = cluster.brokers.map((broker) => new ClusterClient({ bootstrap: [broker], timeoutMs: PATIENCE_MS }));
+  const clients = cluster.brokers.map((broker) => new ClusterClient({ bootstrap: [broker], timeoutMs: TIMEOUT_MS }));
   await cluster.createTopic("set", 1);
   const settings = [
     [{ type: ResourceType.topic, name: "set" }, "retention.ms"],
@@ -219,7 +219,7 @@ export async function queuesMove(cluster: LabCluster): Promise<void> {
     await consumer.output();
     assert.deepEqual(new Set(consumer.lines()), new Set([value]));
   }
-  await admin(cluster.brokers[0], `groups delete workers --timeout=${PATIENCE_MS / 1000}`);
+  await admin(cluster.brokers[0], `groups delete workers --timeout=${TIMEOUT_MS / 1000}`);
   assert.doesNotMatch(await cluster.lab.server.sh(`ls -A ${DATA}/jobs/0`), /\.nfs/);
   await deleteTopic(cluster.brokers[0], "jobs");
 }

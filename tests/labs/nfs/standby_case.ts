@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Cluster, Load } from "../../support/brokers/cluster_load.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { MOUNT, outputOf } from "./lab/lab.ts";
-import { DATA, HEALTH_PORT, kaasInGuest, type LabCluster, PATIENCE_MS } from "./lab/lab_cluster.ts";
+import { DATA, HEALTH_PORT, kaasInGuest, type LabCluster, TIMEOUT_MS } from "./lab/lab_cluster.ts";
 
 export const STORE = `file://${MOUNT}`;
 const STANDBY_PORT = HEALTH_PORT + 2;
@@ -19,7 +19,7 @@ export async function switchesSitesAndBack(cluster: LabCluster): Promise<void> {
   const addresses = new Cluster();
   addresses.brokers.push(...brokers);
   const loads = brokers.map((_, partition) => new Load(addresses, "switched", partition));
-  const progress = () => Promise.all(loads.map((load) => load.progress(RECORDS, PATIENCE_MS)));
+  const progress = () => Promise.all(loads.map((load) => load.progress(RECORDS, TIMEOUT_MS)));
   for (const dataFolder of [`${MOUNT}/second`, DATA]) {
     await progress();
     await switchTo(cluster, dataFolder);
@@ -28,7 +28,10 @@ export async function switchesSitesAndBack(cluster: LabCluster): Promise<void> {
   await Promise.all(loads.map((load) => load.verify()));
 }
 
-/** The controller, which writes the store, the standby and the promotion each have a machine, and so a cache, of their own. */
+/**
+ * The controller, which writes the object store, the standby and the promotion each have a machine, and so a cache, of
+ * their own.
+ */
 async function switchTo(cluster: LabCluster, dataFolder: string): Promise<void> {
   const controller = await cluster.controller();
   const [follower, promoter] = cluster.brokers.filter((broker) => broker !== controller).map(({ guest }) => guest);
@@ -41,11 +44,11 @@ async function switchTo(cluster: LabCluster, dataFolder: string): Promise<void> 
     for (const [line] of metrics.matchAll(/^kaas_standby_point_timestamp_seconds .*/gm)) points.add(line);
     return points.size >= 3;
   };
-  await Promise.race([standby, until(hasFollowed, "the standby to follow increments", PATIENCE_MS)]);
+  await Promise.race([standby, until(hasFollowed, "the standby to follow increments", TIMEOUT_MS)]);
 
   const report = await outputOf(promoter.spawn(...kaas("promote", "--yes", "--wait=1m", "--json")));
   assert.equal(JSON.parse(report).isLossless, true, report);
-  await until(() => cluster.reachable.length === 0, "the old site to exit", PATIENCE_MS);
+  await until(() => cluster.reachable.length === 0, "the old site to exit", TIMEOUT_MS);
   assert.match(await standby, /the folder has been promoted/);
   for (const broker of cluster.brokers) broker.dataFolder = dataFolder;
   await cluster.start();

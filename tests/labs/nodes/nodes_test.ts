@@ -6,7 +6,7 @@ import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
 import { chosenCases } from "../cases.ts";
-import { BOOTSTRAP, canRunLab, KubeLab, PATIENCE_MS } from "./lab/kube_lab.ts";
+import { BOOTSTRAP, canRunLab, KubeLab, TIMEOUT_MS } from "./lab/kube_lab.ts";
 
 const PARTITIONS = 12;
 const EVEN = [4, 4, 4];
@@ -43,10 +43,10 @@ async function underLoad(
 ): Promise<number[][]> {
   const client = ClientProcess.start("kafka-clients-4.4", bootstrap, wrapper)!;
   try {
-    const patience = String(PATIENCE_MS);
+    const timeout = String(TIMEOUT_MS);
     const config = {
-      "delivery.timeout.ms": patience,
-      "max.block.ms": patience,
+      "delivery.timeout.ms": timeout,
+      "max.block.ms": timeout,
       "request.timeout.ms": "10000",
       ...settings,
     };
@@ -111,7 +111,7 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
     await progress();
     // This asks every broker that the metadata names.
     const listsGroups = () => lab.kaas("groups list", (alone + 1) % 3).then(() => true, () => false);
-    await until(listsGroups, "the metadata to leave the broker out", PATIENCE_MS);
+    await until(listsGroups, "the metadata to leave the broker out", TIMEOUT_MS);
     await lab.run("heal", nodes[alone]);
     await lab.untilLed("orders", EVEN);
   });
@@ -129,7 +129,7 @@ async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
     );
     const revokedAsOneThat = async (evidence: string) => {
       const isLogged = async () => (await lab.kubectl("logs", CONTROLLER, "--tail=-1")).includes(evidence);
-      await until(isLogged, `a broker that ${evidence}`, PATIENCE_MS);
+      await until(isLogged, `a broker that ${evidence}`, TIMEOUT_MS);
       await progress();
     };
 
@@ -173,7 +173,7 @@ async function securesInSteps(lab: KubeLab): Promise<void> {
     metadata: { name: "alice", labels: { "kaas.dev/cluster": "kaas" } },
     spec: { authentication: scram.authentication, authorization: { type: "simple", acls } },
   });
-  await lab.kubectl("wait", "--for=condition=Ready", "kafkauser/alice", `--timeout=${PATIENCE_MS}ms`);
+  await lab.kubectl("wait", "--for=condition=Ready", "kafkauser/alice", `--timeout=${TIMEOUT_MS}ms`);
   const alice = { ...await fromOutside(lab, "alice"), topic: "payments" };
   const payments = await underLoad(lab, () => lab.install({ broker, secure: true, listeners: closed }), alice);
   await assertClosed(lab);
@@ -228,12 +228,12 @@ async function restores(lab: KubeLab): Promise<void> {
   await lab.kaas("topics create later");
   await lab.kubectl("delete", "pod/kaas-broker-0");
   const restoreLog = () => lab.kubectl("logs", "kaas-broker-0", "--container=restore").catch(String);
-  await until(async () => /holds an active cluster/.test(await restoreLog()), "the next start", PATIENCE_MS);
+  await until(async () => /holds an active cluster/.test(await restoreLog()), "the next start", TIMEOUT_MS);
   assert.match(await lab.kaas("topics list", 1), /later/);
-  await lab.kubectl("rollout", "status", "deployment/kaas-controller", `--timeout=${PATIENCE_MS}ms`);
+  await lab.kubectl("rollout", "status", "deployment/kaas-controller", `--timeout=${TIMEOUT_MS}ms`);
 
   await lab.helm("uninstall", "kaas", "--wait");
-  await lab.kubectl("wait", "--for=delete", "pod", "--selector=kaas.dev/cluster", `--timeout=${PATIENCE_MS}ms`);
+  await lab.kubectl("wait", "--for=delete", "pod", "--selector=kaas.dev/cluster", `--timeout=${TIMEOUT_MS}ms`);
   assert.equal(await lab.kubectl("get", "all,poddisruptionbudgets,kafkaclusters", "--output=name"), "");
 }
 

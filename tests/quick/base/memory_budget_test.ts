@@ -1,4 +1,4 @@
-/** The shares of clients in memory. */
+/** The memory limits of clients. */
 
 import assert from "node:assert/strict";
 import { FairCache, runAsClient } from "../../../lib/base/client.ts";

@@ -23,10 +23,10 @@ const QUIET_MS = 100;
 
 Deno.test("Deno's TLS sockets have the known internals", { ignore: !hasFullTls }, async (t) => {
   const validity = { nowMs: Date.now(), days: 1 };
-  const authority = await issueCertificate({ commonName: "ca", issuer: null, ...validity });
-  const keyPair = await issueCertificate({ commonName: "both", hosts: ["localhost"], issuer: authority, ...validity });
+  const ca = await issueCertificate({ commonName: "ca", issuer: null, ...validity });
+  const keyPair = await issueCertificate({ commonName: "both", hosts: ["localhost"], issuer: ca, ...validity });
   const certificate = new Uint8Array(new X509Certificate(keyPair.cert).raw);
-  const options = { ...keyPair, ca: authority.cert, maxVersion: "TLSv1.2" } as const;
+  const options = { ...keyPair, ca: ca.cert, maxVersion: "TLSv1.2" } as const;
 
   using cleanup = new DisposableStack();
   const server = cleanup.adopt(createServer({ pauseOnConnect: true }), (server) => server.close());

@@ -1,5 +1,5 @@
 /**
- * The rules of the code base as a whole: which room may import which, and what may touch the machine.
+ * The rules of the code base as a whole: which layer may import which, and what may touch the machine.
  * The tables here are the one place where these rules stand.
  */
 

@@ -55,6 +55,21 @@ async function commit(wire: WireBroker, groupId: string, topic: string, offset: 
   assert.equal(topics[0].partitions[0].errorCode, 0);
 }
 
+Deno.test("A command without a subcommand lists things, and a mistyped subcommand is an error", async () => {
+  await withAdmin(async ({ wire, says, json, complains }) => {
+    await says("topics", "create", "orders");
+    await commit(wire, "billing", "orders", 0);
+    assert.match(await says("topics"), /orders/);
+    assert.match(await says("groups"), /billing/);
+    for (const name of ["topics", "groups", "schemas", "transactions", "users", "quotas", "snapshots"]) {
+      assert.deepEqual(await json(name), await json(name, "list"));
+      assert.match(await complains(2, name, "lsit"), /unknown command 'lsit', did you mean list\?/);
+    }
+    assert.equal(await says("configs"), await says("configs", "describe", "--all-brokers"));
+    assert.match(await says("topics", "--help"), /undelete[^]*The default subcommand is list/);
+  });
+});
+
 Deno.test("Topics are created, listed, described, grown and deleted", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     assert.equal(

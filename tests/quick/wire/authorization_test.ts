@@ -223,7 +223,7 @@ securedTest(
       events.map((one) => [one.principal, one.message, one.topic ?? one.acl ?? one.rule ?? one.settings ?? one.client]),
       [
         ["User:ANONYMOUS", "topic created", "u"],
-        ["User:alice", "logged in", "127.0.0.1"],
+        ["User:alice", "authenticated", "127.0.0.1"],
         ["User:ANONYMOUS", "ACL created", rule],
         ["User:alice", "access denied", rule],
         ["User:ANONYMOUS", "settings changed", "retention.ms"],

@@ -102,7 +102,7 @@ Deno.test("A client that uses too much broker time gets a throttle time in any r
   }, settings);
 });
 
-Deno.test("The quota of anonymous clients does not hold up a log-in", async () => {
+Deno.test("The quota of anonymous clients does not hold up an authentication", async () => {
   await withWireBroker(async (wire) => {
     await limit(wire, "request_percentage", 0.000001);
     const request = { topics: null, includeTopicAuthorizedOperations: false };

@@ -15,7 +15,7 @@ const ROUTINE = [
   "undelete",
   "purge",
   "backUp",
-  "sweep",
+  "collectGarbage",
   "archive",
   "archive",
   "follow",

@@ -1,4 +1,4 @@
-/** Backups, restores and tiering of one broker, with a folder as the store. */
+/** Backups, restores and tiering of one broker, with a folder as the object store. */
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -7,7 +7,7 @@ import { retainedBackups } from "../../../lib/backup/good_copy.ts";
 import { OBJECT_BYTES } from "../../../lib/backup/repository/object_writer.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { damage } from "../../quick/storage/support.ts";
-import { backupTest, OBJECT, onRequest, sweeping } from "../../support/backup/backup_case.ts";
+import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
   admin,
   assertRefused,
@@ -51,7 +51,7 @@ backupTest("A backup uploads only what is new, and a restore reads only what is 
   assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
 });
 
-backupTest("The key of a secured cluster's authority is restored for its owner alone", {}, async (setup) => {
+backupTest("The key of a secured cluster's CA is restored for its owner alone", {}, async (setup) => {
   Deno.mkdirSync(`${setup.wire.folder}/__cluster/secure`);
   for (const name of ["ca.pem", "admin.properties"]) {
     Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/${name}`, "secret");
@@ -140,7 +140,7 @@ backupTest("Tiering follows Kafka's settings and answers, and can be undone", {}
   assert.deepEqual(await valuesOf(wire, "t", 5), [..."fg"]);
 });
 
-backupTest("A store that lies costs no local file, and one that is away stops no retention", {
+backupTest("An object store that lies costs no local file, and one that is away stops no retention", {
   "log.retention.check.interval.ms": 50,
   "remote.fetch.max.wait.ms": 60_000,
 }, async ({ wire, store }) => {
@@ -170,68 +170,75 @@ backupTest("A store that lies costs no local file, and one that is away stops no
 });
 
 backupTest(
-  "A sweep keeps what deleted topics and snapshots need, and no more",
-  sweeping,
-  async ({ wire, store, swept }) => {
-    const sweep = () => admin("backup run", wire).then(() => swept());
+  "A garbage collection keeps what deleted topics and snapshots need, and no more",
+  eagerGc,
+  async ({ wire, store, garbageCollected }) => {
+    const collectGarbage = () => admin("backup run", wire).then(() => garbageCollected());
     await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000" });
     await write(wire, "t", "abc", 1e6);
     await admin("backup run", wire);
     await untilLocalFrom(wire, "t", 2);
     await wire.deleteTopic("t");
-    await sweep();
+    await collectGarbage();
     await admin("topics undelete t", wire);
     const { id } = await admin("snapshots create", wire);
     await admin("topics delete t --purge --yes", wire);
-    await sweep();
+    await collectGarbage();
     await admin(`topics clone t u --snapshot ${id}`, wire);
     assert.deepEqual(await valuesOf(wire, "u"), [..."abc"]);
     await admin(`snapshots delete ${id} --yes`, wire);
     await admin("topics delete u --purge --yes", wire);
     await admin("backup run", wire);
     const isLarge = (path: string) => Deno.stat(path).then(({ size }) => size > 2e6, () => false);
-    await until(async () => !(await Promise.all(pathsIn(store.path, OBJECT).map(isLarge))).includes(true), "the sweep");
+    await until(
+      async () => !(await Promise.all(pathsIn(store.path, OBJECT).map(isLarge))).includes(true),
+      "the garbage collection",
+    );
     await admin("backup verify", wire);
   },
 );
 
-backupTest("Clusters on one prefix leave each other alone, and a drill with a store of its own becomes independent", {
-  ...sweeping,
-  "cluster.id": "same",
-}, async ({ wire, store, restored, swept }) => {
-  const own = { "backup.url": store.url, ...onRequest, ...sweeping };
-  await wire.createTopic("t", tiered);
-  await write(wire, "t", "abc");
-  await admin("backup run", wire);
-  await untilLocalFrom(wire, "t", 2);
-  await admin("backup run", wire);
-  await using twin = await WireBroker.start({ ...own, "cluster.id": "same" });
-  await admin("backup run", twin);
-  const { url } = await admin("backup status", wire);
-  await assertRefused(
-    new RegExp(`several clusters[^]*${url}`),
-    `restore ${store.url} --data ${store.path}/new --drill`,
-  );
-  using second = temporaryFolder();
-  const copy = await restored({ ...own, "backup.url": second.url }, url);
-  await admin("topics delete t --purge --yes", wire);
-  await admin("backup run", wire);
-  await swept();
-  await admin("backup verify", twin);
-  await admin("backup run", copy);
-  await until(() => pathsIn(new URL(`${url}/pins`).pathname, /json$/).length === 0, "the pin to be released");
-  await assertRefused(/is in use/, `backup delete ${url} --yes --accept-data-loss`);
-  await wire.stop();
-  await assertRefused(/only backups of a cluster/, `backup delete ${url} --yes`);
-  assert.equal((await tryAdmin(`backup delete ${url} --yes --accept-data-loss`)).code, 0);
-  assert.deepEqual(pathsIn(new URL(url).pathname, /./), []);
-  await copy.restart();
-  assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
-  await untilLocalFrom(copy, "t", 2);
-});
+backupTest(
+  "Clusters on one prefix leave each other alone, and a drill with an object store of its own becomes independent",
+  {
+    ...eagerGc,
+    "cluster.id": "same",
+  },
+  async ({ wire, store, restored, garbageCollected }) => {
+    const own = { "backup.url": store.url, ...onRequest, ...eagerGc };
+    await wire.createTopic("t", tiered);
+    await write(wire, "t", "abc");
+    await admin("backup run", wire);
+    await untilLocalFrom(wire, "t", 2);
+    await admin("backup run", wire);
+    await using cloned = await WireBroker.start({ ...own, "cluster.id": "same" });
+    await admin("backup run", cloned);
+    const { url } = await admin("backup status", wire);
+    await assertRefused(
+      new RegExp(`several clusters[^]*${url}`),
+      `restore ${store.url} --data ${store.path}/new --drill`,
+    );
+    using second = temporaryFolder();
+    const copy = await restored({ ...own, "backup.url": second.url }, url);
+    await admin("topics delete t --purge --yes", wire);
+    await admin("backup run", wire);
+    await garbageCollected();
+    await admin("backup verify", cloned);
+    await admin("backup run", copy);
+    await until(() => pathsIn(new URL(`${url}/pins`).pathname, /json$/).length === 0, "the pin to be released");
+    await assertRefused(/is in use/, `backup delete ${url} --yes --accept-data-loss`);
+    await wire.stop();
+    await assertRefused(/only backups of a cluster/, `backup delete ${url} --yes`);
+    assert.equal((await tryAdmin(`backup delete ${url} --yes --accept-data-loss`)).code, 0);
+    assert.deepEqual(pathsIn(new URL(url).pathname, /./), []);
+    await copy.restart();
+    assert.deepEqual(await valuesOf(copy, "t"), [..."abc"]);
+    await untilLocalFrom(copy, "t", 2);
+  },
+);
 
-backupTest("A copy of a data folder leaves the repository, and keeps its tiered records", sweeping, async (setup) => {
-  const { wire, store, swept } = setup;
+backupTest("A copy of a data folder leaves the repository, and keeps its tiered records", eagerGc, async (setup) => {
+  const { wire, store, garbageCollected } = setup;
   using folder = temporaryFolder();
   await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000" });
   await write(wire, "t", "abc", 1e6);
@@ -244,13 +251,13 @@ backupTest("A copy of a data folder leaves the repository, and keeps its tiered 
   await using copy = await WireBroker.start({
     "backup.url": store.url,
     ...onRequest,
-    ...sweeping,
+    ...eagerGc,
     "log.dir": folder.path,
   });
   await admin("backup run", copy);
   assert.notEqual((await admin("backup status", copy)).url, (await admin("backup status", wire)).url);
   await admin("snapshots delete kept --yes", wire);
-  await swept();
+  await garbageCollected();
   await admin("backup verify", wire);
   await admin("topics clone t u --snapshot kept", copy);
   assert.deepEqual(await valuesOf(copy, "u"), [..."abc"]);

@@ -1,4 +1,4 @@
-/** Restores and promotions where the store, the old site or the person is not as planned. */
+/** Restores and promotions where the object store, the old site or the person is not as planned. */
 
 import assert from "node:assert/strict";
 import { cp } from "node:fs/promises";
@@ -34,7 +34,7 @@ import { until } from "../../support/processes/broker_process.ts";
 const DAY_MS = 86_400_000;
 const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
 
-/** Starts a site whose topic `t` has these letters, also in the store. */
+/** Starts a site whose topic `t` has these letters, also in the object store. */
 async function siteWith(sites: Sites, letters: string, settings = {}, bytes = 1): Promise<Site> {
   const site = await sites.serve(undefined, settings);
   await site.createTopic("t");
@@ -43,7 +43,7 @@ async function siteWith(sites: Sites, letters: string, settings = {}, bytes = 1)
   return site;
 }
 
-/** Runs `work` while the store's volume is not mounted. */
+/** Runs `work` while the object store's volume is not mounted. */
 async function withoutStore<T>({ store: { path } }: Sites, work: () => Promise<T>): Promise<T> {
   Deno.renameSync(path, `${path}.away`);
   Deno.writeTextFileSync(path, "");
@@ -55,7 +55,7 @@ async function withoutStore<T>({ store: { path } }: Sites, work: () => Promise<T
   }
 }
 
-Deno.test("An old site uploads again what the store has lost, before it stops", async () => {
+Deno.test("An old site uploads again what the object store has lost, before it stops", async () => {
   await using sites = new Sites();
   const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
   await admin("backup run", old);
@@ -139,7 +139,7 @@ Deno.test("A restore to the wrong time can be repeated with a later one, until t
   assert.equal(await textOf(await sites.restored()), "abcd");
 });
 
-Deno.test("A complete standby is promoted while the store is away, and stops the old site when that is back", async () => {
+Deno.test("A complete standby is promoted while the object store is unavailable, and stops the old site when that is back", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "ab", { "remote.log.manager.task.interval.ms": 50 });
   await old.createTopic("cold", tiered);
@@ -197,7 +197,7 @@ Deno.test("A restore and a switch find damage behind the first megabytes, and us
   assert.equal(await textOf(await sites.start(folder)), all);
 });
 
-Deno.test("Tiered records that the store has lost can be given up", async () => {
+Deno.test("Tiered records that the object store has lost can be given up", async () => {
   await using sites = new Sites();
   const site = await sites.serve(undefined, { "remote.log.manager.task.interval.ms": 50 });
   await site.createTopic("t", tiered);
@@ -212,7 +212,7 @@ Deno.test("Tiered records that the store has lost can be given up", async () => 
   assert.match(await textOf(site), /^Y?z$/);
 });
 
-Deno.test("A site that was promoted without the store stops the old site, though it backs up elsewhere", async () => {
+Deno.test("A site that was promoted without the object store stops the old site, though it backs up elsewhere", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "a");
   const folder = await sites.standby();
@@ -273,7 +273,7 @@ Deno.test("A timeline is found when both objects that announce it are lost, and 
   }
 });
 
-Deno.test("An idle, a stopped, a dead and a departed cluster look different in the store", async () => {
+Deno.test("An idle, a stopped, a dead and a departed cluster look different in the object store", async () => {
   await using sites = new Sites(10);
   const site = await siteWith(sites, "a");
   const status = async () => JSON.parse((await tryAdmin(`backup status ${sites.store.url} --json`)).out);
@@ -321,7 +321,7 @@ Deno.test("An idle standby lists nothing between its assessments", async () => {
   assert.deepEqual([requests, standby.problem, standby.pointMs! > beforeMs], [[], null, true]);
 });
 
-Deno.test("An offset that is committed again makes no increment, and is restored with the next change", async () => {
+Deno.test("An offset that is committed again makes no incremental backup, and is restored with the next change", async () => {
   await using sites = new Sites();
   const site = await siteWith(sites, "ab");
   const commit = (committedOffset: number) =>
@@ -339,7 +339,7 @@ Deno.test("An offset that is committed again makes no increment, and is restored
   assert.equal(await offsetOf(await sites.restored(), "g"), 2);
 });
 
-Deno.test("An undeleted, cloned or rewound topic is in the store when its command ends, without a second upload", async () => {
+Deno.test("An undeleted, cloned or rewound topic is in the object store when its command ends, without a second upload", async () => {
   await using sites = new Sites();
   const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
   const middle = new Date().toISOString();
@@ -385,7 +385,7 @@ Deno.test("A drill writes its pin again, says when it cannot, and the pin lapses
   const renewedMs = JSON.parse(Deno.readTextFileSync(sites.objects(/pins/)[0])).renewedMs;
   await until(
     async () => Object.values((await file.readOrThrow())!.seenPins).some((pin) => pin.renewedMs === renewedMs),
-    "a sweep",
+    "a garbage collection",
   );
   await site.restart(async () => {
     const state = (await file.readOrThrow())!;

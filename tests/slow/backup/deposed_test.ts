@@ -1,4 +1,4 @@
-/** A keeper of backups, or a leader that moves segments, is held at each of its steps while a successor works. */
+/** A backup leader, or a leader that moves segments, is held at each of its steps while a successor works. */
 
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { BackupWorld } from "../../quick/backup/simulation/backup_world.ts";
@@ -13,19 +13,19 @@ async function worldWithBackup({ rivalDisk, clock }: Machines): Promise<BackupWo
   return world;
 }
 
-for (const work of ["backUp", "sweep"] as const) {
-  Deno.test(`A deposed keeper harms neither the next backup nor a tiered segment: ${work}`, () =>
+for (const work of ["backUp", "collectGarbage"] as const) {
+  Deno.test(`A deposed backup leader harms neither the next backup nor a tiered segment: ${work}`, () =>
     assertFenced(async (machines) => {
       const world = await worldWithBackup(machines);
       await world.append({ rolls: true });
-      if (work === "sweep") {
-        // Leaves objects that the deposed keeper is about to delete.
+      if (work === "collectGarbage") {
+        // Leaves objects that the deposed backup leader is about to delete.
         for (let round = 0; round < 2; round++) await world.append().then(() => world.backUp());
-        await world.keeper.sweep(new SharedProgress());
+        await world.backupLeader.collectGarbage(new SharedProgress());
       }
       let end = 0;
       return {
-        act: () => world.keeperOn(machines.ownerDisk, undefined, () => end === 0)[work](new SharedProgress()),
+        act: () => world.backupLeaderOn(machines.ownerDisk, undefined, () => end === 0)[work](new SharedProgress()),
         async rival() {
           machines.clock.advance(1000);
           end = await world.append();

@@ -24,7 +24,7 @@ import { until } from "../../support/processes/broker_process.ts";
 
 const HOUR_MS = 3_600_000;
 
-/** A store, and the cluster that the clients reach at present. */
+/** An object store, and the cluster that the clients reach at present. */
 class Site extends AsyncDisposableStack {
   readonly store = this.use(temporaryFolder());
   wire!: WireBroker;
@@ -180,7 +180,7 @@ for (const protocol of [1, 2] as const) {
     await site.wire.createTopic("t");
     await site.wire.restart();
     assert.ok(await commits(late));
-    await send(aborting, "namesake", "t");
+    await send(aborting, "recreated", "t");
     await site.admin("topics undelete t --as back");
     assert.ok(await commits(aborting));
     for (const topic of ["back", "u"]) assert.equal(await site.valuesOf(topic), "early,late");

@@ -5,7 +5,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { WAL_LIMITS } from "../../../lib/storage/wal/write_ahead_log.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { damage } from "../../quick/storage/support.ts";
-import { backupTest, OBJECT, onRequest, sweeping } from "../../support/backup/backup_case.ts";
+import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
   admin,
   assertRefused,
@@ -83,7 +83,7 @@ backupTest("The background verification has a partition healed that nobody reads
   await until(() => !/damaged/.test(JSON.stringify(wire.broker.health.summary(true))), "health");
 });
 
-backupTest("Damage in the active segment does not reach the backup", sweeping, async ({ wire, restored }) => {
+backupTest("Damage in the active segment does not reach the backup", eagerGc, async ({ wire, restored }) => {
   await backedUp(wire, "abc", {});
   damage(segmentsOf(wire)[0], 250);
   await write(wire, "t", "de");
@@ -118,7 +118,7 @@ for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]
     using cleanup = new DisposableStack();
     cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
     WAL_LIMITS.fewLogs = 0;
-    // A sweep may already have made the broker copy the limits.
+    // A garbage collection may already have made the broker copy the limits.
     await wire.restart();
     await backedUp(wire, "abc", { "segment.bytes": segmentBytes });
     const removedMs = steadyClock.monotonicMs();
@@ -131,14 +131,14 @@ for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]
   });
 }
 
-backupTest("Removed stubs are written again, and their objects stay", sweeping, async ({ wire, swept }) => {
+backupTest("Removed stubs are written again, and their objects stay", eagerGc, async ({ wire, garbageCollected }) => {
   await backedUp(wire, "abcde", { ...tiered, "segment.bytes": "200" });
   await untilLocalFrom(wire, "t", 4);
   await admin("backup run", wire);
   const stubs = segmentsOf(wire).slice(0, 4);
   await whileStopped(wire, () => [0, 2].forEach((at) => Deno.removeSync(stubs[at])));
   await admin("backup run", wire);
-  await swept();
+  await garbageCollected();
   assert.deepEqual(segmentsOf(wire).slice(0, 4), stubs);
   assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
 });
@@ -162,26 +162,30 @@ backupTest(
   },
 );
 
-backupTest("While the store is away, damage is a pause that health reports", {}, async ({ wire, store }) => {
-  await backedUp(wire, "abcd");
-  await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
-  Deno.renameSync(store.path, `${store.path}-away`);
-  try {
-    await wire.opened("t");
-    await until(
-      async () => /cannot get records from the object store/.test((await tryAdmin("health", wire)).out),
-      "health",
-    );
-    assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-    await write(wire, "t", "e");
-  } finally {
-    Deno.renameSync(`${store.path}-away`, store.path);
-  }
-  assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
-});
+backupTest(
+  "While the object store is unavailable, damage is a pause that health reports",
+  {},
+  async ({ wire, store }) => {
+    await backedUp(wire, "abcd");
+    await whileStopped(wire, () => damage(segmentsOf(wire)[0], 100));
+    Deno.renameSync(store.path, `${store.path}-away`);
+    try {
+      await wire.opened("t");
+      await until(
+        async () => /cannot get records from the object store/.test((await tryAdmin("health", wire)).out),
+        "health",
+      );
+      assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+      await write(wire, "t", "e");
+    } finally {
+      Deno.renameSync(`${store.path}-away`, store.path);
+    }
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
+  },
+);
 
-backupTest("An offline partition keeps its last state in the backup, and is named", sweeping, async (setup) => {
-  const { wire, restored, swept } = setup;
+backupTest("An offline partition keeps its last state in the backup, and is named", eagerGc, async (setup) => {
+  const { wire, restored, garbageCollected } = setup;
   await wire.createTopic("u");
   await backedUp(wire, "abc");
   await write(wire, "t", "de");
@@ -190,7 +194,7 @@ backupTest("An offline partition keeps its last state in the backup, and is name
   await write(wire, "u", "xy");
   await incompleteBackup(wire);
   await assertRefused(/t\/0 lacks any records from offset 3 on: the partition was offline/, "backup status", wire);
-  await swept();
+  await garbageCollected();
   const copy = await restored({}, `${setup.store.url} --accept-data-loss`);
   assert.deepEqual([await valuesOf(copy, "t"), await valuesOf(copy, "u")], [[..."abc"], [..."xy"]]);
   assert.match((await tryAdmin("groups describe g", copy)).out, /^t +0 +3 +3 /m);
@@ -202,8 +206,8 @@ backupTest("An offline partition keeps its last state in the backup, and is name
 
 backupTest(
   "A topic that vanishes stays in the backups until it is restored or given up",
-  sweeping,
-  async ({ wire, swept }) => {
+  eagerGc,
+  async ({ wire, garbageCollected }) => {
     await wire.createTopic("u");
     await backedUp(wire, "abc");
     await wire.restart(async () => {
@@ -211,7 +215,7 @@ backupTest(
     });
     await wire.createTopic("u");
     await incompleteBackup(wire);
-    await swept();
+    await garbageCollected();
     await assertRefused(/t\/0 lacks .* vanished/, "backup status", wire);
     await admin("topics restore t --from backup --execute --accept-data-loss", wire);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);

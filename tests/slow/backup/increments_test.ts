@@ -1,4 +1,4 @@
-/** Continuous backup: what increments hold, what they cost, and how their chain survives trouble. */
+/** Continuous backup: what incremental backups hold, what they cost, and how their chain survives trouble. */
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -56,7 +56,7 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   );
 });
 
-Deno.test("An idle cluster uploads nothing, and neither increments nor backups touch quiet partitions", async () => {
+Deno.test("An idle cluster uploads nothing, and neither incremental backups nor base backups touch quiet partitions", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", {}, 50);
@@ -84,7 +84,7 @@ Deno.test("An idle cluster uploads nothing, and neither increments nor backups t
   ]]);
 });
 
-Deno.test("Producers outlast the store, unless a bound stops them, and increments catch up past retention and restarts", async () => {
+Deno.test("Producers outlast the object store, unless a bound stops them, and incremental backups catch up past retention and restarts", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", { "segment.bytes": "3000000" });
@@ -112,7 +112,7 @@ Deno.test("Producers outlast the store, unless a bound stops them, and increment
   assert.equal((await copy.listOffset("t", -2)).offset, 4);
 });
 
-Deno.test("A missing, damaged or foreign increment is named, with the last consistent point", async () => {
+Deno.test("A missing, damaged or foreign incremental backup is named, with the last consistent point", async () => {
   await using sites = new Sites();
   await using others = new Sites();
   await others.serve();
@@ -153,15 +153,15 @@ Deno.test("A volume that was rolled back does not continue the chain", async () 
   await archived(site);
   await site.stop();
   Deno.renameSync(`${site.data}/__cluster/backup/mark`, `${saved}/__cluster/backup/mark`);
-  const twin = await sites.start(saved);
-  await twin.opened("t");
-  await write(twin, "t", "XY");
-  await archived(twin);
+  const cloned = await sites.start(saved);
+  await cloned.opened("t");
+  await write(cloned, "t", "XY");
+  await archived(cloned);
   assert.equal(await textOf(await sites.restored("--accept-data-loss", url)), "ab");
-  assert.equal(await textOf(await sites.restored("", (await admin("backup status", twin)).url)), "aXY");
+  assert.equal(await textOf(await sites.restored("", (await admin("backup status", cloned)).url)), "aXY");
 });
 
-Deno.test("A large clone waits for a backup, and increments expire with their window", async () => {
+Deno.test("A large clone waits for a base backup, and incremental backups expire with their window", async () => {
   await using sites = new Sites();
   const site = await sites.serve(undefined, { "backup.increment.retention.ms": 0, "backup.sweep.interval.ms": 1 });
   await site.createTopic("t");

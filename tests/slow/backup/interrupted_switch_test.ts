@@ -1,4 +1,7 @@
-/** A switch is interrupted at each of its requests to the store, and then cancelled or repeated. One site must serve. */
+/**
+ * A switch is interrupted at each of its requests to the object store, and then cancelled or repeated. One site must
+ * serve.
+ */
 
 import assert from "node:assert/strict";
 import { promote, type PromotionReport } from "../../../lib/backup/standby/promotion.ts";
@@ -16,7 +19,10 @@ import { isFullSize } from "../../support/full_size.ts";
  */
 const SPEED = 5;
 
-/** `killed` comes before the request. After `answer lost` the store answers again, and after `cut off` it does not. */
+/**
+ * `killed` comes before the request. After `answer lost` the object store answers again, and after `cut off` it does
+ * not.
+ */
 type Fault = "killed" | "answer lost" | "cut off";
 type Sequel = "cancelled" | "repeated";
 

@@ -41,7 +41,7 @@ const FAULTS: Record<string, (path: string) => void> = {
       bytes.length > 0 ? bytes.with(bytes.length >> 1, bytes[bytes.length >> 1] ^ 4) : Uint8Array.of(1),
     );
   },
-  /** The store answers with an earlier object of the same kind. */
+  /** The object store answers with an earlier object of the same kind. */
   stale(path) {
     const others = pathsIn(dirname(path), /./).filter((other) => other !== path);
     const sameKind = others.filter((other) => other.split(".").at(-1) === path.split(".").at(-1));
@@ -63,7 +63,7 @@ class History extends Sites {
   oldSite = "";
   newSite = "";
   standbyFolder = "";
-  /** The objects that only the latest backup needs, and the increments after that backup. */
+  /** The objects that only the latest base backup needs, and the incremental backups after that base backup. */
   ofLatestBackup: string[] = [];
   lastIncrements: string[] = [];
 
@@ -198,7 +198,7 @@ async function checkCommands(history: History, path: string): Promise<void> {
   if (promoted.isFine) await history.assertServes(standby, promoted.json);
 }
 
-/** The cluster may mend the store, so a restore comes after its answers. */
+/** The cluster may mend the object store, so a restore comes after its answers. */
 async function checkCluster(history: History): Promise<void> {
   const folder = history.copyOf(history.newSite);
   const file = backupStateFile(realDisk, folder);

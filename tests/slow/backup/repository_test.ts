@@ -1,4 +1,6 @@
-/** Who may read and delete in a repository, what leaves it, and what kaas says when the store has lost something. */
+/**
+ * Who may read and delete in a repository, what leaves it, and what kaas says when the object store has lost something.
+ */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -8,7 +10,7 @@ import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { damage } from "../../quick/storage/support.ts";
-import { backupTest, OBJECT, onRequest, sweeping } from "../../support/backup/backup_case.ts";
+import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
   admin,
   assertRefused,
@@ -58,8 +60,8 @@ backupTest(
 
 backupTest(
   "Of a folder and its clone with the same inodes, only one deletes",
-  sweeping,
-  async ({ wire, store, swept }) => {
+  eagerGc,
+  async ({ wire, store, garbageCollected }) => {
     using folder = temporaryFolder();
     await tieredTopic(wire);
     await wire.restart(() => Promise.resolve(cpSync(wire.folder, folder.path, { recursive: true })));
@@ -67,22 +69,25 @@ backupTest(
     await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, inode: undefined });
     const { url } = await admin("backup status", wire);
     Deno.writeTextFileSync(new URL(`${url}/data/unused`), "");
-    await swept();
-    await using twin = await WireBroker.start({
+    await garbageCollected();
+    await using cloned = await WireBroker.start({
       "backup.url": store.url,
       ...onRequest,
-      ...sweeping,
+      ...eagerGc,
       "log.dir": folder.path,
     });
     await until(
-      async () => (await tryAdmin("backup status", twin)).out.includes(`still needs ${url}`),
-      "the twin to leave",
+      async () => (await tryAdmin("backup status", cloned)).out.includes(`still needs ${url}`),
+      "the cloned volume to leave",
     );
-    await swept();
+    await garbageCollected();
     assert.equal((await admin("backup status", wire)).pins.length, 1);
-    await admin("backup run", twin);
-    await until(async () => (await admin("backup status", wire)).pins.length === 0, "the twin to release its pin");
-    assert.deepEqual(await valuesOf(twin, "t"), [..."abc"]);
+    await admin("backup run", cloned);
+    await until(
+      async () => (await admin("backup status", wire)).pins.length === 0,
+      "the cloned volume to release its pin",
+    );
+    assert.deepEqual(await valuesOf(cloned, "t"), [..."abc"]);
   },
 );
 
@@ -152,8 +157,8 @@ backupTest("Clusters that share a URL cannot read each other, and a person can t
 
 backupTest(
   "A purged topic leaves the objects that it shares with tiered records",
-  sweeping,
-  async ({ wire, store, swept }) => {
+  eagerGc,
+  async ({ wire, store, garbageCollected }) => {
     const secret = Buffer.from(crypto.getRandomValues(new Uint8Array(60_000)));
     await wire.createTopic("person");
     await wire.append("person", { records: [{ value: secret }] });
@@ -168,7 +173,7 @@ backupTest(
       /The last backup copy will be deleted from file:\S+ by 20/,
     );
     await admin("backup run", wire);
-    await swept();
+    await garbageCollected();
     await wire.restart(() => Promise.resolve(assert.ok(!isStored())));
     assert.ok(objects().reduce((sum, path) => sum + Deno.statSync(path).size, 0) < secret.length / 2);
     assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
@@ -297,16 +302,16 @@ Deno.test(
   },
 );
 
-Deno.test("No sweep deletes while a data folder is only a mount point", async () => {
+Deno.test("No garbage collection deletes while a data folder is only a mount point", async () => {
   using root = temporaryFolder();
   const second = `${root.path}/second`;
   for (const path of [second, `${root.path}/store`]) Deno.mkdirSync(path);
   const folders = { "log.dirs": [`${root.path}/first`, second], "backup.url": `${root.url}/store` };
-  await using wire = await WireBroker.start({ ...onRequest, ...sweeping, ...folders });
+  await using wire = await WireBroker.start({ ...onRequest, ...eagerGc, ...folders });
   await admin("backup run", wire);
   await wire.restart(() => Deno.rename(second, `${root.path}/away`).then(() => Deno.mkdir(second)));
   const failure = /garbage collection failed: use data folder \S+second/;
-  await until(async () => failure.test((await tryAdmin("backup status", wire)).err), "the sweep to fail");
+  await until(async () => failure.test((await tryAdmin("backup status", wire)).err), "the garbage collection to fail");
   await admin("backup run", wire);
 });
 

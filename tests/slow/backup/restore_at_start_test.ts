@@ -7,7 +7,7 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { promotionOptions, Sites, textOf } from "../../support/backup/sites.ts";
 import { admin, archived, assertRefused, temporaryFolder, write } from "../../support/backup/support.ts";
 
-Deno.test("A restore at the start spares a folder that was filled while the store was asked", async () => {
+Deno.test("A restore at the start spares a folder that was filled while the object store was asked", async () => {
   using folder = temporaryFolder();
   const dataFolder = folder.path;
   const names = ["__cluster", "imported"];

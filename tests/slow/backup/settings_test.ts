@@ -11,7 +11,10 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { admin, assertRefused, pathsIn, temporaryFolder, tryAdmin, valuesOf } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 
-/** Starts a broker with a store. `restore` backs a broker up, stops it, and resolves to a folder that was restored from that. */
+/**
+ * Starts a broker with an object store. `restore` backs a broker up, stops it, and resolves to a folder that was
+ * restored from that.
+ */
 async function original(cleanup: AsyncDisposableStack, settings: StaticSettings = {}) {
   const store = cleanup.use(temporaryFolder());
   const wire = cleanup.use(await WireBroker.start({ "backup.url": store.url, "backup.interval.ms": 0, ...settings }));
@@ -68,7 +71,7 @@ Deno.test("Damaged settings keep a broker from starting", async () => {
   await assert.rejects(startOn(folder), /lacks the former settings/);
 });
 
-Deno.test("A store that is mounted elsewhere stops the first start, and no later one", async () => {
+Deno.test("An object store that is mounted elsewhere stops the first start, and no later one", async () => {
   await using cleanup = new AsyncDisposableStack();
   const { store, restore, startOn } = await original(cleanup);
   const folder = await restore();

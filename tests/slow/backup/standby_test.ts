@@ -5,7 +5,7 @@ import { cpSync } from "node:fs";
 import { promote } from "../../../lib/backup/standby/promotion.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { sweeping } from "../../support/backup/backup_case.ts";
+import { eagerGc } from "../../support/backup/backup_case.ts";
 import {
   INCREMENT,
   offsetOf,
@@ -71,7 +71,7 @@ Deno.test("A planned switch loses nothing and uploads nothing again, and the way
 
 Deno.test("An old site that is cut off harms nothing, and its records are listed and exported", async () => {
   await using sites = new Sites();
-  const old = await sites.serve(undefined, sweeping);
+  const old = await sites.serve(undefined, eagerGc);
   await old.createTopic("t");
   await write(old, "t", "a");
   const spanning = await transaction(old, "S");
@@ -217,7 +217,7 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   assert.equal(await textOf(await sites.start(site.data)), "abcd");
 });
 
-Deno.test("A lost increment is given up only with the flag, after the command has named the last point", async () => {
+Deno.test("A lost incremental backup is given up only with the flag, after the command has named the last point", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t");
@@ -233,7 +233,7 @@ Deno.test("A lost increment is given up only with the flag, after the command ha
   assert.equal(await textOf(await sites.serve(folder)), "abc");
 });
 
-Deno.test("Records that the store had lost before a promotion are listed at the old site", async () => {
+Deno.test("Records that the object store had lost before a promotion are listed at the old site", async () => {
   await using sites = new Sites();
   const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
   await admin("backup run", old);

@@ -78,7 +78,7 @@ function setUp(folder: { path: string; url: string }, bytes: number, sizes = FUL
   return { disk, stores, upload };
 }
 
-Deno.test("An upload that a full store has interrupted goes on from there, unless a sweep has run since", async () => {
+Deno.test("An upload that a full store has interrupted goes on from there, unless a garbage collection has run since", async () => {
   for (const [sweptMs, objects] of [[0, 1], [1, 3]]) {
     using folder = temporaryFolder();
     const { disk, upload } = setUp(folder, 3 * OBJECT_BYTES);
@@ -116,7 +116,7 @@ Deno.test("The smallest broker verifies one object at a time", async () => {
   assert.equal(most, 1);
 });
 
-Deno.test("The smallest broker uploads one part of an increment at a time", () => {
+Deno.test("The smallest broker uploads one part of an incremental backup at a time", () => {
   const stores = { create: () => new Promise(() => {}) } as unknown as Stores;
   for (const [{ partsAtOnce }, atOnce] of [[SMALLEST_SIZES, 1], [FULL_SIZES, 4]] as const) {
     const writer = new PartWriter({ stores, random: systemRandom, url: () => "", key: "k", partsAtOnce });

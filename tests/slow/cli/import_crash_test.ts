@@ -41,7 +41,7 @@ async function importInto(disk: SimulatedDisk, client: ClusterClient): Promise<v
     // This spares the wait for a quiet source.
     isForced: true,
     rateLimit: Infinity,
-    authorities: [],
+    caCerts: [],
     timeoutMs: 60_000,
     signal: new AbortController().signal,
     note() {},

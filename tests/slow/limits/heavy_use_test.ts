@@ -197,7 +197,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     const replies = await Promise.all(clients.map((client) => client.call("SaslAuthenticate", { authBytes })));
     assert.ok(replies.every(({ errorCode }) => errorCode === 0));
   });
-  await t.step("functions log in at once with TLS and SCRAM", async () => {
+  await t.step("functions authenticate at once with TLS and SCRAM", async () => {
     const scram = "SCRAM-SHA-256";
     const key = await saltPassword(scram, "secret", randomBytes(16));
     await admin.call("AlterUserScramCredentials", { upsertions: [{ name: "function", mechanism: 1, ...key }] });
@@ -205,7 +205,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     await until(() => logInAtOnce(1, credentials).then(() => true, () => false), "the user");
     await logInAtOnce(isFullSize ? 5000 : 300, credentials);
   });
-  await t.step("functions log in at once with TLS and OAuth tokens that list 500 groups", async () => {
+  await t.step("functions authenticate at once with TLS and OAuth tokens that list 500 groups", async () => {
     const claims = { sub: "function", aud: "kafka", iss: "issuer", groups: times(500, () => crypto.randomUUID()) };
     const token = await new SignJWT(claims).setProtectedHeader({ alg: "RS256", kid: "key" })
       .setIssuedAt().setExpirationTime("1h").sign(issuer.privateKey);

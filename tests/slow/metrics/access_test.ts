@@ -45,7 +45,7 @@ async function get(url: string, login?: string, client?: Deno.HttpClient) {
   return { status: response.status, text: await response.text() };
 }
 
-Deno.test("Metrics and details need a log-in and Describe on the cluster, also over TLS; probes do not", async () => {
+Deno.test("Metrics and details need authentication and Describe on the cluster, also over TLS; probes do not", async () => {
   const keyStore = await Deno.makeTempFile();
   await using _file = { [Symbol.asyncDispose]: () => Deno.remove(keyStore) };
   const renew = async () => {

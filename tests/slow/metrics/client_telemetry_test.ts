@@ -66,13 +66,13 @@ Deno.test("A client gets the union of the subscriptions that select it", async (
 Deno.test("Pushes are forwarded over TLS, are bounded in rate and size, and cannot claim another sender", async () => {
   const terms = { nowMs: Date.now(), days: 1 };
   const issuer = await issueCertificate({ ...terms, commonName: "ca", issuer: null });
-  const authority = await Deno.makeTempFile();
-  await using _ = { [Symbol.asyncDispose]: () => Deno.remove(authority) };
-  await Deno.writeTextFile(authority, issuer.cert);
+  const ca = await Deno.makeTempFile();
+  await using _ = { [Symbol.asyncDispose]: () => Deno.remove(ca) };
+  await Deno.writeTextFile(ca, issuer.cert);
   await using collector = startCollector(
     await issueCertificate({ ...terms, commonName: "c", hosts: ["127.0.0.1"], issuer }),
   );
-  const otlp = otlpSettingsOf({ ...collector.environment, OTEL_EXPORTER_OTLP_CERTIFICATE: authority }, silentLogger);
+  const otlp = otlpSettingsOf({ ...collector.environment, OTEL_EXPORTER_OTLP_CERTIFICATE: ca }, silentLogger);
   await using wire = await WireBroker.start({ "telemetry.max.bytes": 1000 }, { otlp });
   await subscribe(wire, "all", { metrics: "*" });
   const metrics = encodeMetric({ principal: "User:admin", group_id: "g" }, gauge("pushed", "", 1), 0, 0);

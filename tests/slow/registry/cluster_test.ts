@@ -103,7 +103,7 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
   }
 });
 
-Deno.test("A promoted standby has the schemas that only increments hold, and hands out no ID again", async () => {
+Deno.test("A promoted standby has the schemas that only incremental backups hold, and hands out no ID again", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
   await Deno.mkdir(`${folder}/store`);

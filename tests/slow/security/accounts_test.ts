@@ -64,7 +64,7 @@ Deno.test("A right password does not overtake the guesses before it, which would
   assert.ok(await outcomes[30] instanceof TooManyFailures);
 });
 
-Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {
+Deno.test("A burst of more authentications than may wait does not keep each of them from ending", async () => {
   for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 100, 1024);
@@ -94,7 +94,7 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
   }
 });
 
-Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are long", async () => {
+Deno.test("Authentications take one step per turn, and more if a busy broker's turns are long", async () => {
   for (const [turnMs, expected] of [[2, 11], [40, 101]]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 2048, 1024);
@@ -155,7 +155,7 @@ Deno.test("Hundreds of clients may send a large token at once, but few a huge to
   }
 });
 
-Deno.test("A log-in's time runs only while the broker waits for the client", async () => {
+Deno.test("An authentication's time runs only while the broker waits for the client", async () => {
   const clock = new SimulatedClock();
   const pending = { add() {}, delete() {}, turn: () => yieldToEventLoop().then(() => clock.advance(60_000)) };
   const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };

@@ -1,4 +1,4 @@
-/** Mutated log-ins and TLS handshakes. None may get in, crash the broker, or put a secret into its log. */
+/** Mutated authentications and TLS handshakes. None may get in, crash the broker, or put a secret into its log. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -38,7 +38,7 @@ function mutated(random: SeededRandom, original: Uint8Array): Uint8Array {
   return Buffer.concat([original.subarray(0, at), inserted, original.subarray(at + random.pick([0, 1, 1, 1, 1e6]))]);
 }
 
-/** Returns a log-in, and behind it a request that creates a topic. */
+/** Returns the frames of an authentication, followed by a request that creates a topic. */
 function conversation(random: SeededRandom): Uint8Array {
   const [mechanism, messages] = random.pick(exchanges);
   const header = { correlationId: 1 };
@@ -73,7 +73,7 @@ async function clientHello(): Promise<Uint8Array> {
   return bytes.subarray(0, count!);
 }
 
-securityTest(`Mutated log-ins and handshakes get nobody in (seed ${seed})`, async (pki) => {
+securityTest(`Mutated authentications and handshakes get nobody in (seed ${seed})`, async (pki) => {
   await using broker = await SecuredBroker.start(pki, ["SASL_PLAINTEXT", "SASL_SSL"], {
     "inter.broker.listener.name": "SASL_PLAINTEXT",
     "sasl.enabled.mechanisms": saslMechanisms.join(),
@@ -103,7 +103,7 @@ securityTest(`Mutated log-ins and handshakes get nobody in (seed ${seed})`, asyn
     }
   }));
   assert.ok(await isServed(bystander));
-  assert.equal(broker.process.logs().match(/"logged in"/g)?.length, 1);
+  assert.equal(broker.process.logs().match(/"authenticated"/g)?.length, 1);
   assert.doesNotMatch((await broker.admin("topics list")).out, /intruder/);
   assert.ok(await getsIn(broker.connectTls("SASL_SSL"), scram()));
 });
@@ -111,7 +111,7 @@ securityTest(`Mutated log-ins and handshakes get nobody in (seed ${seed})`, asyn
 securityTest(`A mutated certificate is refused, or still says the same (seed ${seed})`, (pki) => {
   const random = new SeededRandom(seed);
   const [alice] = certificatesIn(pki.read("alice.crt"));
-  const trust = { authorities: certificatesIn(pki.read("ca.crt")), revoked: new Set<string>() };
+  const trust = { caCerts: certificatesIn(pki.read("ca.crt")), revoked: new Set<string>() };
   for (let round = 0; round < seconds * 100; round++) {
     let accepted: Certificate;
     try {

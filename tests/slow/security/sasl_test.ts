@@ -1,4 +1,4 @@
-/** Passwords, users, and what a client may do before it has logged in. */
+/** Passwords, users, and what a client may do before it has authenticated. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
@@ -72,7 +72,7 @@ securityTest("Passwords", async (pki, t) => {
       assert.deepEqual([wrong.errorCode, wrong.isServed, wrong], [58, false, unknown]);
     }
     await broker.logged(/authentication failed.*"user":"alice","reason":"wrong password"/);
-    await broker.logged(/logged in.*User:alice.*PLAIN/);
+    await broker.logged(/authenticated.*User:alice.*PLAIN/);
   });
   await t.step("the last message must repeat the nonce and the header", async () => {
     assert.equal(await finishWith(broker, (nonce) => `c=biws,r=${nonce}`), 0);
@@ -192,7 +192,7 @@ securityTest("Sessions and users", async (pki, t) => {
     await broker.createUser("new");
     assert.ok(await getsIn(broker.connect(SASL), scram("rusty")));
     assert.ok(await getsIn(broker.connectTls("SSL", "alice")));
-    await broker.logged(/logged in.*User:certified/);
+    await broker.logged(/authenticated.*User:certified/);
     assert.deepEqual(JSON.parse(await Deno.readTextFile(file)).users.slice(0, 2), users);
     for (const path of [file, `${file}.copy`]) assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
     assertNoSecret(await Deno.readTextFile(file));
@@ -221,7 +221,7 @@ securityTest("Sessions and users", async (pki, t) => {
   });
 });
 
-securityTest("Before the log-in", async (pki, t) => {
+securityTest("Before authentication", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
     "max.unauthenticated.connections": "3",
     "connection.authentication.timeout.ms": "3600000",
@@ -284,7 +284,7 @@ securityTest("Before the log-in", async (pki, t) => {
   });
 });
 
-securityTest("The time for a log-in is bounded, and a delayed failure holds up nobody else", async (pki) => {
+securityTest("The time for authentication is bounded, and a delayed failure holds up nobody else", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
     "connection.authentication.timeout.ms": "500",
     "connection.failed.authentication.delay.ms": "3600000",
@@ -296,7 +296,7 @@ securityTest("The time for a log-in is bounded, and a delayed failure holds up n
   await silent.closedByBroker();
 });
 
-securityTest("The start line names a listener that other machines can use without logging in", async () => {
+securityTest("The start line names a listener that other machines can use without authenticating", async () => {
   const broker = await startBroker({ flags: ["--listen", "OPEN=0.0.0.0:0", "--listen", `${SASL}=0.0.0.0:0`] });
   await broker.terminate();
   await broker.stop();
@@ -326,7 +326,7 @@ securityTest("A burst of connections waits for a busy broker instead of being dr
   for (let count = 0; count < 120; count++) stack.use(await broker.connect(SASL));
 });
 
-securityTest("A large log-in message that finds no memory is answered once others have left", async (pki) => {
+securityTest("A large authentication message that finds no memory is answered once others have left", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL], { "connection.authentication.timeout.ms": "3600000" });
   using holders = new DisposableStack();
   const sendLarge = async (client: RawClient) => {

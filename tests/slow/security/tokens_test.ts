@@ -151,7 +151,7 @@ Deno.test("Keys are read for an unknown key id, but not each time, and outlive t
   assert.ok(!await accepts(second));
 });
 
-/** Starts the log-ins of a broker with one SASL listener. `stack` stops them. */
+/** Starts the authentication of a broker with one SASL listener. `stack` stops them. */
 async function startAuthentication(
   stack: AsyncDisposableStack,
   dataFolder: string,
@@ -223,7 +223,7 @@ securityTest("Over HTTP, no password counts unless a mechanism with passwords is
   }
 });
 
-securityTest("A delegation token logs in as its owner until it expires or is removed", async (pki) => {
+securityTest("A delegation token authenticates as its owner until it expires or is removed", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL], {
     "delegation.token.secret.key": PASSWORD,
     "authorizer.trial.enable": "true",
@@ -249,7 +249,7 @@ securityTest("A delegation token logs in as its owner until it expires or is rem
   broker.secrets.push(token.password);
   assertNoSecret(await Deno.readTextFile(`${broker.process.dataFolder}/__cluster/tokens.json`), token.password);
   const worker = await connect(token);
-  await broker.logged(/logged in.*User:alice.*"byToken":true/);
+  await broker.logged(/authenticated.*User:alice.*"byToken":true/);
   for (const flaw of [{ isDelegationToken: false }, { password: "x" }, scram()]) {
     assert.ok(!await getsIn(broker.connect(SASL), { ...token, ...flaw }));
   }

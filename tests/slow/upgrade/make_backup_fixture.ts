@@ -1,4 +1,7 @@
-/** Part of `deno task fixture`: keeps a backup and increments of this version, made while a transaction is open. */
+/**
+ * Part of `deno task fixture`: keeps a base backup and incremental backups of this version, made while a transaction is
+ * open.
+ */
 
 import { execFileSync } from "node:child_process";
 import { version } from "../../../lib/base/version.ts";

@@ -8,7 +8,7 @@ import { until } from "../processes/broker_process.ts";
 import { admin, temporaryFolder } from "./support.ts";
 
 export const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
-export const sweeping = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
+export const eagerGc = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };
 export const OBJECT = /\/data\/[-\w]+$/;
 
 interface Setup {
@@ -16,8 +16,8 @@ interface Setup {
   readonly store: { readonly path: string; readonly url: string };
   /** Restores the cluster as a drill, and starts a broker on that. */
   restored(settings?: StaticSettings, from?: string): Promise<WireBroker>;
-  /** Resolves when two more sweeps have run from start to end. */
-  swept(): Promise<void>;
+  /** Resolves when two more garbage collections have run from start to end. */
+  garbageCollected(): Promise<void>;
 }
 
 export function backupTest(name: string, settings: StaticSettings, test: (setup: Setup) => Promise<void>): void {
@@ -31,11 +31,11 @@ export function backupTest(name: string, settings: StaticSettings, test: (setup:
       const idle = { "remote.log.manager.task.interval.ms": 1e9 };
       return cleanup.use(await WireBroker.start({ ...idle, ...settings, "log.dir": path }));
     }
-    const swept = (seen = new Set()) =>
+    const garbageCollected = (seen = new Set()) =>
       until(
         async () => seen.add((await backupStateFile(realDisk, wire.folder).readOrThrow())!.sweptMs).size > 3,
-        "sweeps",
+        "garbage collections",
       );
-    await test({ wire, store, restored, swept });
+    await test({ wire, store, restored, garbageCollected });
   });
 }

@@ -1,4 +1,6 @@
-/** Three brokers run exactly-once transfers, and a standby takes over. All are processes, and the store is real. */
+/**
+ * Three brokers run exactly-once transfers, and a standby takes over. All are processes, and the object store is real.
+ */
 
 import assert from "node:assert/strict";
 import { kaasCommand, startBroker, until } from "../processes/broker_process.ts";

@@ -32,7 +32,7 @@ export class Sites extends AsyncDisposableStack {
     return this.use(temporaryFolder()).path;
   }
 
-  /** Starts a broker, and waits for its first increment. */
+  /** Starts a broker, and waits for its first incremental backup. */
   async serve(folder = this.folder(), settings: StaticSettings = {}): Promise<Site> {
     const site = await this.start(folder, settings);
     await archived(site);

@@ -34,7 +34,7 @@ export async function incompleteBackup(broker: { port: number }) {
   return JSON.parse(out);
 }
 
-/** Resolves, to a time for `--to-datetime`, when the store has all that the cluster has acknowledged. */
+/** Resolves, to a time for `--to-datetime`, when the object store has all that the cluster has acknowledged. */
 export async function archived(broker: { port: number }): Promise<string> {
   const sinceMs = Date.now();
   const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: broker.port }], timeoutMs: 60_000 });

@@ -5,7 +5,7 @@ import { SCHEMA_SHARDS } from "../../../lib/cluster/membership/shard_layout.ts";
 import { until } from "../processes/broker_process.ts";
 import { record, type Rest, submitted } from "./rest.ts";
 
-const PATIENCE_MS = 240_000;
+const TIMEOUT_MS = 240_000;
 
 /** Returns the node ID of the registry's owner, given the text of `assignment.json`. */
 export function registryOwnerIn(assignment: string): number {
@@ -48,7 +48,7 @@ export class Registrations {
 async function patiently(broker: Rest, line: string, input?: object) {
   let reply!: Awaited<ReturnType<Rest["call"]>>;
   const attempt = () => broker.call(line, input).catch((error) => ({ status: 503, json: error }));
-  await until(async () => (reply = await attempt()).status < 500, line, PATIENCE_MS);
+  await until(async () => (reply = await attempt()).status < 500, line, TIMEOUT_MS);
   assert.equal(reply.status, 200, reply.json.message);
   return reply.json;
 }

@@ -1,4 +1,4 @@
-/** Tells real clients how to log in. */
+/** Tells real clients how to authenticate. */
 
 /** The fields of the command `logIn`, which applies to all later commands. Files are PEM. */
 export interface ClientLogin {

@@ -7,8 +7,8 @@ import { isAvailable, succeeds } from "../processes/programs.ts";
 
 export const hasOpenssl = () => isAvailable("openssl", succeeds("openssl", "version"));
 
-/** The extensions of an authority. */
-export const AUTHORITY = ["basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign,cRLSign"];
+/** The extensions of a CA. */
+export const CA_EXTENSIONS = ["basicConstraints=critical,CA:TRUE", "keyUsage=keyCertSign,cRLSign"];
 const LEAF = ["basicConstraints=CA:FALSE", "subjectAltName=DNS:localhost,IP:127.0.0.1"];
 
 /** A folder with `NAME.key`, `NAME.crt` and `NAME.pem` (chain and key), at first for `ca`, `broker` and `alice`. */
@@ -16,7 +16,7 @@ export class Pki implements Disposable {
   readonly folder = Deno.makeTempDirSync({ prefix: "kaas-pki-" });
 
   constructor() {
-    this.issue("ca", { issuer: "ca", extensions: AUTHORITY });
+    this.issue("ca", { issuer: "ca", extensions: CA_EXTENSIONS });
     this.issue("broker");
     this.issue("alice");
   }

@@ -36,7 +36,7 @@ export async function tryLogIn(client: RawClient, credentials: SaslCredentials =
   return last;
 }
 
-/** Returns a connection that has logged in. */
+/** Returns a connection that has authenticated. */
 export async function loggedIn(connecting: Promise<RawClient>, credentials?: SaslCredentials): Promise<RawClient> {
   const client = await connecting;
   assert.equal((await tryLogIn(client, credentials)).errorCode, 0);
@@ -49,7 +49,7 @@ export function isServed(client: RawClient): Promise<boolean> {
   return client.call(metadataRequest, metadataResponse, 8, request).then(() => true, () => false);
 }
 
-/** Returns whether a new connection is served, after a log-in if there are credentials. Closes it. */
+/** Returns whether a new connection is served, after authentication if there are credentials. Closes it. */
 export async function getsIn(connecting: Promise<RawClient>, credentials?: SaslCredentials): Promise<boolean> {
   using client = await connecting;
   const errorCode = credentials && (await tryLogIn(client, credentials)).errorCode;

@@ -84,9 +84,9 @@ export class SecuredBroker implements AsyncDisposable {
   }
 
   /** Connects with TLS, and with the certificate of `name` if given. */
-  connectTls(listener: string, name?: string, authority = "ca"): Promise<RawClient> {
+  connectTls(listener: string, name?: string, ca = "ca"): Promise<RawClient> {
     const own = name && { cert: this.pki.read(`${name}.crt`), key: this.pki.read(`${name}.key`) };
-    return RawClient.connectTls({ port: this.ports[listener], caCerts: [this.pki.read(`${authority}.crt`)], ...own });
+    return RawClient.connectTls({ port: this.ports[listener], caCerts: [this.pki.read(`${ca}.crt`)], ...own });
   }
 
   /** Waits for a line of the log. */

@@ -7,7 +7,7 @@
 {{- end -}}
 # Brokers: clients in this namespace, and in those with the labels of networkPolicy.clientNamespaceLabels, reach the
 # listener; brokers reach each other, and so does `kaas admin` in one of them, which asks the others for their health. They
-# need no other way out but DNS and the store of backups. Volumes are mounted by the node, outside of these rules; so are probes.
+# need no other way out but DNS and the object store of backups. Volumes are mounted by the node, outside of these rules; so are probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -95,7 +95,7 @@ spec:
           protocol: TCP
 {{- if (.Values.standby).enabled }}
 ---
-# The standby: nobody calls it, and it calls only the store. The other policies stay for the pods that are still stopping.
+# The standby: nobody calls it, and it calls only the object store. The other policies stay for the pods that are still stopping.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

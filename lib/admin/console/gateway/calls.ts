@@ -11,7 +11,7 @@ export interface HostBroker {
   /** The key with which brokers log in. Null if they do not care who is asking. */
   readonly brokersKey: Uint8Array | null;
   /** Who may have issued the certificates of other brokers, in PEM. */
-  readonly authorities: readonly string[];
+  readonly caCerts: readonly string[];
   /** The arguments with which kcat connects, without the user. */
   readonly kcat: readonly string[];
 }

@@ -43,7 +43,7 @@ export class Gateway {
     requireDescriptors,
     errorOf: (text) => new Error(text),
   });
-  /** The operations of each user and the log-ins of each address, so that nobody crowds out another. */
+  /** The operations of each user and the logins of each address, so that nobody crowds out another. */
   readonly #running = new Map<string, number>();
   /** A small batch can hold a huge message, so a client opens one message at a time. */
   readonly #opening = new KeyedMutex();
@@ -182,7 +182,7 @@ export class Gateway {
       isReadOnly,
       registryUrl,
       listener: { bound: listeners[at], advertised: advertised[at], hasTls },
-      authorities: authentication.tlsOf(name)?.knownIssuers ?? [],
+      caCerts: authentication.tlsOf(name)?.knownIssuers ?? [],
       brokersKey: isOpen ? null : await secret.derive("brokers"),
       kcat: [
         ...["-b", formatAddress({ host, port })],

@@ -71,7 +71,7 @@ export class ConsoleUser {
       host,
       port,
       interBroker: hasTls ? "tls" : "plain",
-      authorities: isOwn ? null : this.home.authorities,
+      caCerts: isOwn ? null : this.home.caCerts,
     }, signal);
     if (brokersKey === null) return { socket, hasTls };
     const user = this.who.user ?? ANONYMOUS_PRINCIPAL.name;

@@ -30,7 +30,7 @@ import { ImportError } from "../outcome.ts";
 export interface TargetOptions extends StateOptions {
   readonly random: Random;
   /** See {@link brokersOfVolume}. */
-  readonly authorities: readonly string[];
+  readonly caCerts: readonly string[];
   readonly timeoutMs: number;
 }
 
@@ -42,8 +42,8 @@ const unreachableAdvice = "run the import where kaas's inter-broker listener can
  * @throws {ImportError} if brokers run and cannot be reached
  */
 export async function connectToTarget(options: TargetOptions): Promise<ClusterClient | null> {
-  const { dataFolder, authorities, timeoutMs } = options;
-  const brokers = await brokersOfVolume(dataFolder, authorities);
+  const { dataFolder, caCerts, timeoutMs } = options;
+  const brokers = await brokersOfVolume(dataFolder, caCerts);
   const client = brokers && new ClusterClient({ ...brokers, timeoutMs, unreachableAdvice });
   let problem = "they have just started";
   try {

@@ -46,10 +46,10 @@ export class OtlpSender {
     if (compresses) headers.set("content-encoding", "gzip");
     const body = await new Response(compresses ? data.stream().pipeThrough(new CompressionStream("gzip")) : data)
       .bytes();
-    const paths = this.#client === null ? [tls.authority, tls.certificate, tls.key] : [];
-    const [authority, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
+    const paths = this.#client === null ? [tls.ca, tls.certificate, tls.key] : [];
+    const [ca, cert, key] = await Promise.all(paths.map((path) => path && Deno.readTextFile(path)));
     this.#closing.signal.throwIfAborted();
-    const client = this.#client ??= Deno.createHttpClient({ caCerts: authority ? [authority] : [], cert, key });
+    const client = this.#client ??= Deno.createHttpClient({ caCerts: ca ? [ca] : [], cert, key });
     const signal = AbortSignal.any([this.#closing.signal, AbortSignal.timeout(timeoutMs)]);
     const response = await fetch(url, { method: "POST", headers, body, client, signal });
     await response.body?.pipeTo(new WritableStream());

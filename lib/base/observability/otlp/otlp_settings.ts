@@ -11,7 +11,7 @@ export interface OtlpTarget {
   readonly timeoutMs: number;
   readonly compresses: boolean;
   /** Paths of PEM files. */
-  readonly tls: { readonly authority?: string; readonly certificate?: string; readonly key?: string };
+  readonly tls: { readonly ca?: string; readonly certificate?: string; readonly key?: string };
 }
 
 /** At least one of the targets is set. */
@@ -77,14 +77,14 @@ function targetOf(signal: "METRICS" | "TRACES", read: Read): OtlpTarget | null {
     return own === undefined ? read(`EXPORTER_OTLP_${name}`, form) : own;
   };
   if (url === undefined || option("PROTOCOL", word("http/protobuf")) === null) return null;
-  const [authority, certificate, key] = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]
+  const [ca, certificate, key] = ["CERTIFICATE", "CLIENT_CERTIFICATE", "CLIENT_KEY"]
     .map((name) => option(name, TEXT) ?? undefined);
   return {
     url,
     headers: option("HEADERS", { ...PAIRS, parse: (text) => new Headers(pairsOf(text)) }) ?? new Headers(),
     timeoutMs: option("TIMEOUT", COUNT) ?? 10_000,
     compresses: option("COMPRESSION", word("gzip", "none")) === "gzip",
-    tls: { authority, certificate, key },
+    tls: { ca, certificate, key },
   };
 }
 

@@ -1,14 +1,16 @@
 /**
- * Adds increments to the chain, by leading all brokers through the steps of `increment_member.ts`. An increment has these
- * durable steps:
+ * Adds incremental backups to the chain, by leading all brokers through the steps of `increment_participant.ts`. An
+ * incremental backup has these durable steps:
  *
- * 1. Note its ID on the volume, and upload its large parts. A crash leaves garbage, which expires with the increments.
- * 2. Write the increment, unless its number is taken. Only now do the brokers forget their changes.
+ * 1. Note its ID on the volume, and upload its large parts. A crash leaves garbage, which expires with the incremental
+ *    backups.
+ * 2. Write the incremental backup, unless its number is taken. Only now do the brokers forget their changes.
  *
- * The store is the only record of where the chain ends. A new archiver reads that end, and so does one that is in doubt.
+ * The object store is the only record of where the chain ends. A new archiver reads that end, and so does one that is
+ * in doubt.
  */
 
-import type { BackupChain } from "../../../backup/backup_keeper.ts";
+import type { BackupChain } from "../../../backup/backup_leader.ts";
 import { type BackupState, repositoryUrl } from "../../../backup/backup_state.ts";
 import { attemptsFile, isAmongAttempts, isOwnIncrement } from "../../../backup/increments/attempts.ts";
 import { advance, type ChainEnd } from "../../../backup/increments/chain_end.ts";
@@ -21,7 +23,7 @@ import { Mutex } from "../../../base/async/mutex.ts";
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { stopOnFailure } from "../../../base/lifecycle.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
 import { incrementStepRequest, incrementStepResponse } from "../../../protocol/messages/snapshots.ts";
 import { isLost } from "../../../storage/remote/object_store.ts";
 import { Fence, FencedError } from "../../../volume/fence.ts";
@@ -30,15 +32,18 @@ import type { Cluster } from "../../partitions/cluster_view.ts";
 import { ClusterCut } from "../snapshots/cluster_cut.ts";
 import { unavailable } from "../snapshots/failures.ts";
 import type { ClusterMetadata, IncrementOrder } from "../snapshots/snapshots.ts";
-import { IncrementMember, type IncrementReply, type IncrementRequest } from "./increment_member.ts";
+import { IncrementParticipant, type IncrementReply, type IncrementRequest } from "./increment_participant.ts";
 import { awaitsBackup, gapsIn, type IncrementPlan, planIncrement } from "./increment_plan.ts";
 import { type MetadataChange, MetadataChanges, noteBackup } from "./metadata_changes.ts";
 import { PartWriter } from "./part_writer.ts";
 
-/** A restore or promotion replays the increments after the latest backup. So many bytes call for the next backup. */
+/**
+ * A restore or promotion replays the incremental backups after the latest base backup. So many bytes call for the next
+ * base backup.
+ */
 const MAX_REPLAYED_BYTES = 512 << 20;
 const MAX_NOTED_WRITERS = 64;
-/** Limits the steps that wait for the volume or the store. */
+/** Limits the steps that wait for the volume or the object store. */
 const LONG_STEP_MS = 10 * 60_000;
 
 export interface ArchiverOptions extends Platform {
@@ -49,11 +54,11 @@ export interface ArchiverOptions extends Platform {
   readonly stores: Stores;
   readonly metadata: MetadataChanges;
   /** Connections on which no other request waits. */
-  readonly links: Pick<BrokerLinks, "call">;
-  readonly member: IncrementMember;
-  /** The state of the backups, once it is loaded. */
+  readonly connections: Pick<InterBrokerConnections, "call">;
+  readonly participant: IncrementParticipant;
+  /** The state of the base backups, once it is loaded. */
   state(): BackupState;
-  isKeeper(): boolean;
+  isBackupLeader(): boolean;
 }
 
 /** The chain that is being continued. */
@@ -69,9 +74,9 @@ interface OpenChain {
 
 /** Methods run one at a time, and throw `KafkaError` or `DiskError`. */
 export class Archiver implements BackupChain, IncrementOrder {
-  /** When the store last equalled the cluster, in wall-clock ms. */
+  /** When the object store was last up to date, in wall-clock ms. */
   currentMs = -Infinity;
-  /** The number of the last increment that is known to have reached the store. */
+  /** The number of the last incremental backup that is known to have reached the object store. */
   lastNumber = 0;
   readonly counts = { increments: 0, uploadedBytes: 0 };
   readonly #running = new Mutex();
@@ -79,9 +84,9 @@ export class Archiver implements BackupChain, IncrementOrder {
   readonly #writerId: string;
   #attemptCount = 0;
   #chain: OpenChain | null = null;
-  /** The ID of a backup whose chain cannot be continued. */
+  /** The ID of a base backup whose chain cannot be continued. */
   #brokenId: string | null = null;
-  /** The number of the last increment with a deletion. */
+  /** The number of the last incremental backup with a deletion. */
   #lastDeletion = 0;
 
   constructor(private readonly options: ArchiverOptions) {
@@ -97,7 +102,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     return this.#chain?.end.gaps ?? {};
   }
 
-  /** Whether the next backup should not wait for its time. */
+  /** Whether the next base backup should not wait for its time. */
   get isBackupUrgent(): boolean {
     return this.#brokenId === this.options.state().backups.at(-1)?.id || Object.values(this.gaps).some(awaitsBackup) ||
       (this.#chain?.end.bytes ?? 0) > MAX_REPLAYED_BYTES;
@@ -109,9 +114,9 @@ export class Archiver implements BackupChain, IncrementOrder {
   }
 
   /**
-   * Resolves when the store has all that was acknowledged before the call, except for the {@link gaps}.
-   * @param isForced whether to write an increment even if nothing has changed
-   * @returns the last increment, its gaps, and the attempt for which all brokers were frozen at the cut, or 0
+   * Resolves when the object store has all that was acknowledged before the call, except for the {@link gaps}.
+   * @param isForced whether to write an incremental backup even if nothing has changed
+   * @returns the last incremental backup, its gaps, and the attempt for which all brokers were frozen at the cut, or 0
    */
   archive({ isForced = false } = {}): Promise<Pick<Increment, "number" | "gaps"> & { frozenFor: number }> {
     return this.#running.run(async () => {
@@ -141,13 +146,13 @@ export class Archiver implements BackupChain, IncrementOrder {
 
   async backedUp({ keepsOlder }: { readonly keepsOlder: boolean }): Promise<void> {
     if (this.#chain === null) return;
-    // This increment proves that the former backup and the chain have all that the new backup has.
+    // This incremental backup proves that the former base backup and the chain have all that the new base backup has.
     const hasCaughtUp = await this.archive({ isForced: true }).then(
       ({ gaps }) => Object.keys(gaps).length === 0,
       () => false,
     );
     if (keepsOlder || !hasCaughtUp) await this.close();
-    // The last increment still names the gaps that the backup has closed.
+    // The last incremental backup still names the gaps that the base backup has closed.
     if (!hasCaughtUp) await this.archive().catch(() => {});
   }
 
@@ -196,7 +201,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     const fence = await Fence.acquire(disk, backupFolder(dataFolder), {
       role: "increments",
       epoch: 0,
-      verify: this.options.isKeeper,
+      verify: this.options.isBackupLeader,
     });
     return await stopOnFailure({ stop: () => fence.release() }, async () => {
       const end = await this.#readEnd(url, id);
@@ -210,7 +215,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     });
   }
 
-  /** Resolves to undefined if the chain of that backup cannot be continued. */
+  /** Resolves to undefined if the chain of that base backup cannot be continued. */
   async #readEnd(url: string, id: string): Promise<ChainEnd | undefined> {
     const { disk, dataFolder, stores, logger } = this.options;
     try {
@@ -219,7 +224,7 @@ export class Archiver implements BackupChain, IncrementOrder {
       if (backup.chain?.origin !== name) return undefined;
       const end = await stores.chainEnd(backup, takeover?.lineage ?? []);
       await this.readHeartbeat();
-      // The store has lost the last increments, of which a standby may have copies.
+      // The object store has lost the last incremental backups, of which a standby may have copies.
       if (end.number < this.lastNumber) return undefined;
       const isInherited = end.id === null || end.timeline < timeline;
       return isInherited || await isOwnIncrement({ disk, dataFolder }, end) ? end : undefined;
@@ -240,7 +245,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     const { end } = chain;
     const latestBackupId = this.options.state().backups.at(-1)?.id;
     const id = `${this.#writerId}.${++this.#attemptCount}`;
-    const nodeIds = this.#cut.memberIds();
+    const nodeIds = this.#cut.participantIds();
     const knownJournals = Array.from(end.journals, ([path, version]) => ({ path, version }));
     const request = { step: "cut", id, takesAll: !chain.hasSeenAll, knownJournals };
     let comparing!: Promise<MetadataChange>;
@@ -330,11 +335,11 @@ export class Archiver implements BackupChain, IncrementOrder {
   }
 
   #ask(nodeId: number, request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {
-    const { member, links } = this.options;
+    const { participant, connections } = this.options;
     const limitMs = ["cut", "save"].includes(request.step) ? LONG_STEP_MS : undefined;
     const asking = nodeId === this.options.nodeId
-      ? member.step(request, onCut)
-      : links.call(nodeId, incrementStepRequest, incrementStepResponse, 0, request, limitMs);
+      ? participant.step(request, onCut)
+      : connections.call(nodeId, incrementStepRequest, incrementStepResponse, 0, request, limitMs);
     return this.#cut.replyOf(nodeId, asking);
   }
 }

@@ -1,11 +1,11 @@
-/** Decides from the brokers' cuts what an increment holds, and what each broker has to save. Pure. */
+/** Decides from the brokers' cuts what an incremental backup holds, and what each broker has to save. Pure. */
 
 import { type ChainEnd, EMPTY_LOG } from "../../../backup/increments/chain_end.ts";
 import type { Changes, Increment, LogChange, LogPosition } from "../../../backup/increments/increment.ts";
 import type { Gap } from "../../../backup/repository/layout.ts";
 import { journalPaths } from "../../../cluster/membership/shard_layout.ts";
 import { unavailable } from "../snapshots/failures.ts";
-import type { IncrementReply, IncrementRequest } from "./increment_member.ts";
+import type { IncrementReply, IncrementRequest } from "./increment_participant.ts";
 import type { MetadataChange } from "./metadata_changes.ts";
 
 export interface IncrementPlan {
@@ -17,7 +17,7 @@ export interface IncrementPlan {
 }
 
 /**
- * @param retriesGaps whether a backup may have closed the gaps of the last increment
+ * @param retriesGaps whether a base backup may have closed the gaps of the last incremental backup
  * @throws {KafkaError} unless each partition and each journal was cut exactly once
  */
 export function planIncrement(
@@ -42,7 +42,7 @@ export function planIncrement(
       const known = end.logs.get(key) ?? EMPTY_LOG;
       if (!retriesGaps && awaitsBackup(end.gaps[key])) gaps[key] = end.gaps[key];
       if (gaps[key] || isUnchanged(log, known)) return [];
-      // A backup also has the records that were still being synced.
+      // A base backup also has the records that were still being synced.
       const endOffset = Math.max(log.endOffset, known.endOffset);
       const index = logs.push({ ...log, endOffset, fromOffset: known.endOffset }) - 1;
       const savesShares = log.sharesVersion !== known.sharesVersion;
@@ -63,7 +63,7 @@ export function gapsIn(replies: readonly IncrementReply[]): Increment["gaps"] {
   return Object.fromEntries(replies.flatMap(({ gaps }) => gaps).map(({ key, cause }) => [key, cause as Gap["cause"]]));
 }
 
-/** Returns whether only a backup can bring a partition with this gap back into the chain. */
+/** Returns whether only a base backup can bring a partition with this gap back into the chain. */
 export function awaitsBackup(cause: Gap["cause"] | undefined): boolean {
   return cause !== undefined && cause !== "offline";
 }

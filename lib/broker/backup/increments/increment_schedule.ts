@@ -1,4 +1,4 @@
-/** Has the controller make an increment every `backup.interval.ms`, and says what keeps it from that. */
+/** Has the controller make an incremental backup every `backup.interval.ms`, and says what keeps it from that. */
 
 import { Backoff } from "../../../base/async/retry.ts";
 import { type Clock, repeat, type Timer } from "../../../base/clock.ts";
@@ -10,7 +10,7 @@ import { isSettling } from "../snapshots/failures.ts";
 import { Archiver } from "./archiver.ts";
 
 const IDLE_MS = 250;
-/** A move is over in a moment. A store in trouble should not be flooded. */
+/** A move is over in a moment. A failing object store should not be flooded. */
 const BACKOFF = { minMs: 20, maxMs: 4000 };
 const MAX_MOVE_RETRY_MS = 500;
 /** Longer than a failover. As in the alert `KaasBackupBehind`. */
@@ -21,7 +21,7 @@ interface ScheduleOptions {
   readonly config: BrokerConfig;
   readonly logger: Logger;
   readonly archiver: Archiver;
-  /** Whether this broker is the controller, and has a backup to continue. */
+  /** Whether this broker is the controller, and has a base backup to continue. */
   mayRun(): boolean;
 }
 
@@ -31,14 +31,17 @@ export function baseIntervalMs(config: BrokerConfig): number {
   return intervalMs === 0 ? 0 : Math.max(intervalMs, config.get("backup.base.interval.ms"));
 }
 
-/** Returns whether there are increments. They add nothing to backups of the same interval, except to enforce a bound. */
+/**
+ * Returns whether there are incremental backups. They add nothing to base backups of the same interval, except to
+ * enforce a bound.
+ */
 export function isContinuous(config: BrokerConfig): boolean {
   const intervalMs = config.get("backup.interval.ms");
   return intervalMs > 0 && (intervalMs < baseIntervalMs(config) || config.get("backup.max.lag.ms") > 0);
 }
 
 export class IncrementSchedule implements Component {
-  /** Of the store or the volume. */
+  /** Of the object store or the volume. */
   failures = 0;
   #timer: Timer | undefined;
   #backoff = new Backoff(BACKOFF);
@@ -58,13 +61,13 @@ export class IncrementSchedule implements Component {
     });
   }
 
-  /** Makes a last increment, so that a cluster which is stopped has its latest records in the store. */
+  /** Makes a last incremental backup, so that a cluster which is stopped has its latest records in the object store. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     if (this.#isActive) await this.#attempt();
   }
 
-  /** @param lagMs since the store last equalled the cluster */
+  /** @param lagMs since the object store was last up to date */
   problems(lagMs: number): string[] {
     const { config, archiver } = this.options;
     if (!isContinuous(config)) return [];

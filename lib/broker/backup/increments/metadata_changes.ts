@@ -57,7 +57,7 @@ export class MetadataChanges {
     const { checksum, byId } = this.#listTopics();
     const files = await this.#readFiles();
     const absent = [...end.topics.keys().filter((topicId) => !byId.has(topicId))];
-    // A topic that has vanished without a deletion stays in the store.
+    // A topic that has vanished without a deletion stays in the object store.
     const deleted = new Set(absent.length > 0 ? await this.options.topicStore.deletedIds() : []);
     const removed = new Set(end.files.keys()).difference(new Set(files.map(({ path }) => path)));
     return {
@@ -106,8 +106,8 @@ export class MetadataChanges {
 }
 
 /**
- * The next increment must be right on top of a new backup too. So it repeats whatever that backup has seen differently,
- * even if the thing has been changed back by then.
+ * The next incremental backup must be right on top of a new base backup too. So it repeats whatever that base backup
+ * has seen differently, even if the thing has been changed back by then.
  */
 export function noteBackup(end: ChainEnd, { topics, files }: ClusterMetadata): void {
   forgetDifferences(end.topics, new Map(topics.map((topic) => [topic.topicId, exactJson(topic)])));

@@ -1,4 +1,4 @@
-/** Uploads one broker's entries of an increment, with bounded memory. */
+/** Uploads one broker's entries of an incremental backup, with bounded memory. */
 
 import { EntryKind, type Part, PartBuffer, partOf } from "../../../backup/increments/increment.ts";
 import { OBJECT_BYTES } from "../../../backup/repository/object_writer.ts";
@@ -12,7 +12,7 @@ interface PartWriterOptions {
   readonly random: Random;
   /** Returns the repository. Called only if a part has to be uploaded. */
   url(): string;
-  /** Of the increment. */
+  /** Of the incremental backup. */
   readonly key: string;
   /** How many uploads may be in flight. */
   readonly partsAtOnce?: number;
@@ -34,7 +34,10 @@ export class PartWriter {
     return this.#uploads.at(-partsAtOnce);
   }
 
-  /** Resolves when the parts are durable. A small rest goes into the increment's own object, which saves a request. */
+  /**
+   * Resolves when the parts are durable. A small remainder goes into the incremental backup's own object, which saves a
+   * request.
+   */
   async finish(maxInlineBytes: number): Promise<{ parts: Part[]; inline: Uint8Array }> {
     if (this.#buffer.length > maxInlineBytes) this.#upload();
     await settleAll(this.#uploads);

@@ -1,11 +1,14 @@
-/** How snapshots and increments take their cut: one broker leads all brokers, the *members*, to capture one moment. */
+/**
+ * How snapshots and incremental backups take their cut: one broker leads all brokers, the *participants*, to capture
+ * one moment.
+ */
 
 import { settleAll } from "../../../base/async/settle_all.ts";
 import { unlessHung } from "../../../base/async/unless_hung.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode, KafkaError } from "../../../base/errors.ts";
 import { GROUP_SHARDS, SCHEMA_SHARDS, TRANSACTION_SHARDS } from "../../../cluster/membership/shard_layout.ts";
-import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { CommitBarrier, CutWindow } from "../../../storage/commit_barrier.ts";
 import type { Journal } from "../../../storage/journal/journal.ts";
@@ -22,16 +25,16 @@ export interface ClusterCutOptions {
   readonly nodeId: number;
   readonly cluster: Cluster;
   /** Connections on which no other request waits during a cut. */
-  readonly links: Pick<BrokerLinks, "call">;
+  readonly connections: Pick<InterBrokerConnections, "call">;
 }
 
-/** Has a member capture its state: in a window, or else at once. */
+/** Has a participant capture its state: in a window, or else at once. */
 type Capture<T> = (nodeId: number, window?: CutWindow) => Promise<T>;
 
 export interface TakenCut<T> {
   /** The moment, in wall-clock ms. */
   readonly takenMs: number;
-  /** In the order of the members. */
+  /** In the order of the participants. */
   readonly replies: T[];
 }
 
@@ -40,24 +43,24 @@ export class ClusterCut {
   readonly #planner: CutPlanner;
 
   constructor(private readonly options: ClusterCutOptions) {
-    const { clock, nodeId, links } = options;
-    const readClock = async (memberId: number) => {
-      const asking = links.call(memberId, snapshotStepRequest, snapshotStepResponse, 0, { step: "clock" });
-      return (await this.replyOf(memberId, asking)).monotonicMs;
+    const { clock, nodeId, connections } = options;
+    const readClock = async (participantId: number) => {
+      const asking = connections.call(participantId, snapshotStepRequest, snapshotStepResponse, 0, { step: "clock" });
+      return (await this.replyOf(participantId, asking)).monotonicMs;
     };
     this.#planner = new CutPlanner({ clock, nodeId, readClock });
   }
 
   /** Leaves out the brokers that are cut off, which lead nothing and would never answer. */
-  memberIds(): number[] {
+  participantIds(): number[] {
     const { cluster } = this.options;
     return cluster.nodeIds().filter((nodeId) => cluster.isListed(nodeId));
   }
 
   /**
-   * Has all members capture one moment, each in a window of its own clock.
-   * @param mayHold whether to try again without windows if that fails. The members must then hold their barriers until
-   * the caller releases them.
+   * Has all participants capture one moment, each in a window of its own clock.
+   * @param mayHold whether to try again without windows if that fails. The participants must then hold their barriers
+   * until the caller releases them.
    */
   async take<T>(nodeIds: readonly number[], capture: Capture<T>, { mayHold = false } = {}): Promise<TakenCut<T>> {
     const { clock } = this.options;
@@ -75,7 +78,7 @@ export class ClusterCut {
     return { takenMs, replies };
   }
 
-  /** Waits for a member's reply while that member is listed. Throws unless the step has succeeded. */
+  /** Waits for a participant's reply while that participant is listed. Throws unless the step has succeeded. */
   async replyOf<Reply extends { errorCode: number; errorMessage: string | null }>(
     nodeId: number,
     asking: Promise<Reply | null>,
@@ -88,7 +91,10 @@ export class ClusterCut {
   }
 }
 
-/** A member's side: runs `cut` in a request's window, or at once if there is none. @throws {KafkaError} REQUEST_TIMED_OUT */
+/**
+ * A participant's side: runs `cut` in a request's window, or at once if there is none.
+ * @throws {KafkaError} REQUEST_TIMED_OUT
+ */
 export async function cutInWindow<T>(
   barrier: CommitBarrier,
   { fromMs = 0, untilMs = 0 }: Partial<CutWindow>,

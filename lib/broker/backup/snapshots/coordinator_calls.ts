@@ -16,7 +16,7 @@ import type { Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { TopicIdentity } from "../../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
 import type { TopicAbort } from "../../../coordinator/transactions/transaction_coordinator.ts";
-import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
 import {
   abortTransactionsRequest,
   abortTransactionsResponse,
@@ -43,7 +43,7 @@ export interface CoordinatorCallsOptions {
   readonly topics: Topics;
   readonly groups: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
-  readonly links: Pick<BrokerLinks, "call">;
+  readonly connections: Pick<InterBrokerConnections, "call">;
 }
 
 /** Methods wait for a failover if necessary, resolve when their change is durable, and throw `KafkaError`. */
@@ -90,12 +90,12 @@ export class CoordinatorCalls {
   }
 
   #askGroups(request: Request): Promise<Reply> {
-    const { nodeId: ownId, cluster, topics, groups, links } = this.options;
+    const { nodeId: ownId, cluster, topics, groups, connections } = this.options;
     return retryDuringFailover(this.options, async () => {
       const nodeId = cluster.coordinatorOf(GROUP_SHARDS, request.shard) ?? ownId;
       const reply = nodeId === ownId
         ? await commitRestored({ topics, groups }, request)
-        : await links.call(nodeId, restoreOffsetsRequest, restoreOffsetsResponse, 0, request);
+        : await connections.call(nodeId, restoreOffsetsRequest, restoreOffsetsResponse, 0, request);
       if (reply?.errorCode === ErrorCode.NONE) return reply;
       const problem = errorName(reply?.errorCode ?? ErrorCode.NETWORK_EXCEPTION);
       throw reply?.errorCode === ErrorCode.TOPIC_ALREADY_EXISTS
@@ -105,12 +105,12 @@ export class CoordinatorCalls {
   }
 
   #askToAbort(request: ValueOf<typeof abortTransactionsRequest>): Promise<void> {
-    const { nodeId: ownId, cluster, transactions, links } = this.options;
+    const { nodeId: ownId, cluster, transactions, connections } = this.options;
     return retryDuringFailover(this.options, async () => {
       const nodeId = cluster.coordinatorOf(TRANSACTION_SHARDS, request.shard) ?? ownId;
       const errorCode = nodeId === ownId
         ? await transactions.ofShard(request.shard).abortIn(request)
-        : (await links.call(nodeId, abortTransactionsRequest, abortTransactionsResponse, 0, request))?.errorCode;
+        : (await connections.call(nodeId, abortTransactionsRequest, abortTransactionsResponse, 0, request))?.errorCode;
       if (errorCode === ErrorCode.NONE) return;
       const problem = errorName(errorCode ?? ErrorCode.NETWORK_EXCEPTION);
       throw unavailable(`broker ${nodeId} cannot end the transactions in ${request.topic}: ${problem}`);

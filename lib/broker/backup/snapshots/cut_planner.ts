@@ -76,7 +76,7 @@ export class CutPlanner {
     }
   }
 
-  /** Narrows an offset. Resolves to false, and starts anew, if the reading contradicts the earlier readings. */
+  /** Narrows an offset. Resolves to false, and starts over, if the reading contradicts the earlier readings. */
   async #read(nodeId: number): Promise<boolean> {
     const { clock, readClock } = this.options;
     const sentMs = clock.monotonicMs();

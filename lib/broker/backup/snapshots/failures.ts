@@ -1,4 +1,4 @@
-/** How snapshots, increments and the recovery of topics fail. */
+/** How snapshots, incremental backups and the recovery of topics fail. */
 
 import { retry } from "../../../base/async/retry.ts";
 import type { Clock } from "../../../base/clock.ts";

@@ -1,7 +1,9 @@
-/** Takes snapshots, by leading all brokers through the steps of `snapshot_member.ts`. Any broker may, at any time. */
+/**
+ * Takes snapshots, by leading all brokers through the steps of `snapshot_participant.ts`. Any broker may, at any time.
+ */
 
 import { createHash } from "node:crypto";
-import type { BackupSnapshot, SnapshotBasis } from "../../../backup/backup_keeper.ts";
+import type { BackupSnapshot, SnapshotBasis } from "../../../backup/backup_leader.ts";
 import type { ChainPlace } from "../../../backup/repository/repository.ts";
 import type { Suspect } from "../../../backup/snapshot_upload.ts";
 import {
@@ -27,7 +29,7 @@ import { coordinatorKinds, hasSchemaJournal, journalKinds } from "../../../clust
 import type { TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { definitionOf, type Topic, type Topics } from "../../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../../config/broker_config.ts";
-import type { BrokerLinks } from "../../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../../network/client/broker_connections.ts";
 import { snapshotStepRequest, snapshotStepResponse } from "../../../protocol/messages/snapshots.ts";
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../../volume/disk/disk.ts";
@@ -36,7 +38,7 @@ import type { Cluster } from "../../partitions/cluster_view.ts";
 import { ClusterCut } from "./cluster_cut.ts";
 import { retryDuringFailover, unavailable } from "./failures.ts";
 import type { Progress } from "./jobs.ts";
-import { OFFLINE, SnapshotMember, type Step, type StepReply, type StepRequest } from "./snapshot_member.ts";
+import { OFFLINE, SnapshotParticipant, type Step, type StepReply, type StepRequest } from "./snapshot_participant.ts";
 
 export interface SnapshotParams {
   readonly kind: Snapshot["kind"];
@@ -52,7 +54,7 @@ export interface ClusterMetadata {
   readonly files: readonly Replacement[];
 }
 
-/** Gives the cut of a backup its place among the increments. */
+/** Gives the cut of a base backup its place among the incremental backups. */
 export interface IncrementOrder {
   betweenIncrements<T extends ClusterMetadata>(cut: () => Promise<T>): Promise<T & { chain: ChainPlace }>;
 }
@@ -83,21 +85,21 @@ export interface SnapshotsOptions extends Platform {
   readonly clusterFiles: ClusterFileSource;
   readonly snapshotStore: SnapshotStore;
   /** This broker's part in the steps. */
-  readonly member: SnapshotMember;
+  readonly participant: SnapshotParticipant;
   /** The connections for the steps. */
-  readonly links: Pick<BrokerLinks, "call">;
+  readonly connections: Pick<InterBrokerConnections, "call">;
 }
 
 export class Snapshots {
   readonly store: SnapshotStore;
-  readonly member: SnapshotMember;
-  /** One at a time: on the shared connections, a cut would wait for the links of another snapshot. */
+  readonly participant: SnapshotParticipant;
+  /** One at a time: on the shared connections, a cut would wait for the hard links of another snapshot. */
   readonly #taking = new Mutex();
   readonly #cut: ClusterCut;
 
   constructor(private readonly options: SnapshotsOptions) {
     this.store = options.snapshotStore;
-    this.member = options.member;
+    this.participant = options.participant;
     this.#cut = new ClusterCut(options);
   }
 
@@ -125,7 +127,7 @@ export class Snapshots {
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
     const request = { ...PLAIN_STEP, id, step: "heal", suspects: [...suspects], acceptsLosses };
     return this.#taking.run(async () => {
-      await Promise.allSettled(this.#cut.memberIds().map((nodeId) => this.#ask(nodeId, request)));
+      await Promise.allSettled(this.#cut.participantIds().map((nodeId) => this.#ask(nodeId, request)));
     });
   }
 
@@ -151,13 +153,13 @@ export class Snapshots {
   async #attempt(params: AnyParams, needsAll: boolean): Promise<BackupSnapshot | null> {
     const { kind, topics: patterns, name = null, progress, unlessDigest, knownVersions, increments } = params;
     const { disk, clock, random } = this.options;
-    // A schedule must go on when one of its topics is deleted.
+    // A schedule must continue when one of its topics is deleted.
     for (const pattern of kind === "scheduled" ? [] : patterns ?? []) {
       if (this.options.topics.get(pattern) || this.#selected([pattern]).length > 0) continue;
       throw new KafkaError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `topic ${pattern} does not exist`);
     }
     const id = snapshotIdOf(clock.wallMs(), random.uuid());
-    const nodeIds = this.#cut.memberIds();
+    const nodeIds = this.#cut.participantIds();
     const isBackup = kind === "backup";
     const request = { ...PLAIN_STEP, id, topics: patterns && [...patterns], rolls: !isBackup, skipsOffline: isBackup };
     const everywhere = (step: Step) => settleAll(nodeIds.map((nodeId) => this.#ask(nodeId, { ...request, step })));
@@ -225,11 +227,11 @@ export class Snapshots {
   }
 
   #ask(nodeId: number, request: StepRequest): Promise<StepReply> {
-    const { clock, links } = this.options;
+    const { clock, connections } = this.options;
     const limitMs = ["prepare", "save", "heal"].includes(request.step) ? VOLUME_STEP_MS : undefined;
     const asking = nodeId === this.options.nodeId
-      ? within(clock, VOLUME_STEP_MS, this.member.step(request), null)
-      : links.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
+      ? within(clock, VOLUME_STEP_MS, this.participant.step(request), null)
+      : connections.call(nodeId, snapshotStepRequest, snapshotStepResponse, 0, request, limitMs);
     return this.#cut.replyOf(nodeId, asking);
   }
 }

@@ -102,7 +102,7 @@ interface CloneSources {
   readonly replaced: { readonly topic: Topic; readonly snapshot: Snapshot } | undefined;
 }
 
-/** Less than the time after which an unfinished topic is swept. */
+/** Less than the time after which an unfinished topic is removed. */
 const INSTALL_MS = 45 * 60_000;
 /** How long transactions stay out of a topic whose replacement fails halfway. */
 const REPLACE_PAUSE_MS = 30_000;
@@ -139,7 +139,7 @@ export class TopicRecovery {
       .filter(({ expiresMs }) => expiresMs > clock.wallMs());
   }
 
-  /** Removes deleted topics for good, and returns how many. */
+  /** Removes deleted topics permanently, and returns how many. */
   async purge(params: Pick<UndeleteOrder, "topic" | "topicId">): Promise<number> {
     const { topicStore } = this.options;
     const found = (await topicStore.deleted.list()).filter((one) => isMeant(params, one));

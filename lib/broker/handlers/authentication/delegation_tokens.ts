@@ -1,5 +1,5 @@
 /**
- * The four APIs of delegation tokens (KIP-48, KIP-373). They serve only clients that have logged in, and not with a
+ * The four APIs of delegation tokens (KIP-48, KIP-373). They serve only clients that have authenticated, and not with a
  * token. A token is a password, so ACLs apply in trial mode too. Changes are durable when answered.
  */
 

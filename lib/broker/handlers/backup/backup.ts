@@ -22,7 +22,7 @@ import type { CheckingHandler } from "../shared/guard.ts";
 import { isKaasTool, jobHandler } from "../shared/own_apis.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
-/** Runs `work`. Whatever the store or its thread has failed with becomes the text of an error response. */
+/** Runs `work`. Whatever the object store or its thread has failed with becomes the text of an error response. */
 async function withBackups<T>(broker: Broker, work: (backups: Backups) => Promise<T>): Promise<T> {
   const backups = broker.backups();
   if (backups === null) throw new KafkaError(ErrorCode.INVALID_CONFIG, "the brokers have no backup.url");
@@ -90,6 +90,6 @@ export function incrementStepHandler(
     request: incrementStepRequest,
     response: incrementStepResponse,
     betweenBrokers: true,
-    handle: (request) => broker.backups()?.member.step(request) ?? refusal,
+    handle: (request) => broker.backups()?.participant.step(request) ?? refusal,
   };
 }

@@ -73,7 +73,7 @@ export function snapshotStepHandler(
     request: snapshotStepRequest,
     response: snapshotStepResponse,
     betweenBrokers: true,
-    handle: (request) => broker.snapshots.member.step(request),
+    handle: (request) => broker.snapshots.participant.step(request),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * UnregisterBroker (0): forgets a broker that is gone for good, with its workers, drain request and ballast. Other
+ * UnregisterBroker (0): forgets a broker that is gone permanently, with its workers, drain request and ballast. Other
  * brokers take its place in replica lists. A running broker is refused, since only its session decides whether it
  * leads.
  */

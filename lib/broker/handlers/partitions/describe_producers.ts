@@ -17,7 +17,7 @@ import { type Broker, readablePartition } from "../shared/served_broker.ts";
 type DescribeProducersRequest = ValueOf<typeof describeProducersRequest>;
 type DescribeProducersResponse = InputOf<typeof describeProducersResponse>;
 type PartitionProducers = DescribeProducersResponse["topics"][number]["partitions"][number];
-type DescribingBroker = Pick<Broker, "cluster" | "groups" | "links" | "nodeId" | "partitions" | "topics">;
+type DescribingBroker = Pick<Broker, "cluster" | "groups" | "connections" | "nodeId" | "partitions" | "topics">;
 
 export function describeProducersHandler(
   broker: DescribingBroker,
@@ -43,7 +43,7 @@ export function describeProducersHandler(
 
 /** Replaces the refusals of the partitions that this broker follows. Each leader gets one request. */
 async function askLeaders(
-  { cluster, links, nodeId }: DescribingBroker,
+  { cluster, connections, nodeId }: DescribingBroker,
   topics: readonly { readonly name: string; readonly partitions: PartitionProducers[] }[],
   answers: RepeatedKeyResponses,
 ): Promise<void> {
@@ -56,7 +56,7 @@ async function askLeaders(
   );
   for (const [leader, led] of Map.groupBy(followed, ({ leader }) => leader)) {
     const asked = [...Map.groupBy(led, ({ name, index }) => `${name}/${index}`).values()];
-    const reply = await links.call(leader, describeProducersRequest, describeProducersResponse, 0, {
+    const reply = await connections.call(leader, describeProducersRequest, describeProducersResponse, 0, {
       topics: asked.map(([{ name, index }]) => ({ name, partitionIndexes: [index] })),
     });
     reply?.topics.forEach(({ partitions: [answer] }, position) => {

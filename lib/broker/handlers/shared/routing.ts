@@ -1,6 +1,6 @@
 /**
  * Sends clients away from a broker that has lost its session. Such a broker may be cut off from the volume, and would
- * then go on naming itself as leader and coordinator. A closed connection makes every client ask another broker.
+ * then continue naming itself as leader and coordinator. A closed connection makes every client ask another broker.
  */
 
 import { until } from "../../../base/clock.ts";
@@ -27,7 +27,7 @@ export function routing(broker: Broker, handler: GuardedHandler): GuardedHandler
   return {
     ...handler,
     handle(request, context) {
-      // franz-go takes a close before the first response for a missing SASL log-in, and fails its records.
+      // franz-go takes a close before the first response for a missing SASL authentication, and fails its records.
       if (answered.has(context.connectionState) && isCutOff(broker)) {
         throw new CloseConnection("this broker has no session on the volume");
       }

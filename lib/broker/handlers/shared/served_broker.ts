@@ -83,7 +83,7 @@ export interface Broker {
   /** Returns null without `backup.url`. */
   backups(): Backups | null;
   /** Requests to other brokers. */
-  readonly links: Pick<BrokerConnections, "call">;
+  readonly connections: Pick<BrokerConnections, "call">;
   /** Lets requests wait for a partition's handover to finish. */
   readonly handovers: Pick<HandoverWaits, "settled">;
   /** Batches that failed with a retriable error and must be resent before later ones. */

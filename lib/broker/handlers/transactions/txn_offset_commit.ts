@@ -27,7 +27,7 @@ type Dependencies = Pick<
   | "config"
   | "groups"
   | "verificationGuards"
-  | "links"
+  | "connections"
   | "nodeId"
   | "partitions"
   | "topics"

@@ -23,7 +23,7 @@ export class InitialDelay {
   readonly #stepMs: number;
   readonly #fleetEndMs: number;
   #remainingMs: number;
-  #hasNewcomer = false;
+  #hasNewMember = false;
 
   /** @param configuredMs null if the delay is not configured */
   constructor(configuredMs: number | null, rebalanceTimeoutMs: number, nowMs: number) {
@@ -36,17 +36,17 @@ export class InitialDelay {
 
   /** Records a new member. */
   arrived(nowMs: number): void {
-    if (this.isRunning) this.#hasNewcomer = true;
+    if (this.isRunning) this.#hasNewMember = true;
     else if (nowMs < Math.max(this.#fleetEndMs, this.holdUntilMs)) this.holdUntilMs = nowMs + QUIET_MS;
   }
 
   /** Called when a round's time is over. Returns whether another delay follows. */
   extend(nowMs: number): boolean {
-    this.isRunning &&= this.#hasNewcomer && this.#remainingMs > 0;
+    this.isRunning &&= this.#hasNewMember && this.#remainingMs > 0;
     if (!this.isRunning) return false;
     const delayMs = Math.min(this.#stepMs, this.#remainingMs);
     this.#remainingMs -= delayMs;
-    this.#hasNewcomer = false;
+    this.#hasNewMember = false;
     this.endMs = nowMs + delayMs;
     return true;
   }

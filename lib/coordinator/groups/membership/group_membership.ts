@@ -268,7 +268,7 @@ export abstract class GroupMembership<M extends ClientMetadata = ClientMetadata>
     }
   }
 
-  /** Starts a member's session anew, and its rebalance timeout if it has partitions to revoke and none is running. */
+  /** Starts a member's session again, and its rebalance timeout if it has partitions to revoke and none is running. */
   renew(member: Member<M>, sessionTimeoutMs: number, nowMs: number): void {
     member.sessionEndMs = nowMs + sessionTimeoutMs;
     member.rebalanceDueMs = member.current.state === "unrevoked"

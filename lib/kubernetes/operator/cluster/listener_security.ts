@@ -116,14 +116,14 @@ export class BrokerCertificates {
     const files: Record<string, string> = { "broker.crt": issued.cert, "broker.key": issued.key };
     for (const { name, authentication, configuration } of secured) {
       const own = configuration?.brokerCertChainAndKey;
-      const pair = own === undefined ? { ...issued, cert: issued.cert + issued.authority } : {
+      const pair = own === undefined ? { ...issued, cert: issued.cert + issued.ca } : {
         cert: await store.require(own.secretName, own.certificate),
         key: await store.require(own.secretName, own.key),
       };
       const problem = keyPairProblem(pair, clock.wallMs());
       if (problem !== null) throw new SecretError(`the certificate of the listener ${name} is unusable: ${problem}`);
       files[`${name}.pem`] = `${pair.cert}\n${pair.key}`;
-      if (authentication?.type === "tls") files[CLIENTS_CA] = await store.authorityCertificate("clients");
+      if (authentication?.type === "tls") files[CLIENTS_CA] = await store.caCertificate("clients");
     }
     // Pods that a rollout has not reached still need the files of removed listeners.
     const data = { ...dataOf(present), ...secretData(files) };

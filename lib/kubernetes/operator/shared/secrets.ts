@@ -1,9 +1,9 @@
 /**
  * The Secrets that the operator reads and writes, and the certificates in them. Names and keys are Strimzi's.
  *
- * A cluster has two certificate authorities: `cluster` signs the brokers' certificate, and `clients` those of users.
+ * A cluster has two CAs: `cluster` signs the brokers' certificate, and `clients` those of users.
  * Their Secrets have no owner, so they outlive the cluster like its volume. Existing Secrets are used as they are.
- * An authority that the operator has created is renewed with the same key, so clients may trust either certificate.
+ * A CA that the operator has created is renewed with the same key, so clients may trust either certificate.
  */
 
 import { Buffer } from "node:buffer";
@@ -15,9 +15,9 @@ import { KubeError, type KubeObject } from "../../api.ts";
 import { CLUSTER_LABEL, secrets } from "./kinds.ts";
 import type { OperatorContext } from "./operator_context.ts";
 
-const AUTHORITY_DAYS = 3650;
-/** Clients have this long to get the renewed certificate of an authority. */
-const AUTHORITY_RENEWAL_MS = 2 * 365 * 86_400_000;
+const CA_DAYS = 3650;
+/** Clients have this long to get the renewed certificate of a CA. */
+const CA_RENEWAL_MS = 2 * 365 * 86_400_000;
 const CERTIFICATE_DAYS = 365;
 const RENEWAL_MS = 30 * 86_400_000;
 /** A hash of the issuer and names of a Secret's certificate. */
@@ -92,14 +92,14 @@ export class Secrets {
     else if (comparable(present) !== comparable(secret)) await api.replace(secrets, secret);
   }
 
-  /** Returns the certificate of an authority, which is created if it does not exist. */
-  async authorityCertificate(role: "cluster" | "clients"): Promise<string> {
+  /** Returns the certificate of a CA, which is created if it does not exist. */
+  async caCertificate(role: "cluster" | "clients"): Promise<string> {
     const { clock, cluster } = this.context;
     const name = `${cluster}-${role}-ca`;
     const published = await this.get(`${name}-cert`);
     if (secretText(published, "ca.crt") !== "") return await this.#renewedIfDue(name, published!);
     if (await this.get(name) === null) {
-      const request = { commonName: name, issuer: null, nowMs: clock.wallMs(), days: AUTHORITY_DAYS };
+      const request = { commonName: name, issuer: null, nowMs: clock.wallMs(), days: CA_DAYS };
       const { cert, key } = await issueCertificate(request);
       // Store the certificate with the key, so that a crash before the second Secret loses nothing.
       await this.#createUnowned(name, { "ca.key": key, "ca.crt": cert });
@@ -115,18 +115,18 @@ export class Secrets {
     prefix: string,
     role: "cluster" | "clients",
     subject: Pick<CertificateRequest, "commonName" | "hosts">,
-  ): Promise<KeyPair & { readonly authority: string; readonly annotations: Texts }> {
+  ): Promise<KeyPair & { readonly ca: string; readonly annotations: Texts }> {
     const { clock, cluster } = this.context;
-    const authority = await this.authorityCertificate(role);
-    const issuedFor = createHash("sha256").update(JSON.stringify([authority, subject])).digest("hex");
-    const fields = { authority, annotations: { [ISSUED_FOR]: issuedFor } };
+    const ca = await this.caCertificate(role);
+    const issuedFor = createHash("sha256").update(JSON.stringify([ca, subject])).digest("hex");
+    const fields = { ca, annotations: { [ISSUED_FOR]: issuedFor } };
     const held = { cert: secretText(present, `${prefix}.crt`), key: secretText(present, `${prefix}.key`) };
     const nowMs = clock.wallMs();
     const fits = present?.metadata.annotations?.[ISSUED_FOR] === issuedFor;
     // A certificate that was issued while the clock was ahead is not valid yet.
     const isValid = [nowMs, nowMs + RENEWAL_MS].every((atMs) => keyPairProblem(held, atMs) === null);
     if (fits && isValid) return { ...held, ...fields };
-    const issuer = { cert: authority, key: await this.require(`${cluster}-${role}-ca`, "ca.key") };
+    const issuer = { cert: ca, key: await this.require(`${cluster}-${role}-ca`, "ca.key") };
     const unusable = (why: string) => new SecretError(`the Secret ${cluster}-${role}-ca cannot sign: ${why}`);
     const problem = keyPairProblem(issuer, nowMs);
     if (problem !== null) throw unusable(problem);
@@ -139,9 +139,11 @@ export class Secrets {
     const { api, clock, cluster } = this.context;
     const present = secretText(published, "ca.crt");
     const nowMs = clock.wallMs();
-    if (published.metadata.labels?.[CLUSTER_LABEL] !== cluster || !isDueAuthority(present, name, nowMs)) return present;
+    if (published.metadata.labels?.[CLUSTER_LABEL] !== cluster || !isCaDueForRenewal(present, name, nowMs)) {
+      return present;
+    }
     const key = await this.require(name, "ca.key");
-    const { cert } = await issueCertificate({ commonName: name, issuer: null, key, nowMs, days: AUTHORITY_DAYS });
+    const { cert } = await issueCertificate({ commonName: name, issuer: null, key, nowMs, days: CA_DAYS });
     await api.replace(secrets, { ...published, data: { ...dataOf(published), ...secretData({ "ca.crt": cert }) } });
     return cert;
   }
@@ -153,11 +155,11 @@ export class Secrets {
   }
 }
 
-/** Returns whether a certificate ends soon, and is that of the operator's own authority of this name. */
-function isDueAuthority(cert: string, name: string, nowMs: number): boolean {
+/** Returns whether a certificate ends soon, and is that of the operator's own CA of this name. */
+function isCaDueForRenewal(cert: string, name: string, nowMs: number): boolean {
   try {
     const { issuer, subject, validTo } = new X509Certificate(cert);
-    return subject === `CN=${name}` && issuer === subject && Date.parse(validTo) - nowMs < AUTHORITY_RENEWAL_MS;
+    return subject === `CN=${name}` && issuer === subject && Date.parse(validTo) - nowMs < CA_RENEWAL_MS;
   } catch {
     return false;
   }
@@ -173,7 +175,7 @@ export function keyPairProblem({ cert, key }: KeyPair, atMs: number): string | n
   }
 }
 
-/** Returns the message of an error that the resource's owner must mend. Rethrows any other. */
+/** Returns the message of an error that the resource's owner must fix. Rethrows any other. */
 export function secretProblem(error: unknown): string {
   const isFinal = error instanceof KubeError && !error.isTransient && !error.isConflict;
   if (error instanceof SecretError || isFinal) return error.message;

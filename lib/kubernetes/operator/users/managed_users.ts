@@ -23,7 +23,7 @@ import {
 } from "../../../security/sasl/scram.ts";
 import { StateFile, type StateOptions } from "../../../volume/state/state_file.ts";
 
-/** In the order in which they are set: a user can log in only after its limits are in place. */
+/** In the order in which they are set: a user can authenticate only after its limits are in place. */
 const parts = ["acls", "quotas", "login"] as const;
 
 const managedUserSchema = z.looseObject({

@@ -43,7 +43,7 @@ export async function reconcileSecret(
   if (authentication.type === "tls") {
     const pair = await store.keyPair(present, "user", "clients", { commonName: name });
     const isKept = secretText(present, "user.crt") === pair.cert;
-    const data = isKept ? dataOf(present) : certificateData(name, pair, pair.authority);
+    const data = isKept ? dataOf(present) : certificateData(name, pair, pair.ca);
     await store.write(name, present, user, { data, labels, annotations: { ...annotations, ...pair.annotations } });
     return null;
   }
@@ -76,10 +76,10 @@ async function offeredPassword(store: Secrets, { name, key }: { name: string; ke
   );
 }
 
-function certificateData(name: string, pair: KeyPair, authority: string) {
+function certificateData(name: string, pair: KeyPair, ca: string) {
   const password = randomText();
   return secretData({
-    "ca.crt": authority,
+    "ca.crt": ca,
     "user.crt": pair.cert,
     "user.key": pair.key,
     "user.p12": toPkcs12(pair, name, password),

@@ -17,7 +17,7 @@ export function strictPattern(pattern: string): string {
   return strict.replace(/^\(\?([ims]+)\)([^]*)/, "(?$1:$2)");
 }
 
-/** In a class, a hyphen next to `\w` and its kin is no range. */
+/** In a class, a hyphen next to `\w` and similar escapes does not form a range. */
 function strictClass(text: string): string {
   const tokens = text.match(/\\[pP]\{[\w=]*\}|\\?[^]/g)!;
   const isSet = (token = "") => /^\\[dswp]/i.test(token);

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Login says where and how to log in; see tests/support/security/client_logins.ts.
+// Login says where and how to authenticate; see tests/support/security/client_logins.ts.
 type Login struct {
 	Bootstrap, CA, Cert, Key, Mechanism, User, Password, ServerName string
 	TLS12                                                           bool
@@ -29,8 +29,8 @@ func blocksOf(path string) (blocks [][]byte) {
 // TLS returns a configuration that presents the certificate whatever the server asks for, even with a foreign key.
 func (login Login) TLS() *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), ClientSessionCache: tls.NewLRUClientSessionCache(4)}
-	authorities, _ := os.ReadFile(login.CA)
-	config.RootCAs.AppendCertsFromPEM(authorities)
+	caCerts, _ := os.ReadFile(login.CA)
+	config.RootCAs.AppendCertsFromPEM(caCerts)
 	config.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		if login.Cert == "" {
 			return &tls.Certificate{}, nil

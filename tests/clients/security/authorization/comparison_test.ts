@@ -71,7 +71,7 @@ class Side {
 
   /** Returns each user's answer. */
   async answers({ api, fields }: Case, version: number): Promise<string[][]> {
-    // These two only work before a log-in.
+    // These two only work before authentication.
     if (api.startsWith("Sasl")) return users.map(() => []);
     const ask = async (client: LooseClient) => {
       client.ids = this.#ids;
@@ -84,7 +84,7 @@ class Side {
     return await (isExclusive ? Array.fromAsync(this.clients, ask) : Promise.all(this.clients.map(ask)));
   }
 
-  /** Returns the answer to a client that has not logged in. */
+  /** Returns the answer to a client that has not authenticated. */
   async answerToStranger({ api, fields }: Case, version: number): Promise<string[]> {
     using client = await LooseClient.connect(this.port);
     client.ids = this.#ids;
@@ -187,7 +187,7 @@ Deno.test("Every API needs the same rights as in Apache Kafka, and as the docs s
       );
       rows.set(one, rowOf(one, kafka.slice(0, -1)));
       const at = kafka.findIndex((facts, index) => facts.join() !== kaas[index].join());
-      const request = `${one.api} v${version} ${one.when ?? ""} with [${rightSets[at] ?? "no log-in"}]`;
+      const request = `${one.api} v${version} ${one.when ?? ""} with [${rightSets[at] ?? "no authentication"}]`;
       if (at >= 0) differences.push(`${request}\n  Kafka: ${kafka[at]}\n  kaas:  ${kaas[at]}`);
     }
   }

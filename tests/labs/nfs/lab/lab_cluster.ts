@@ -15,7 +15,7 @@ import { type Guest, type Lab, MOUNT } from "./lab.ts";
 export const DATA = `${MOUNT}/data`;
 export const HEALTH_PORT = 8080;
 /** How long to wait for what must happen. Guests are slow, and share the cores with other tests. */
-export const PATIENCE_MS = 240_000;
+export const TIMEOUT_MS = 240_000;
 
 type Settings = Readonly<Record<string, string>>;
 
@@ -73,7 +73,7 @@ export class LabBroker {
       this.isServing = false;
       return (await child.status).code;
     })();
-    await until(() => hasExited || this.logs.includes("kaas broker started", from), "a broker to start", PATIENCE_MS);
+    await until(() => hasExited || this.logs.includes("kaas broker started", from), "a broker to start", TIMEOUT_MS);
     assert.ok(!hasExited, this.logs);
     this.isServing = true;
   }
@@ -81,7 +81,7 @@ export class LabBroker {
   /** Resolves to the exit code. */
   async stop(signal: "TERM" | "KILL"): Promise<number> {
     await this.guest.sh(`kill -${signal} $(cat /run/kaas.pid)`);
-    await until(() => !this.isServing, "a broker to exit", PATIENCE_MS);
+    await until(() => !this.isServing, "a broker to exit", TIMEOUT_MS);
     return await this.#exit;
   }
 }
@@ -107,7 +107,7 @@ export class LabCluster extends Cluster<LabBroker> {
     await Promise.all(brokers.filter(({ isServing }) => !isServing).map((broker) => broker.start()));
     for (const broker of brokers) {
       const knowsAll = async () => (await this.metadata([], broker)).brokers.length === brokers.length;
-      await until(knowsAll, "all brokers to join", PATIENCE_MS);
+      await until(knowsAll, "all brokers to join", TIMEOUT_MS);
     }
   }
 
@@ -125,19 +125,19 @@ export class LabCluster extends Cluster<LabBroker> {
   async move(name: string, partitionIndex: number, to: LabBroker): Promise<void> {
     // The creation of a topic waits only a second for the other brokers.
     const isKnown = async () => (await this.metadata([name], to)).topics[0].partitions[partitionIndex]?.leaderId >= 0;
-    await until(isKnown, `${name} to be known`, PATIENCE_MS);
+    await until(isKnown, `${name} to be known`, TIMEOUT_MS);
     const { responses } = await askAny(
       [to],
       alterPartitionReassignmentsRequest,
       alterPartitionReassignmentsResponse,
       0,
       {
-        timeoutMs: PATIENCE_MS,
+        timeoutMs: TIMEOUT_MS,
         topics: [{ name, partitions: [{ partitionIndex, replicas: [to.nodeId] }] }],
       },
     );
     assert.equal(responses[0].partitions[0].errorCode, 0);
-    await until(async () => await this.leaderOf(name, partitionIndex) === to, `${name} to move`, PATIENCE_MS);
+    await until(async () => await this.leaderOf(name, partitionIndex) === to, `${name} to move`, TIMEOUT_MS);
   }
 
   /** Writes one record to a partition, and retries until it is acknowledged. */
@@ -148,12 +148,12 @@ export class LabCluster extends Cluster<LabBroker> {
       if (!this.reachable.includes(leader)) return false;
       const { responses } = await askAny([leader], produceRequest, produceResponse, 9, {
         acks: -1,
-        timeoutMs: PATIENCE_MS,
+        timeoutMs: TIMEOUT_MS,
         topicData: [{ name, topicId: ZERO_UUID, partitionData: [{ index, records }] }],
       });
       return responses[0].partitionResponses[0].errorCode === 0;
     };
-    await until(isAcknowledged, `a record in ${name}/${index}`, PATIENCE_MS);
+    await until(isAcknowledged, `a record in ${name}/${index}`, TIMEOUT_MS);
   }
 
   printLogs(): void {

@@ -8,7 +8,7 @@ import { outputOf } from "../../nfs/lab/lab.ts";
 const script = new URL("kube-lab", import.meta.url).pathname;
 
 /** How long to wait for what must happen. The lab shares the cores with other tests. */
-export const PATIENCE_MS = 600_000;
+export const TIMEOUT_MS = 600_000;
 export const BOOTSTRAP = "kaas-bootstrap.kaas.svc:9092";
 /** Cordoned and never made to fail, so that clients outlive all faults. */
 export const CLIENT_NODE = "n4";
@@ -79,7 +79,7 @@ export class KubeLab implements AsyncDisposable {
 
   /** Returns a value of a Secret, once that exists. */
   async secret(name: string, key: string): Promise<string> {
-    await this.kubectl("wait", "--for=create", `secret/${name}`, `--timeout=${PATIENCE_MS}ms`);
+    await this.kubectl("wait", "--for=create", `secret/${name}`, `--timeout=${TIMEOUT_MS}ms`);
     return await this.kubectl("get", `secret/${name}`, `--output=go-template={{index .data "${key}" | base64decode}}`);
   }
 
@@ -104,7 +104,7 @@ export class KubeLab implements AsyncDisposable {
     const path = `${this.folder}/values.json`;
     const broker = { checkVolume: false, resources: { requests: { cpu: "100m" } }, ...values.broker };
     Deno.writeTextFileSync(path, JSON.stringify({ image: { tag: "lab" }, ...values, broker }));
-    const flags = ["--install", "--create-namespace", "--wait", `--timeout=${PATIENCE_MS}ms`, `--values=${path}`];
+    const flags = ["--install", "--create-namespace", "--wait", `--timeout=${TIMEOUT_MS}ms`, `--values=${path}`];
     await this.helm("upgrade", "kaas", "deploy/helm/kaas", ...flags);
   }
 
@@ -117,7 +117,7 @@ export class KubeLab implements AsyncDisposable {
 
   async restartBrokers(): Promise<void> {
     await this.kubectl("rollout", "restart", "statefulset/kaas-broker");
-    await this.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${PATIENCE_MS}ms`);
+    await this.kubectl("rollout", "status", "statefulset/kaas-broker", `--timeout=${TIMEOUT_MS}ms`);
   }
 
   nodeOf(broker: number): Promise<string> {
@@ -134,7 +134,7 @@ export class KubeLab implements AsyncDisposable {
         entries.filter((one) => one.topic === topic && one.broker === `kaas-${id}`).length === count
       );
     };
-    await until(isSo, `${topic} to be led ${counts.join("/")}`, PATIENCE_MS);
+    await until(isSo, `${topic} to be led ${counts.join("/")}`, TIMEOUT_MS);
   }
 
   /** Sends SIGKILL to a broker's container. */

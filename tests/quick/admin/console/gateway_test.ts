@@ -1,4 +1,4 @@
-/** The gateway's limit on log-ins, with a broker that answers when the test says so. */
+/** The gateway's limit on logins, with a broker that answers when the test says so. */
 
 import assert from "node:assert/strict";
 import { Gateway } from "../../../../lib/admin/console/gateway/gateway.ts";

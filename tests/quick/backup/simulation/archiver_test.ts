@@ -1,4 +1,4 @@
-/** Increments where stores, brokers and partitions are in trouble. */
+/** Incremental backups while object stores, brokers and partitions fail. */
 
 import assert from "node:assert/strict";
 import { OBJECT_BYTES } from "../../../../lib/backup/repository/object_writer.ts";
@@ -9,7 +9,7 @@ import { finishesWithin } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { Backups } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
-import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { IncrementParticipant } from "../../../../lib/broker/backup/increments/increment_participant.ts";
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import { ownedJournals } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
@@ -24,7 +24,7 @@ import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { BackupWorld } from "./backup_world.ts";
 
-/** Returns a world with a backup of two records, and an increment. */
+/** Returns a world with a base backup of two records, and an incremental backup. */
 async function archivedWorld() {
   const clock = new SimulatedClock();
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock });
@@ -32,10 +32,10 @@ async function archivedWorld() {
   await world.append();
   const { id } = await world.backUp();
   await world.archive();
-  return { world, clock, disk, backup: await world.stores.backup(world.keeper.state!.url!, backupKey(id)) };
+  return { world, clock, disk, backup: await world.stores.backup(world.backupLeader.state!.url!, backupKey(id)) };
 }
 
-Deno.test("An increment keeps journal entries that fill several batches", async () => {
+Deno.test("An incremental backup keeps journal entries that fill several batches", async () => {
   const { world, disk, backup } = await archivedWorld();
   const path = "__cluster/transactions/0";
   const journal = new Map(ownedJournals(world.options.coordinators)).get(path)!;
@@ -49,7 +49,7 @@ Deno.test("An increment keeps journal entries that fill several batches", async 
   assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
 });
 
-Deno.test("A backup brings a partition back into the chain, also while increments go on", async () => {
+Deno.test("A base backup brings a partition back into the chain, also while incremental backups go on", async () => {
   const { world } = await archivedWorld();
   const log = await world.log();
   await world.append();
@@ -65,16 +65,16 @@ Deno.test("A backup brings a partition back into the chain, also while increment
   await world.assertRestores(0, end);
 });
 
-Deno.test("A cluster keeps its repository if a long outage of the store begins with a lost answer", async () => {
-  const { world, world: { stores, archiver, keeper }, backup: { url } } = await archivedWorld();
+Deno.test("A cluster keeps its repository if a long outage of the object store begins with a lost answer", async () => {
+  const { world, world: { stores, archiver, backupLeader }, backup: { url } } = await archivedWorld();
   const append = stores.append.bind(stores);
   const fail = () => Promise.reject(new StoreError("unavailable", url));
   await world.append();
   stores.append = (...args) => append(...args).then(stores.append = fail);
   for (let attempts = 0; attempts < 100; attempts++) await assert.rejects(archiver.archive(), StoreError);
   stores.append = append;
-  await keeper.checkOwnership();
-  assert.equal(keeper.state!.url, url);
+  await backupLeader.checkOwnership();
+  assert.equal(backupLeader.state!.url, url);
   const end = await world.append();
   await world.archive();
   await world.assertRestores(0, end);
@@ -89,7 +89,7 @@ Deno.test("A partition that is hung only at the moment of the cut keeps its reco
   await world.assertRestores(0, end);
 });
 
-Deno.test("Increments go on at once after a change of controller that has failed the first load", async () => {
+Deno.test("Incremental backups go on at once after a change of controller that has failed the first load", async () => {
   const { world, world: { options }, disk } = await archivedWorld();
   const cluster = Object.defineProperty(options.cluster, "controllerId", { value: 0, writable: true });
   const backups = new Backups(options);
@@ -105,11 +105,11 @@ Deno.test("Increments go on at once after a change of controller that has failed
   await world.assertRestores(0, end);
 });
 
-Deno.test("An increment has the time at which the other brokers have cut, also if the controller is paused", async () => {
+Deno.test("An incremental backup has the time at which the other brokers have cut, also if the controller is paused", async () => {
   const { world, clock, disk, backup } = await archivedWorld();
   Object.assign(world.options.cluster, { nodeIds: () => [0, 1], isListed: () => true });
   const call = () => Promise.resolve({ ...EMPTY_INCREMENT_REPLY, monotonicMs: clock.monotonicMs() });
-  Object.assign(world.broker.links, { call });
+  Object.assign(world.broker.connections, { call });
   await world.append();
   const startMs = clock.wallMs();
   const archiving = world.archiver.archive();
@@ -120,16 +120,19 @@ Deno.test("An increment has the time at which the other brokers have cut, also i
   assert.equal(requirePoint(found, false).takenMs - startMs, 50);
 });
 
-Deno.test("While backup.url is being changed, no increment names a part in another store", async () => {
-  const { world, world: { options, keeper }, disk } = await archivedWorld();
-  await disk.makeFolder(`other/${keeper.state!.name}`);
-  const member = new IncrementMember({ ...options, config: BrokerConfig.of({ "backup.url": "file:///other" }) });
+Deno.test("While backup.url is being changed, no incremental backup names a part in another store", async () => {
+  const { world, world: { options, backupLeader }, disk } = await archivedWorld();
+  await disk.makeFolder(`other/${backupLeader.state!.name}`);
+  const participant = new IncrementParticipant({
+    ...options,
+    config: BrokerConfig.of({ "backup.url": "file:///other" }),
+  });
   const archiver = new Archiver({
     ...options,
-    member,
+    participant,
     metadata: new MetadataChanges(options),
-    isKeeper: () => true,
-    state: () => keeper.state!,
+    isBackupLeader: () => true,
+    state: () => backupLeader.state!,
   });
   const end = await world.append();
   await archiver.archive().catch(() => archiver.archive());

@@ -1,4 +1,7 @@
-/** Power failures between the steps of backups, tiering, sweeps and restores. The store loses power too. */
+/**
+ * Power failures between the steps of backups, tiering, garbage collections and restores. The object store loses power
+ * too.
+ */
 
 import assert from "node:assert/strict";
 import { backupStateFile } from "../../../../lib/backup/backup_state.ts";
@@ -37,7 +40,7 @@ async function story(world: BackupWorld, promised: Promised): Promise<void> {
   await world.backUp();
   await log.deleteRecords(promised.start = 2);
   await world.backUp();
-  assert.ok(await world.sweepTwice() > 0);
+  assert.ok(await world.collectGarbageTwice() > 0);
   await world.tier("off");
   assert.equal(log.remoteBytes, 0);
 }
@@ -65,13 +68,13 @@ Deno.test("After a crash at any step, the log and the latest backup are whole, a
   const run = async (seed: number) => {
     const promised = { start: 0, end: 0, backedUp: 0 };
     const world = await crashIn(seed, steps, (world) => Promise.resolve(() => story(world, promised)));
-    await world.sweepTwice();
+    await world.collectGarbageTwice();
     await world.assertServes(await world.log(), promised.start, promised.end);
     if (promised.backedUp > 0) await world.assertRestores(promised.start, promised.backedUp);
     const end = await world.append();
     const { id } = await world.backUp();
     await world.tier(seed % 2 === 0 ? "on" : "off");
-    await world.sweepTwice();
+    await world.collectGarbageTwice();
     await world.assertServes(await world.log(), promised.start, end);
     await world.assertRestores(promised.start, end);
     assert.deepEqual(await world.stores.ids(await findBackups(world.stores, STORE)), [id]);
@@ -128,7 +131,7 @@ Deno.test("A healing that a crash interrupts is finished by the next leader", as
   await forEachSeed(30, run);
 });
 
-Deno.test("After a crash at any step, the increments restore what was promised, and their chain goes on", async () => {
+Deno.test("After a crash at any step, the incremental backups restore what was promised, and their chain goes on", async () => {
   const steps = { count: 0 };
   const run = async (seed: number) => {
     let promised = 0;
@@ -140,12 +143,12 @@ Deno.test("After a crash at any step, the increments restore what was promised, 
           await (round === 2 ? world.backUp() : world.archive());
           promised = end;
         }
-        await world.sweepTwice();
+        await world.collectGarbageTwice();
       };
     });
     await world.assertRestores(0, promised);
     const end = await world.append();
-    await world.keeper.update();
+    await world.backupLeader.update();
     await world.archive();
     await world.assertRestores(0, end);
   };

@@ -1,7 +1,7 @@
 /** A simulated broker with a tiered topic `t`, whose store is a folder of the same simulated volume. */
 
 import assert from "node:assert/strict";
-import { BackupKeeper } from "../../../../lib/backup/backup_keeper.ts";
+import { BackupLeader } from "../../../../lib/backup/backup_leader.ts";
 import { backupStateFile } from "../../../../lib/backup/backup_state.ts";
 import { SharedProgress } from "../../../../lib/backup/repository/progress.ts";
 import type { BackupSummary } from "../../../../lib/backup/repository/repository.ts";
@@ -21,7 +21,7 @@ import { type Stores, StoreWork } from "../../../../lib/backup/store_work.ts";
 import type { Clock, Random } from "../../../../lib/base/clock.ts";
 import type { BackupsOptions } from "../../../../lib/broker/backup/backups.ts";
 import { Archiver } from "../../../../lib/broker/backup/increments/archiver.ts";
-import { IncrementMember } from "../../../../lib/broker/backup/increments/increment_member.ts";
+import { IncrementParticipant } from "../../../../lib/broker/backup/increments/increment_participant.ts";
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
@@ -49,7 +49,7 @@ const FOLDER = "data/t/0";
 const settings = { "backup.url": STORE, "backup.retention.ms": 0 };
 
 export class BackupWorld {
-  readonly keeper: BackupKeeper;
+  readonly backupLeader: BackupLeader;
   readonly archiver: Archiver;
 
   private constructor(
@@ -57,17 +57,17 @@ export class BackupWorld {
     private readonly topicStore: FolderTopicStore,
     readonly stores: Stores,
     readonly resources: FolderResources,
-    /** All that the components of increments take. */
+    /** All that the components of incremental backups take. */
     readonly options: BackupsOptions,
   ) {
     this.archiver = new Archiver({
       ...options,
-      member: new IncrementMember(options),
+      participant: new IncrementParticipant(options),
       metadata: new MetadataChanges(options),
-      isKeeper: () => true,
-      state: () => this.keeper.state!,
+      isBackupLeader: () => true,
+      state: () => this.backupLeader.state!,
     });
-    this.keeper = this.keeperOn(broker.disk, stores);
+    this.backupLeader = this.backupLeaderOn(broker.disk, stores);
   }
 
   /** @param epoch higher than that of every earlier broker */
@@ -95,11 +95,11 @@ export class BackupWorld {
     return new BackupWorld(broker, topicStore, stores, resources, options);
   }
 
-  /** Returns a keeper that reaches the volume and the store through `disk`. */
-  keeperOn(disk: Disk, stores?: Stores, isKeeper = () => true): BackupKeeper {
+  /** Returns a backup leader that reaches the volume and the object store through `disk`. */
+  backupLeaderOn(disk: Disk, stores?: Stores, isBackupLeader = () => true): BackupLeader {
     const { clock, random, logger, config, clusterId, dataFolders, snapshots } = this.broker;
     stores ??= storesOn({ disk, clock, random });
-    return new BackupKeeper({
+    return new BackupLeader({
       disk,
       clock,
       random,
@@ -114,7 +114,7 @@ export class BackupWorld {
       },
       chain: this.archiver,
       stores,
-      isKeeper,
+      isBackupLeader,
       topicStore: this.topicStore,
     });
   }
@@ -133,7 +133,7 @@ export class BackupWorld {
   }
 
   backUp(): Promise<BackupSummary> {
-    return this.keeper.backUp(new SharedProgress());
+    return this.backupLeader.backUp(new SharedProgress());
   }
 
   /** A broker's first cut only opens the registry. */
@@ -142,8 +142,9 @@ export class BackupWorld {
   }
 
   /** Resolves to the number of deleted objects. */
-  async sweepTwice(): Promise<number> {
-    return await this.keeper.sweep(new SharedProgress()) + await this.keeper.sweep(new SharedProgress());
+  async collectGarbageTwice(): Promise<number> {
+    return await this.backupLeader.collectGarbage(new SharedProgress()) +
+      await this.backupLeader.collectGarbage(new SharedProgress());
   }
 
   /** Runs a pass in which every sealed segment is due. */
@@ -260,7 +261,7 @@ export class BackupWorld {
     assert.deepEqual(await offsetsOf(log, logStartOffset), numbers(logStartOffset, highWatermark - logStartOffset));
   }
 
-  /** The same for the latest backup in the store, restored into a new folder. */
+  /** The same for the latest backup in the object store, restored into a new folder. */
   async assertRestores(start: number, end: number): Promise<void> {
     const folder = `store/${this.broker.random.uuid()}`;
     await this.restore(folder);

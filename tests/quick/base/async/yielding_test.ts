@@ -43,7 +43,7 @@ Deno.test("A client with many waiting steps delays another by one of them", asyn
   assert.equal(log.join(""), "abaaa");
 });
 
-Deno.test("After a long step its client rests, and others do not", async () => {
+Deno.test("After a long step its client is paused, and others do not", async () => {
   const rest = Promise.withResolvers<void>();
   const work = new Yielder(() => Promise.resolve(), () => rest.promise);
   work.worked(500, "greedy");

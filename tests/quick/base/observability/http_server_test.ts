@@ -78,7 +78,7 @@ async function assertAnswered(sockets: readonly net.Socket[], request = ""): Pro
   for (const text of await Promise.all(sockets.map((one) => responseOf(one, request)))) assert.match(text, /200 OK/);
 }
 
-Deno.test("Above the limit, newcomers wait for requests in flight, and all are answered", async () => {
+Deno.test("Above the limit, new connections wait for requests in flight, and all are answered", async () => {
   await using port = new Port();
   const first = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
   await until(() => port.requests === LIMIT, "the first requests");
@@ -102,9 +102,9 @@ Deno.test("An idle connection gives way, and older ones with a request in flight
   await until(() => port.requests === busy.length, "the requests");
   const idle = await port.connect(get("/"));
   await assertAnswered([idle]);
-  const newcomers = await port.crowd(get("/"), 1);
+  const newConnections = await port.crowd(get("/"), 1);
   port.nowMs += MAX_WAIT_MS / 2;
-  await assertAnswered(newcomers);
+  await assertAnswered(newConnections);
   assert.equal(await responseOf(idle), "");
   port.held.resolve();
   await assertAnswered(busy);
@@ -126,7 +126,7 @@ Deno.test("A queue that moves may stand for longer than the bound on the wait", 
   }
 });
 
-Deno.test("Clients that never pause take turns with a newcomer, and none of their requests fails", async () => {
+Deno.test("Clients that never pause take turns with a new connection, and none of their requests fails", async () => {
   await using port = new Port();
   const ask = async (client: Deno.HttpClient) =>
     assert.equal(await (await fetch(`http://127.0.0.1:${port.server.port}`, { method: "POST", client })).text(), "ok");
@@ -171,7 +171,7 @@ for (const [what, sent] of Object.entries(attacks)) {
   });
 }
 
-Deno.test("A flood that goes on holds newcomers up only once", async () => {
+Deno.test("A flood that goes on holds new connections up only once", async () => {
   await using port = new Port();
   await port.crowd(get("/held"));
   port.nowMs += MAX_WAIT_MS;
@@ -194,7 +194,7 @@ Deno.test("Connections that are reset before they are accepted cause no pause", 
   assert.ok(port.delays.every((delayMs) => delayMs < 100), `${port.delays}`);
 });
 
-Deno.test("A server stops while newcomers wait", async () => {
+Deno.test("A server stops while new connections wait", async () => {
   await using port = new Port();
   const sockets = await port.crowd("");
   await port.server.close(0);

@@ -18,7 +18,7 @@ function elsewhere(
   const other: Broker = {
     ...broker,
     nodeId: 9,
-    links: {
+    connections: {
       async call(_nodeId, request, response, version, input) {
         const reply = isGone ? null : await coordinator.call(request, response, version, input);
         await during(other);

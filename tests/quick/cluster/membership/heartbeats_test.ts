@@ -10,7 +10,7 @@ function heartbeatsOfBroker() {
     new Promise((resolve) => sent.push({ to, input, fail: () => resolve(null) }));
   const heartbeats = new Heartbeats({
     clock: new SimulatedClock(),
-    links: { call, wasRefused: () => false },
+    connections: { call, wasRefused: () => false },
     brokers: {
       observations: () => [1, 2].map((nodeId) => ({ record: { nodeId }, alive: true })),
       pollIntervalMs: (ms: number) => ms,

@@ -21,7 +21,7 @@ import { BatchThread } from "../../../../lib/broker/partitions/batch_thread.ts";
 import { brokersFolder, lockPath } from "../../../../lib/cluster/membership/membership.ts";
 import { DataFolders } from "../../../../lib/cluster/topics/data_folders.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
-import type { BrokerLinks } from "../../../../lib/network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../../../lib/network/client/broker_connections.ts";
 import { brokerHeartbeatRequest } from "../../../../lib/protocol/messages/broker_heartbeat.ts";
 import { sizeInBytes } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch, recordsOf } from "../../../../lib/protocol/records/record.ts";
@@ -202,7 +202,7 @@ export class ClusterWorld {
           folders: paths.length > 1
             ? await DataFolders.open({ disk, logger, paths, clusterId: "id", hasHang })
             : undefined,
-          network: { connect: () => this.#linksOf(process) },
+          network: { connect: () => this.#connectionsOf(process) },
           clientActivity: () => process.requests,
           cleaning: inlineCleaner(paceOf(gate.clock)),
           memory: memoryBudget(),
@@ -501,7 +501,7 @@ export class ClusterWorld {
     return history;
   }
 
-  #linksOf({ gate, nodeId: from }: Process): BrokerLinks {
+  #connectionsOf({ gate, nodeId: from }: Process): InterBrokerConnections {
     const deliver = async (to: Process | undefined, heartbeat: object) => {
       if (to && this.isCut(from, to.nodeId)) await new Promise(() => {});
       if (!to?.leads || this.random.chance(this.heartbeatLoss)) return null;

@@ -63,8 +63,8 @@ async function rejoin(world: GroupWorld, { id, instance }: Membership, has: read
 
 test("A member of the consumer protocol takes a classic group up, and what classic members have stays theirs", async (world) => {
   const old = await classicGroup(world);
-  const newcomer = await join(world, "new");
-  assert.equal(told(world, newcomer), "");
+  const newMember = await join(world, "new");
+  assert.equal(told(world, newMember), "");
   assert.deepEqual(world.groups.list().map(({ type, state }) => [type, state]), [["consumer", "Reconciling"]]);
   assert.equal(world.groups.describe("g"), undefined);
   assert.equal(world.beat("g", old), ErrorCode.REBALANCE_IN_PROGRESS);
@@ -76,7 +76,7 @@ test("A member of the consumer protocol takes a classic group up, and what class
   const done = await rejoin(world, old, [0, 1]);
   assert.equal(await assigned(world, done), "t: 0,1");
   assert.equal(world.beat("g", done), NONE);
-  const reply = await beat(world, "g", { memberId: "new", memberEpoch: newcomer.memberEpoch });
+  const reply = await beat(world, "g", { memberId: "new", memberEpoch: newMember.memberEpoch });
   assert.equal(told(world, reply), "t: 2,3");
   assert.deepEqual(described(world).members.map(({ isClassic }) => isClassic), [true, false]);
   assert.equal(described(world).phase, "Stable");

@@ -133,7 +133,7 @@ Deno.test("A share group is small again after a reset", async () => {
   await world.stop();
 });
 
-Deno.test("A topic's deletion spares a commit for its namesake that is being written", async () => {
+Deno.test("A topic's deletion spares a commit for the recreated topic that is being written", async () => {
   const world = await GroupWorld.start();
   const topicId = world.random.uuid();
   await commit(world, "g", [{ ...offsetOf(0, 1, "t"), topicId }]);

@@ -32,7 +32,7 @@ Deno.test("A session is renewed once, after the requests in flight and before la
     },
   });
   using client = connectTo(toy, () => {
-    events.push("log-in");
+    events.push("authentication");
     return Promise.resolve(1000);
   });
   const first = client.ask("1");
@@ -42,7 +42,7 @@ Deno.test("A session is renewed once, after the requests in flight and before la
   await nextTurn();
   gate.resolve();
   assert.deepEqual(await Promise.all([first, ...later]), [1, 2, 3].map(beat));
-  assert.deepEqual(events, ["log-in", "1", "log-in", "2", "3"]);
+  assert.deepEqual(events, ["authentication", "1", "authentication", "2", "3"]);
 });
 
 Deno.test("The timeout of one request fails all requests of its connection", async () => {
@@ -55,7 +55,7 @@ Deno.test("The timeout of one request fails all requests of its connection", asy
   await Promise.all([...calls, client.ask("2")].map((call) => assert.rejects(call, /no response within 100 ms/)));
 });
 
-Deno.test("A refused log-in is not a failure that clients retry", async () => {
+Deno.test("A refused authentication is not a failure that clients retry", async () => {
   await using toy = toyBroker();
   using client = connectTo(toy, () => Promise.reject(new Error("wrong password")));
   const error = await client.ask("1").catch((error) => error);

@@ -95,11 +95,11 @@ export function interpretEncode(
 export function interpretDecode(message: AnyMessage, version: number, bytes: Uint8Array): unknown {
   const flexible = version >= message.flexibleFrom;
   let at = 0;
-  const value = membersIn(message.members);
+  const value = logsIn(message.members);
   if (at !== bytes.length) throw new Error("bytes left over");
   return value;
 
-  function membersIn(members: readonly MemberSpec[]): Struct {
+  function logsIn(members: readonly MemberSpec[]): Struct {
     const struct: Struct = {};
     for (const { name, spec } of members) {
       const inPlace = version >= spec.since && version <= spec.until && spec.tag === null;
@@ -148,7 +148,7 @@ export function interpretDecode(message: AnyMessage, version: number, bytes: Uin
       }
       case "struct":
         if (version >= spec.nullableFrom && numberIn(1, true) < 0n) return null;
-        return membersIn(spec.members!);
+        return logsIn(spec.members!);
       default: {
         const length = lengthIn(4, spec);
         return length === null ? null : take(length);

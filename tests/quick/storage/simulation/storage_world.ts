@@ -249,7 +249,7 @@ export class World {
     if (this.leader !== null && !this.disk.crashed) this.history.observe(offsetsOf(this.leader.log));
   }
 
-  /** The machine stops (all leaders with it) and starts anew. */
+  /** The machine stops (all leaders with it) and starts over. */
   async crash(): Promise<void> {
     this.observe();
     this.note("crash");
@@ -260,7 +260,7 @@ export class World {
     this.disk = next;
   }
 
-  /** The process ends without a word and starts anew; what the system cached is still there. */
+  /** The process ends without a word and starts over; what the system cached is still there. */
   async kill(): Promise<void> {
     this.note("kill");
     await this.abandonAll();

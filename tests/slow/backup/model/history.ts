@@ -45,7 +45,7 @@ export class History implements AsyncDisposable {
   #snapshots: Moment[] = [];
   /** Oldest first. */
   #backups: (Moment & { readonly url: string })[] = [];
-  /** Increments, whose IDs are their times. */
+  /** Incremental backups, whose IDs are their times. */
   #points: (Moment & { readonly url: string })[] = [];
   #standby = this.#newFolder();
 
@@ -211,13 +211,13 @@ export class History implements AsyncDisposable {
     return this.failOver({ isPlanned: true });
   }
 
-  /** Resolves when two more sweeps have run from start to end. */
-  async sweep(folder = this.#folder): Promise<void> {
+  /** Resolves when two more garbage collections have run from start to end. */
+  async collectGarbage(folder = this.#folder): Promise<void> {
     const seen = new Set<number>();
     const sweptMs = () => JSON.parse(Deno.readTextFileSync(`${folder}/__cluster/backup/state.json`)).sweptMs;
     await until(
       () => pathsIn(`${folder}/__cluster`, /backup.state.json$/).length > 0 && seen.add(sweptMs()).size > 3,
-      "sweeps",
+      "garbage collections",
     );
   }
 
@@ -256,7 +256,7 @@ export class History implements AsyncDisposable {
         await admin(`topics delete ${name} --purge --yes`, copy);
       }
       if (this.random.chance(0.5)) await admin("backup run", copy);
-      await this.sweep(folder);
+      await this.collectGarbage(folder);
     });
     await this.#start();
   }
@@ -408,7 +408,10 @@ export class History implements AsyncDisposable {
     });
   }
 
-  /** The pins of a cluster that is thrown away take a week to lapse, and would keep the sweeps from their work. */
+  /**
+   * The pins of a cluster that is thrown away take a week to lapse, and would keep the garbage collections from their
+   * work.
+   */
   async #withoutNewPins(run: () => Promise<void>): Promise<void> {
     const pins = () => new Set(pathsIn(this.#store, /\/pins\//));
     const before = pins();
@@ -419,7 +422,7 @@ export class History implements AsyncDisposable {
   get #settings(): StaticSettings {
     return {
       "backup.url": `file://${this.#store}`,
-      // Increments ask for backups of their own, which would replace those of the model.
+      // Incremental backups ask for base backups of their own, which would replace those of the model.
       "backup.interval.ms": this.#keepsBackups ? 200 : 0,
       "backup.base.interval.ms": 1000 * DAY_MS,
       "backup.retention.ms": this.#keepsBackups ? 7 * DAY_MS : 0,

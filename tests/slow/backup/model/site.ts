@@ -19,7 +19,7 @@ const locks = { lockForLife: () => Promise.resolve("locked" as const), isLockFre
 export class Site implements AsyncDisposable {
   wire!: WireBroker;
   internals!: BrokerInternals;
-  /** After so many further calls, the broker reaches neither the volume nor the store. */
+  /** After so many further calls, the broker reaches neither the volume nor the object store. */
   callsUntilCrash = Infinity;
 
   /** @param aheadMs how far the wall clock is wrong */

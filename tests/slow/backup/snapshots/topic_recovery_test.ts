@@ -149,7 +149,7 @@ Deno.test("A restore to a time takes the topic that had the name then", async ()
   const times = { "a": await append("a"), "a,b": await append("b") };
   await wire.deleteTopic("t");
   await wire.createTopic("t");
-  await append("namesake");
+  await append("recreated");
   await ok(wire, "snapshots create");
   await ok(wire, "topics undelete t --replace");
   for (const [values, timeMs] of Object.entries(times)) {

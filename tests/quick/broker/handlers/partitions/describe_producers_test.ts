@@ -57,7 +57,7 @@ Deno.test("A replica that does not lead gives the leader's answer, and another b
         nodeId,
         partitions: new Map(),
         cluster: { leadershipOf: () => ({ nodeId: 0, replicas: [0, 1] }) },
-        links: {
+        connections: {
           call(to: number, _request: unknown, _response: unknown, version: number, input: never) {
             requests.push([to, input]);
             return ask(describeProducersHandler(leader as Broker), messages, version, input);

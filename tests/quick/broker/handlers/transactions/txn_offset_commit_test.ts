@@ -121,10 +121,10 @@ Deno.test("Offsets of a topic that is deleted while its group joins the transact
 Deno.test("Offsets whose group moves meanwhile are sent to its next coordinator", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = await begun(broker, 2);
-    const { groups, cluster, links } = broker.broker;
+    const { groups, cluster, connections } = broker.broker;
     // Another broker seems to coordinate the transaction.
     cluster.coordinatorOf = () => 1;
-    links.call = async (_nodeId, request, response, version, input) => {
+    connections.call = async (_nodeId, request, response, version, input) => {
       await groups.resign(groupShardOf("g"));
       return await broker.call(request, response, version, input);
     };

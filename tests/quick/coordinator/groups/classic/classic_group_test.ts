@@ -127,7 +127,7 @@ Deno.test("An empty group takes another protocol type", () =>
     assert.deepEqual([joined.errorCode, joined.protocolType, joined.generationId], [NONE, "connect", 3]);
   }));
 
-Deno.test("The first round waits for newcomers: each delay in which one came is followed by another", () =>
+Deno.test("The first round waits for new members: each delay in which one came is followed by another", () =>
   withGroups(async (world) => {
     const one = await world.join("g", { rebalanceMs: 10_000 });
     await world.pass(2_999);
@@ -143,7 +143,7 @@ Deno.test("The first round waits for newcomers: each delay in which one came is 
     assert.equal(two.reply.members.length, 0, "only the leader is told who is there");
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("Newcomers prolong the first round to the rebalance time-out at most", () =>
+Deno.test("New members prolong the first round to the rebalance time-out at most", () =>
   withGroups(async (world) => {
     const joins = [await world.join("g", { rebalanceMs: 8_000 })];
     for (let passed = 0; passed < 8_000; passed += 1_000) {
@@ -154,7 +154,7 @@ Deno.test("Newcomers prolong the first round to the rebalance time-out at most",
     assert.deepEqual(joins.map(({ reply }) => reply.generationId), joins.map(() => 1));
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("Without newcomers the first round ends after one delay, and later rounds know no delay", () =>
+Deno.test("Without new members the first round ends after one delay, and later rounds know no delay", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     await world.pass(3_000);
@@ -447,9 +447,9 @@ Deno.test("A group takes no more members than allowed, and keeps those it has", 
     await world.leave("g", members[0].id);
     const rejoin = await world.join("g", { id: members[1].id });
     assert.equal(rejoin.reply.generationId, 3);
-    const newcomer = await world.join("g");
+    const newMember = await world.join("g");
     await world.join("g", { id: members[1].id });
-    assert.equal(newcomer.reply.errorCode, NONE);
+    assert.equal(newMember.reply.errorCode, NONE);
   }, { settings: { maxSize: 2 } }));
 
 Deno.test("What members say of themselves has a bound over the whole group", () =>

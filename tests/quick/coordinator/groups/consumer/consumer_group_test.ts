@@ -43,8 +43,8 @@ test("The first member gets everything, and is told only what is new to it", asy
 
 test("A partition goes to its new owner when the old one has confirmed that it gave it up", async (world) => {
   await join(world, "a");
-  const newcomer = await join(world, "b");
-  assert.deepEqual([newcomer.memberEpoch, told(world, newcomer)], [3, ""]);
+  const newMember = await join(world, "b");
+  assert.deepEqual([newMember.memberEpoch, told(world, newMember)], [3, ""]);
   assert.equal(described(world).phase, "Reconciling");
   const asked = await beat(world, "g", { memberId: "a", memberEpoch: 2 });
   assert.deepEqual([asked.memberEpoch, told(world, asked)], [2, "t: 0,1"], "the epoch stays until it has done so");
@@ -210,7 +210,7 @@ test("Most votes choose the assignor, and no vote the first one offered", async 
   assert.equal(described(world).assignor, "range");
 });
 
-test("A large group gets a new target for newcomers from time to time only, for subscriptions at once", async (world) => {
+test("A large group gets a new target for new members from time to time only, for subscriptions at once", async (world) => {
   world.topics.set("t", 300);
   for (let index = 0; index < 202; index++) await join(world, `m${index}`);
   const { targetEpoch } = described(world);

@@ -155,7 +155,7 @@ export class TransactionCluster implements Servers {
       member: {
         nodeId: node.id,
         cluster: this.#clusterOf(node.id),
-        links: this.#linksOf(node),
+        connections: this.#connectionsOf(node),
         disk: gate.disk,
         hasSession: () => hasSession,
       },
@@ -415,7 +415,7 @@ export class TransactionCluster implements Servers {
     };
   }
 
-  #linksOf(from: Node) {
+  #connectionsOf(from: Node) {
     const { disk } = from;
     return {
       call: async (to: number, ...args: Parameters<SimulatedBroker["call"]>) => {
@@ -436,7 +436,7 @@ export class TransactionCluster implements Servers {
         // Whole transactions fit between the cuts of two brokers.
         const answering = args[0] === snapshotStepRequest
           ? sleep(this.clock, this.random.pick([0, 0, 0, 200])).then(() =>
-            broker.broker.snapshots.member.step(args[3] as never)
+            broker.broker.snapshots.participant.step(args[3] as never)
           )
           : broker.call(...args);
         const reply = await Promise.race([answering, killed.promise]).catch(() => null);

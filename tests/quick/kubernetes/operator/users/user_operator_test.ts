@@ -191,7 +191,7 @@ Deno.test("A password follows the Secret that the spec names, whose absence hold
   assert.match(await world.secret("sasl.jaas.config"), /required username="alice" password="se\\"cond";$/);
 });
 
-Deno.test("A user gets only a Secret that is offered to it, and cannot take the place of an authority", async () => {
+Deno.test("A user gets only a Secret that is offered to it, and cannot take the place of a CA", async () => {
   await using world = new World();
   const user = (name: string) => ({ apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name } });
   const take = (taker: string, name: string, key = "password") =>
@@ -240,7 +240,7 @@ Deno.test("A certificate is kept from its start until 30 days before its end, an
   assert.deepEqual([kept === first, renewed === first, afterStep === renewed], [true, false, false]);
 });
 
-Deno.test("The operator's authority is renewed after eight years, and both certificates vouch for the same users", async () => {
+Deno.test("The operator's CA is renewed after eight years, and both certificates vouch for the same users", async () => {
   const api = new FakeKube().api();
   const user = { apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name: "alice" } };
   const [first, kept, renewed] = await Array.fromAsync([0, 7.9, 8.1], async (years) => {

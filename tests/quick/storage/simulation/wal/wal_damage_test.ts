@@ -141,7 +141,7 @@ Deno.test("A flipped bit in an entry concerns that entry's partition, and a flip
 Deno.test("A file that is shortened concerns the partitions whose entries are cut off", async () => {
   for (const [name, entries] of await entriesByFile()) {
     for (const [at, { filePosition }] of entries.entries()) {
-      const owners = new Set(entries.slice(at).filter(({ isTable }) => !isTable).map(({ memberId }) => memberId));
+      const owners = new Set(entries.slice(at).filter(({ isTable }) => !isTable).map(({ logId }) => logId));
       const concerned = await tryDamage(name, (bytes) => bytes.slice(0, filePosition + at % 2));
       assert.equal(concerned.length, owners.size, `${name} at ${filePosition}`);
     }
@@ -151,7 +151,7 @@ Deno.test("A file that is shortened concerns the partitions whose entries are cu
 Deno.test("A missing file concerns its partitions, and all busy ones if it may have had the last commit", async () => {
   let widened = 0;
   for (const [name, entries] of await entriesByFile()) {
-    const owners = new Set(entries.filter(({ isTable }) => !isTable).map(({ memberId }) => memberId));
+    const owners = new Set(entries.filter(({ isTable }) => !isTable).map(({ logId }) => logId));
     if ((await tryDamage(name, () => null)).length > owners.size) widened++;
   }
   assert.ok(widened <= 2);

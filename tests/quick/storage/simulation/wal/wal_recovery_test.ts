@@ -187,7 +187,7 @@ Deno.test("Producer state, share state and the log start never point past what a
   assert.equal(logs[1].logStartOffset, 2);
 });
 
-Deno.test("A namesake with the same leader, epoch and offsets gets none of the old entries", async () => {
+Deno.test("A recreated topic with the same leader, epoch and offsets gets none of the old entries", async () => {
   const { world, leader } = await withLoggedRecords({ partitions: 1 });
   await leader.logs[0].abandon();
   await world.disk.remove(folderOfPartition(0), { recursive: true });

@@ -120,9 +120,9 @@ export class WalWorld {
     for (const each of [folder, folderOf(folder), DATA]) await disk.syncFolder(each);
   }
 
-  readonly areNeeded: EntriesNeeded = async ({ index, walId, memberId }) => {
+  readonly areNeeded: EntriesNeeded = async ({ index, walId, logId }) => {
     const files = (await this.disk.list(folderOfPartition(index))).map(({ name }) => ({ name, size: 0 }));
-    return neededWals(partitionStateOf(files)).some((one) => one.walId === walId && one.memberId === memberId);
+    return neededWals(partitionStateOf(files)).some((one) => one.walId === walId && one.logId === logId);
   };
 }
 

@@ -10,7 +10,7 @@ import org.apache.kafka.common.security.auth.AuthenticateCallbackHandler;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerToken;
 import org.apache.kafka.common.security.oauthbearer.OAuthBearerTokenCallback;
 
-/** Logs in with the OAuth token in the JAAS option `password`. Client 2.0 cannot request one itself. */
+/** Authenticates with the OAuth token in the JAAS option `password`. Client 2.0 cannot request one itself. */
 public final class GivenToken implements AuthenticateCallbackHandler {
   private record Token(String value, Set<String> scope, long lifetimeMs, String principalName, Long startTimeMs)
       implements OAuthBearerToken {}

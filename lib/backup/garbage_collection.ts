@@ -1,6 +1,6 @@
 /**
- * Decides what leaves a repository: the objects, and the parts of packs, for which two sweeps in a row have found no use.
- * One sweep alone may miss a stub that is being renamed or written.
+ * Garbage collection of a repository. It deletes the objects, and parts of packs, that two consecutive runs found
+ * unused. A single run may miss a stub that is being renamed or written.
  */
 
 import * as z from "zod";
@@ -23,23 +23,23 @@ const findingsSchema = z.object({
   packs: z.record(z.string(), z.object({ used: z.array(z.tuple([z.int(), z.int()])), left: z.int().optional() }))
     .default({}),
 });
-/** What a sweep tells the next. */
-export type SweepFindings = z.infer<typeof findingsSchema>;
+/** The findings that one garbage collection saves for the next. */
+export type GcFindings = z.infer<typeof findingsSchema>;
 
-export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<SweepFindings> {
+export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<GcFindings> {
   return new JsonFile(disk, `${backupFolder(dataFolder)}/unused.json`, findingsSchema.parse, { isCompact: true });
 }
 
-export interface SweepBasis {
-  /** The backups that must exist, whatever the store lists. */
+export interface GcBasis {
+  /** The backups that must exist, whatever the object store lists. */
   readonly ids: readonly string[];
   /** Of the repository's owner. Other backups of earlier timelines are *abandoned*: the owner has not continued them. */
   readonly timeline: number;
-  readonly before: SweepFindings | undefined;
+  readonly before: GcFindings | undefined;
 }
 
-export interface SweepPlan {
-  readonly findings: SweepFindings;
+export interface GcPlan {
+  readonly findings: GcFindings;
   /** The keys of the objects to delete. */
   readonly deleted: string[];
   readonly trimmed: PackUse[];
@@ -49,7 +49,7 @@ export interface SweepPlan {
   readonly unreadable?: string | undefined;
 }
 
-export function emptyPlan(): SweepPlan {
+export function emptyPlan(): GcPlan {
   return { findings: { keys: [], packs: {} }, deleted: [], trimmed: [], lost: [] };
 }
 
@@ -58,11 +58,11 @@ export function emptyPlan(): SweepPlan {
  * @param repository a new one: its cache would hide losses
  * @throws {StoreError}
  */
-export async function planSweep(
+export async function planGc(
   repository: Repository,
-  { ids, timeline, stubs, before }: SweepBasis & { readonly stubs: readonly FoundStub[] },
+  { ids, timeline, stubs, before }: GcBasis & { readonly stubs: readonly FoundStub[] },
   progress: SharedProgress,
-): Promise<SweepPlan> {
+): Promise<GcPlan> {
   const listed = new Set(await repository.ids()).difference(new Set(ids));
   const { own = [], abandoned = [] } = Object.groupBy(listed, (id) => timelineOf(id) < timeline ? "abandoned" : "own");
   const backups = [...ids, ...own].map(backupKey);

@@ -3,12 +3,13 @@
  *
  * A backup has these durable steps:
  *
- * 1. Upload the new objects. A crash leaves garbage for the sweep.
- * 2. List the backup's ID as discarded, and write its file to the store. A crash leaves a complete backup, which is
- *    deleted after the next.
+ * 1. Upload the new objects. A crash leaves unused objects, which garbage collection deletes.
+ * 2. List the backup's ID as discarded, and write its file to the object store. A crash leaves a complete backup, which
+ *    is deleted after the next.
  * 3. List the backup as the latest. Only now do later backups and tiering refer to its objects.
  *
- * The store has no fence, so a deposed keeper may still delete. But it only deletes what a fenced write has given up.
+ * The object store has no fence, so a deposed backup leader may still delete. But it only deletes what a fenced write
+ * has given up.
  */
 
 import { fileURLToPath } from "node:url";
@@ -56,11 +57,11 @@ import {
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import { isListed, type Snapshot, SNAPSHOTS_FOLDER, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
-import { emptyPlan, findingsFile } from "./sweep.ts";
+import { emptyPlan, findingsFile } from "./garbage_collection.ts";
 
 /** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
 const HEALING_ROUNDS = 2;
-/** Without the right to delete, older backups are forgotten, and stay in the store. */
+/** Without the right to delete, older backups are forgotten, and stay in the object store. */
 const MAX_DISCARDED = 100;
 
 /** What a backup's snapshot need not repeat. */
@@ -78,7 +79,7 @@ export interface BackupSnapshot extends Snapshot {
   readonly unchanged?: readonly string[];
 }
 
-/** The increments between the backups. */
+/** The incremental backups between the base backups. */
 export interface BackupChain {
   /** Whether to make a backup even if the cluster is as in the latest. */
   readonly needsBackup: boolean;
@@ -91,7 +92,7 @@ export interface BackupChain {
   backedUp(backup: { readonly keepsOlder: boolean }): Promise<void>;
 }
 
-export interface BackupKeeperOptions extends Platform {
+export interface BackupLeaderOptions extends Platform {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
@@ -101,7 +102,7 @@ export interface BackupKeeperOptions extends Platform {
   readonly folders?: Pick<DataFolders, "isUsable"> | undefined;
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
   /** Whether this process is the one that should make backups. */
-  isKeeper(): boolean;
+  isBackupLeader(): boolean;
   readonly chain?: BackupChain;
   readonly snapshots: {
     readonly store: SnapshotStore;
@@ -112,7 +113,7 @@ export interface BackupKeeperOptions extends Platform {
 }
 
 export interface BackupParams {
-  /** Whether to check first that the store lists every object that is needed. */
+  /** Whether to check first that the object store lists every object that is needed. */
   readonly checksObjects?: boolean;
   /** Whether to give up what the volume has lost and cannot be healed. */
   readonly acceptsLosses?: boolean;
@@ -124,10 +125,12 @@ interface Round extends BackupParams {
 }
 
 /** Operations run one at a time. They throw `DiskError`, of which `StoreError` and `FencedError` are kinds. */
-export class BackupKeeper {
+export class BackupLeader {
   /** As last read or written. */
   state: BackupState | null = null;
-  /** The time for which this process has been the keeper since it last saved `uptimeMs`. The caller adds to it. */
+  /**
+   * The time for which this process has been the backup leader since it last saved `uptimeMs`. The caller adds to it.
+   */
   unsavedUptimeMs = 0;
   /** See `UploadedSnapshot`. The caller adds to it. Without an entry, a topic's records are uploaded again. */
   readonly copies = new Map<string, string>();
@@ -136,7 +139,7 @@ export class BackupKeeper {
   /** The snapshot of the last backup that this process has made. */
   #lastSnapshot: BackupSnapshot | undefined;
 
-  constructor(private readonly options: BackupKeeperOptions) {
+  constructor(private readonly options: BackupLeaderOptions) {
     this.#ownership = new RepositoryOwnership(options);
   }
 
@@ -155,7 +158,10 @@ export class BackupKeeper {
     return this.#ownership.pinProblems;
   }
 
-  /** Saves the uptime, and protects the stubs from the sweeps of others. To be called far more often than sweeps run. */
+  /**
+   * Saves the uptime, and protects the stubs from other clusters' garbage collection. Must run far more often than
+   * that.
+   */
   checkOwnership(): Promise<void> {
     return this.#fenced(async (held) => {
       await held.save({});
@@ -177,7 +183,7 @@ export class BackupKeeper {
   backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupParams = {}): Promise<BackupSummary> {
     const { config, snapshots } = this.options;
     return this.#fenced(async (held) => {
-      // Comes first, so that a store that is away costs the cluster no snapshot.
+      // Comes first, so that an object store that is unavailable costs the cluster no snapshot.
       await this.#requireMounted(held.state, acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
@@ -196,7 +202,7 @@ export class BackupKeeper {
       }
       const needsOthers = neededRepositories(held.state, url).length > 0;
       if (needsOthers) await this.#moveStubs(url, progress);
-      // The next sweep reports a failure of these two.
+      // The next garbage collection reports a failure of these two.
       if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held).catch(ignoreDiskError);
       await this.#expire(held, url).catch(ignoreDiskError);
       await this.#ownership.announceMove(held).catch(ignoreDiskError);
@@ -226,10 +232,13 @@ export class BackupKeeper {
     return unreadable;
   }
 
-  /** Deletes what `sweep.ts` finds, and releases unused pins in the same way. Resolves to the number of deleted objects. */
-  async sweep(progress: SharedProgress): Promise<number> {
+  /**
+   * Deletes what `garbage_collection.ts` finds, and releases unused pins in the same way. Resolves to the number of
+   * deleted objects.
+   */
+  async collectGarbage(progress: SharedProgress): Promise<number> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
-    const { url, findings, deleted, trimmed } = await this.#fenced((held) => this.#planSweep(held, progress));
+    const { url, findings, deleted, trimmed } = await this.#fenced((held) => this.#planGc(held, progress));
     if (url === null || !await this.#ownership.mayDelete(this.state!, url)) return 0;
     // Nothing will refer to these bytes again, so backups need not wait.
     await stores.delete(url, deleted);
@@ -244,13 +253,15 @@ export class BackupKeeper {
     return deleted.length;
   }
 
-  /** Deletes the increments that have expired, and in time the backups that a restore has not continued. */
+  /**
+   * Deletes the incremental backups that have expired, and in time the base backups that a restore has not continued.
+   */
   async #expireIncrements(url: string): Promise<void> {
     const { stores, config } = this.options;
     const state = this.state!;
     if (state.url !== url) return;
     const last = state.backups.at(windowStart(state.backups, state.uptimeMs, this.#windowMs))?.after ?? 0;
-    // A restore to an earlier time leaves increments behind whose numbers this timeline may never reach.
+    // A restore to an earlier time leaves incremental backups behind whose numbers this timeline may never reach.
     const dropsFormer = state.timeline > 0 && state.uptimeMs >= config.get("backup.retention.ms") &&
       timelineOf(state.backups.at(-1)?.id ?? "") === state.timeline;
     if (last === 0 && !dropsFormer) return;
@@ -262,12 +273,12 @@ export class BackupKeeper {
     if (await this.#ownership.mayDelete(state, url)) await stores.delete(url, [...abandoned, ...expired]);
   }
 
-  /** For how long increments are kept; 0 if there has never been any. */
+  /** For how long incremental backups are kept; 0 if there has never been any. */
   get #windowMs(): number {
     return this.state!.backups.at(-1)?.after ? this.options.config.get("backup.increment.retention.ms") : 0;
   }
 
-  async #planSweep(held: FencedBackupState, progress: SharedProgress) {
+  async #planGc(held: FencedBackupState, progress: SharedProgress) {
     const { disk, stores, config, clock, dataFolders } = this.options;
     await this.#requireMounted(held.state);
     await this.#ownership.checkRepository(held);
@@ -282,7 +293,7 @@ export class BackupKeeper {
     const before = (await file.read()).value;
     if (url !== null) await held.save({ seenPins: await removeLapsedPins(stores, url, held.state) });
     const basis = { ids: held.state.backups.map(({ id }) => id), timeline: held.state.timeline, dataFolders, before };
-    const plan = url === null ? emptyPlan() : await this.#withAllFolders(() => stores.planSweep(url, basis, progress));
+    const plan = url === null ? emptyPlan() : await this.#withAllFolders(() => stores.planGc(url, basis, progress));
     await noteLost(held, plan.lost);
     if (plan.unreadable) {
       throw new StoreError(
@@ -291,7 +302,8 @@ export class BackupKeeper {
         "garbage collection deletes nothing while this object is in use",
       );
     }
-    // The claim comes a sweep before the deletion, so a twin has time to pin what it needs.
+    // The claim is written one garbage collection before the deletion, so a cloned volume has time to pin what it
+    // needs.
     const findsUnused = plan.findings.keys.length + plan.trimmed.length > 0;
     if (findsUnused && !await this.#ownership.claim(held, url!)) return { ...emptyPlan(), url: null };
 
@@ -300,7 +312,7 @@ export class BackupKeeper {
     plan.findings.keys.push(...idlePins.map(({ key }) => key));
     await file.write(held.fence, plan.findings);
     for (const pin of idlePins.filter(({ key }) => before?.keys.includes(key))) {
-      // A store that is no longer needed may be gone.
+      // An object store that is no longer needed may be gone.
       const isReleased = await stores.delete(pin.url, [pin.key]).then(() => true, ignoreDiskError);
       if (isReleased) await held.save({ pins: held.state.pins.filter((other) => other !== pin) });
     }
@@ -312,7 +324,7 @@ export class BackupKeeper {
     const { stores, clock, snapshots, chain } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
-    // A promotion may have read a standby's copies in place of the store.
+    // A promotion may have read a standby's copies in place of the object store.
     const isInherited = held.state.backups.at(-1)?.madeMs === undefined;
     if (params.checksObjects || !isLatest || isInherited) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
@@ -508,14 +520,14 @@ export class BackupKeeper {
     const { disk, config } = this.options;
     const url = repositoryUrl(config, state);
     if (url !== state.url || !url.startsWith("file:")) return;
-    // The store's thread finds out first whether the volume hangs.
+    // The object store's thread finds out first whether the volume hangs.
     if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
     if (beginsAnew) return await makeDurableFolder(disk, fileURLToPath(url));
     const advice = `mount its volume, or start over with "kaas backup run ${ACCEPT_DATA_LOSS}"`;
     throw new StoreError("unavailable", url, `the folder is gone; ${advice}`);
   }
 
-  /** Deletes the files of the backups that have expired. A sweep deletes their objects. */
+  /** Deletes the files of the backups that have expired. A garbage collection deletes their objects. */
   async #expire(held: FencedBackupState, url: string): Promise<void> {
     const { stores, config } = this.options;
     const { state } = held;
@@ -529,7 +541,7 @@ export class BackupKeeper {
     await held.save({ discarded: [] });
   }
 
-  /** Removes the snapshots that earlier keepers have left. */
+  /** Removes the snapshots that earlier backup leaders have left. */
   async #removeSnapshots(fence: Fence): Promise<void> {
     const { store } = this.options.snapshots;
     const left = (await store.list()).filter(({ kind }) => kind === "backup");
@@ -538,13 +550,13 @@ export class BackupKeeper {
   }
 
   #fenced<T>(run: (held: FencedBackupState) => Promise<T>): Promise<T> {
-    const { disk, dataFolders: [dataFolder], clusterId, isKeeper } = this.options;
+    const { disk, dataFolders: [dataFolder], clusterId, isBackupLeader } = this.options;
     return this.#operations.run(async () => {
       await makeDurableFolder(disk, backupFolder(dataFolder));
       await using fence = await Fence.acquire(disk, backupFolder(dataFolder), {
         role: "backup",
         epoch: 0,
-        verify: isKeeper,
+        verify: isBackupLeader,
       });
       if (fence.hasDeposed || this.state === null) await this.#removeSnapshots(fence);
       const file = backupStateFile(disk, dataFolder);

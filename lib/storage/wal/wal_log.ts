@@ -5,13 +5,13 @@ import type { SegmentPiece } from "./wal_entry.ts";
 
 /** A piece on its way through a commit. Its bytes are in the segment's memory tail when the commit begins. */
 export interface CommittedPiece extends SegmentPiece {
-  readonly member: WalMember;
+  readonly log: WalLog;
   readonly segment: Segment;
-  /** The member's label, if this is its first piece in the file set. */
+  /** The log's label, if this is its first piece in the file set. */
   label: Uint8Array | null;
 }
 
-export interface WalMember {
+export interface WalLog {
   readonly id: number;
   readonly label: Uint8Array;
   /** The log's segments are synced below this offset. */

@@ -1,11 +1,11 @@
 /**
- * One broker's part in an increment:
+ * One broker's part in an incremental backup:
  *
  * 1. `cut`: note what is visible, at one moment, in the journals and in the partitions that have changed.
- * 2. `save`: read what the store lacks of that, mostly from memory.
- * 3. `confirm`: the store has the cut.
+ * 2. `save`: read what the object store lacks of that, mostly from memory.
+ * 3. `confirm`: the object store has the cut.
  *
- * No step holds anything for the next, so clients never wait for another broker or for the store.
+ * No step holds anything for the next, so clients never wait for another broker or for the object store.
  */
 
 import { Buffer } from "node:buffer";
@@ -47,10 +47,10 @@ const READ_BYTES = 1 << 20;
 const AT_ONCE = 8;
 /** Clients get a turn after so many partitions, and after each read of a long log. */
 const LOGS_PER_TURN = 64;
-/** More records of a topic that was cloned or restored are left to a backup, which refers to their source. */
+/** More records of a topic that was cloned or restored are left to a base backup, which refers to their source. */
 const MAX_INHERITED_BYTES = 16 << 20;
 
-export interface IncrementMemberOptions {
+export interface IncrementParticipantOptions {
   readonly random: Random;
   readonly config: BrokerConfig;
   readonly session: Session;
@@ -78,12 +78,12 @@ interface Cut {
   readonly journals: ReadonlyMap<string, JournalChanges>;
 }
 
-export class IncrementMember {
+export class IncrementParticipant {
   #cut: Cut | null = null;
   /** The registry's shard, once that has looked for its journal. */
   #openedSchemas: SchemaShard | undefined;
 
-  constructor(private readonly options: IncrementMemberOptions) {}
+  constructor(private readonly options: IncrementParticipantOptions) {}
 
   /** @param onCut called at the moment of the cut */
   async step(request: IncrementRequest, onCut?: () => void): Promise<IncrementReply> {

@@ -69,7 +69,7 @@ export interface PartitionHealer {
   heal(partition: Partition, acceptsLosses: boolean): Promise<void>;
 }
 
-export interface SnapshotMemberOptions extends Platform {
+export interface SnapshotParticipantOptions extends Platform {
   readonly nodeId: number;
   readonly dataFolder: string;
   readonly folders?: DataFolders;
@@ -82,10 +82,10 @@ export interface SnapshotMemberOptions extends Platform {
   readonly healer?: PartitionHealer;
 }
 
-export class SnapshotMember {
+export class SnapshotParticipant {
   readonly #cuts = new Map<string, Cuts>();
 
-  constructor(private readonly options: SnapshotMemberOptions) {}
+  constructor(private readonly options: SnapshotParticipantOptions) {}
 
   async step(request: StepRequest): Promise<StepReply> {
     const reply = { errorCode: ErrorCode.NONE, errorMessage: null, monotonicMs: 0, cuts: [], heldMs: 0, bytes: 0 };
