@@ -11,7 +11,7 @@ x-broker: &broker
   build: ..
   volumes: [data:/data]
   restart: unless-stopped
-  # A broker hands its partitions over before it ends.
+  # A broker hands its partitions over before it exits.
   stop_grace_period: 2m
   ulimits: { nofile: 65536 }
   read_only: true

@@ -48,8 +48,8 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            The brokers on one shared volume. Its controller, which is deployed beside it, makes a StatefulSet, Services and
-            a PodDisruptionBudget of it. Deleting it leaves the volume and all data alone.
+            The brokers on one shared volume. Its controller, which is deployed beside it, creates a StatefulSet,
+            Services and a PodDisruptionBudget from it. Deleting it keeps the volume and all data.
           type: object
           required: [spec]
           x-kubernetes-validations:
@@ -60,7 +60,7 @@ spec:
           properties:
             spec:
               type: object
-              description: What the cluster shall be.
+              description: The desired state of the cluster.
               required: [storage]
               properties:
                 replicas:
@@ -70,28 +70,28 @@ spec:
                   maximum: 100
                   default: 3
                   description: >-
-                    Number of brokers. Each leads its share of the partitions; a broker that goes hands over what it leads
-                    before. 0 hibernates the cluster: data and addresses are kept.
+                    Number of brokers. Partitions are balanced across them, and a broker hands its partitions over
+                    before it is removed. 0 hibernates the cluster: data and addresses are kept.
                 workers:
                   type: integer
                   format: int32
                   minimum: 1
                   maximum: 64
                   description: >-
-                    Event loops of each broker; 1 if it is not set. Each further worker listens 100 ports higher, and its
-                    node ports are 100 higher too. Give each one a core and its own share of memory.
+                    Event loops of each broker; 1 if it is not set. Each further worker listens 100 ports higher, and
+                    its node ports are 100 higher too. Give each one a core and its own memory.
                 image:
                   type: string
                   minLength: 1
-                  description: Image of the brokers; the one that the controller runs, if it is told (KAAS_IMAGE).
+                  description: Image of the brokers. Defaults to the controller's own image, if KAAS_IMAGE is set.
                 imagePullPolicy:
                   type: string
                   enum: [Always, IfNotPresent, Never]
                   default: IfNotPresent
-                  description: When nodes fetch the image.
+                  description: Pull policy of the image.
                 backup:
                   type: object
-                  description: Where backups and tiered segments go. The other backup settings belong in config.
+                  description: The object store for backups and tiered segments. The other backup settings belong in config.
                   x-kubernetes-validations:
                     - rule: has(self.url) != has(self.claimName)
                       message: needs either url or claimName
@@ -99,7 +99,7 @@ spec:
                     url:
                       type: string
                       pattern: ^s3://[-\w.]+(/[-\w.=]+)*/?$
-                      description: s3://BUCKET/PREFIX, in any S3-compatible store.
+                      description: s3://BUCKET/PREFIX, in any S3-compatible object store.
                     claimName:
                       type: string
                       minLength: 1
@@ -129,16 +129,16 @@ spec:
                     claimName:
                       type: string
                       minLength: 1
-                      description: A PersistentVolumeClaim that is there, or will be.
+                      description: Name of a PersistentVolumeClaim that you create yourself.
                     class:
                       type: string
-                      description: Class of a claim that is made, named <cluster>-data; the default class where it is not said.
+                      description: Storage class of the generated claim, <cluster>-data. If unset, the default class is used.
                     size:
                       x-kubernetes-int-or-string: true
                       pattern: ^[0-9]+(\.[0-9]+)?(k|[MGTPE]|[KMGTPE]i)?$
                       maxLength: 40
                       description: >-
-                        Size of the claim that is made. It may grow, where the storage class allows that; if not, the
+                        Size of the generated claim. It may grow, where the storage class allows that; if not, the
                         condition VolumeApplied says so, and it can be set back.
                     accessModes:
                       type: array
@@ -147,8 +147,8 @@ spec:
                       default: [ReadWriteMany]
                       x-kubernetes-list-type: set
                       description: >-
-                        How the claim that is made may be mounted. ReadWriteOnce does only where all brokers and the
-                        controller run on one node, as on a developer's machine.
+                        Access modes of the generated claim. ReadWriteOnce works only if all brokers and the controller
+                        run on one node, as on a developer's machine.
                       items:
                         type: string
                         enum: [ReadWriteMany, ReadWriteOnce]
@@ -156,8 +156,8 @@ spec:
                       type: boolean
                       default: true
                       description: >-
-                        Whether a broker starts only after the volume has shown that it keeps what kaas needs of it, which
-                        takes some five seconds.
+                        Whether to check that the volume meets kaas's requirements before each broker starts, which
+                        takes about five seconds.
                   x-kubernetes-validations:
                     - rule: "has(self.claimName) != has(self.size)"
                       message: "say either claimName, for a claim that is there, or size, for one that is made"
@@ -192,7 +192,7 @@ spec:
                         type: string
                         pattern: ^[a-z][a-z0-9]*$
                         maxLength: 11
-                        description: The listener's name; brokers know it in capitals.
+                        description: The listener's name. Broker settings use it in upper case.
                         x-kubernetes-validations:
                           - rule: "self != 'health'"
                             message: "health is the name of the port of the health checks"
@@ -201,7 +201,7 @@ spec:
                         format: int32
                         minimum: 1024
                         maximum: 65535
-                        description: Port of the listener. 9980 is taken, by health checks.
+                        description: Port of the listener. 9980 is reserved for health checks.
                         x-kubernetes-validations:
                           - rule: "self != 9980"
                             message: "9980 is the port of the health checks"
@@ -218,7 +218,7 @@ spec:
                         description: Whether connections are encrypted. Clients trust ca.crt of the Secret <cluster>-cluster-ca-cert.
                       authentication:
                         type: object
-                        description: How clients log in. Without it, they are the user ANONYMOUS.
+                        description: How clients authenticate. Without it, they are the user ANONYMOUS.
                         required: [type]
                         properties:
                           type:
@@ -243,11 +243,11 @@ spec:
                         minimum: 1
                         maximum: 65535
                         description: >-
-                          Port of broker 0 on the nodes, for a nodeport listener; broker N has nodePort + N. It has to be in
-                          the range that the API server gives to node ports, 30000 to 32767 if nobody changed that.
+                          Port of broker 0 on the nodes, for a nodeport listener; broker N has nodePort + N. It has to
+                          be in the range that the API server gives to node ports, 30000 to 32767 by default.
                       bootstrap:
                         type: object
-                        description: The one Service where clients of a listener for the outside begin.
+                        description: The bootstrap Service of an external listener.
                         properties:
                           host:
                             type: string
@@ -268,13 +268,12 @@ spec:
                         minLength: 1
                         maxLength: 253
                         description: >-
-                          What clients of a listener for the outside are told to connect to. $(POD_INDEX) in it stands for the
-                          broker's number, as in broker-$(POD_INDEX).example.org, and $(HOST_IP) for the address of the
-                          broker's node. Where this is not said, clients are told the address that the broker's load balancer
-                          was given, or that of the broker's node.
+                          The advertised host of an external listener. $(POD_INDEX) in it stands for the broker's
+                          number, as in broker-$(POD_INDEX).example.org, and $(HOST_IP) for the address of the broker's
+                          node. Defaults to the address of the broker's load balancer, or that of the broker's node.
                       annotations:
                         type: object
-                        description: For the Services of a listener for the outside, such as those that name DNS records.
+                        description: Annotations for the Services of an external listener, such as those that name DNS records.
                         additionalProperties: { type: string }
                     x-kubernetes-validations:
                       - rule: "self.type != 'internal' || !has(self.advertisedHost)"
@@ -303,7 +302,7 @@ spec:
                   x-kubernetes-preserve-unknown-fields: true
                 resources:
                   type: object
-                  description: Requests and limits of each broker's container, as pods have them.
+                  description: Resource requests and limits of each broker's container.
                   x-kubernetes-preserve-unknown-fields: true
                 rollout:
                   type: object
@@ -315,22 +314,22 @@ spec:
                       format: int32
                       minimum: 1
                       default: 1
-                      description: How many brokers may be away at a time for the sake of nodes that are drained.
+                      description: How many brokers may be unavailable at a time while nodes are drained.
                     terminationGracePeriodSeconds:
                       type: integer
                       format: int64
                       minimum: 10
                       maximum: 86400
                       default: 120
-                      description: How long a broker may take to hand over what it leads before it is killed.
+                      description: How long a broker may take to hand over its partitions before it is killed.
                 logLevel:
                   type: string
                   enum: [debug, info, warn, error]
                   default: info
-                  description: Least level that brokers log.
+                  description: Minimum log level of the brokers.
                 template:
                   type: object
-                  description: What else the objects that are made shall have, in Kubernetes' own words.
+                  description: Customizes the generated Kubernetes objects.
                   properties:
                     pod:
                       type: object
@@ -358,11 +357,11 @@ spec:
                           items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                         affinity:
                           type: object
-                          description: Where brokers would rather run.
+                          description: Affinity rules of the pods.
                           x-kubernetes-preserve-unknown-fields: true
                         topologySpreadConstraints:
                           type: array
-                          description: Replaces the spread over nodes. labelSelector defaults to the brokers.
+                          description: Replaces the default spread over nodes. labelSelector defaults to the brokers.
                           items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                         volumes:
                           type: array
@@ -370,17 +369,17 @@ spec:
                           items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                         imagePullSecrets:
                           type: array
-                          description: Secrets with which nodes fetch the image.
+                          description: Secrets for pulling the image.
                           items:
                             type: object
                             properties:
                               name: { type: string, description: Name of the Secret. }
                         priorityClassName:
                           type: string
-                          description: Whom brokers give way to, and who gives way to them.
+                          description: Priority class of the pods.
                         securityContext:
                           type: object
-                          description: The pods' rights. They are as narrow as can be; only the ids may be chosen.
+                          description: Security context of the pods. Privileges are minimal, and only the IDs can be changed.
                           properties:
                             assignedByPlatform:
                               type: boolean
@@ -415,7 +414,7 @@ spec:
                           items: { type: object, x-kubernetes-preserve-unknown-fields: true }
                     bootstrapService:
                       type: object
-                      description: The Service where clients begin.
+                      description: The bootstrap Service.
                       properties:
                         metadata:
                           type: object
@@ -427,23 +426,23 @@ spec:
                               additionalProperties: { type: string }
                 topicOperator:
                   type: object
-                  description: How topics and KafkaTopic resources follow each other.
+                  description: How topics and KafkaTopic resources are kept in sync.
                   default: {}
                   properties:
                     createResources:
                       type: boolean
                       default: false
                       description: >-
-                        Whether topics that clients make appear as resources. These follow their topic: they go when a
-                        client deletes it, and show what clients alter.
+                        Whether topics that clients create appear as KafkaTopics. These follow their topic: they are
+                        removed when a client deletes it, and show what clients alter.
                     deletionPolicy:
                       type: string
                       enum: [Delete, Retain]
                       default: Delete
-                      description: What becomes of topics whose resource is deleted, where the resource does not say.
+                      description: Whether a topic is deleted with its KafkaTopic, if that sets no deletion policy.
             status:
               type: object
-              description: What the controller last saw.
+              description: The state that the controller last observed.
               default:
                 conditions:
                   - type: Ready
@@ -457,7 +456,7 @@ spec:
                 replicas:
                   type: integer
                   format: int32
-                  description: Pods that there are.
+                  description: Current number of pods.
                 selector:
                   type: string
                   description: Label selector of the pods.
@@ -470,7 +469,7 @@ spec:
                   description: The active controller.
                 bootstrap:
                   type: array
-                  description: Where clients begin, by listener; without those whose addresses are not known, or are those of nodes.
+                  description: Bootstrap addresses, by listener. Unknown addresses and node addresses are omitted.
                   items:
                     type: object
                     properties:
@@ -479,26 +478,26 @@ spec:
                 observedGeneration:
                   type: integer
                   format: int64
-                  description: The generation of the resource that this is about.
+                  description: The generation of the resource that was observed.
                 conditions:
                   type: array
                   description: >-
-                    Ready is True when all brokers serve; Reconciling while pods are being replaced; RolloutBlocked when that
-                    does not go on, with the reason. Accepted is False if the spec is refused as a whole, and Stalled is
-                    True if waiting will not change that. VolumeApplied, ServicesApplied, DisruptionBudgetApplied and
-                    BrokersApplied report each kind of object.
+                    Ready is True when all brokers serve; Reconciling while pods are being replaced; RolloutBlocked when
+                    that makes no progress, with the reason. Accepted is False if the spec is refused as a whole, and
+                    Stalled is True if waiting will not change that. VolumeApplied, ServicesApplied,
+                    DisruptionBudgetApplied and BrokersApplied report each kind of object.
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
                     type: object
                     required: [type, status, lastTransitionTime, reason, message]
                     properties:
-                      type: { type: string, description: What this is about. }
-                      status: { type: string, enum: ["True", "False", "Unknown"], description: Whether it is so. }
-                      reason: { type: string, description: "Why, in one word." }
-                      message: { type: string, description: "Why, in full." }
-                      lastTransitionTime: { type: string, format: date-time, description: Since when. }
+                      type: { type: string, description: Type of the condition. }
+                      status: { type: string, enum: ["True", "False", "Unknown"], description: Its status. }
+                      reason: { type: string, description: "Machine-readable reason." }
+                      message: { type: string, description: "Human-readable explanation." }
+                      lastTransitionTime: { type: string, format: date-time, description: Last status change. }
                       observedGeneration:
                         type: integer
                         format: int64
-                        description: The generation of the resource that this is about.
+                        description: The generation of the resource that was observed.

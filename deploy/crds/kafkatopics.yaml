@@ -45,14 +45,14 @@ spec:
       schema:
         openAPIV3Schema:
           description: >-
-            A topic of the KafkaCluster that the label kaas.dev/cluster names. The controller of that cluster makes it,
-            keeps its number of partitions and its settings as they are said here, and deletes it with the resource.
+            A topic of the KafkaCluster that the label kaas.dev/cluster names. The controller of that cluster creates
+            it, keeps its number of partitions and its settings in sync with the spec, and deletes it with the resource.
           type: object
           required: [spec]
           properties:
             spec:
               type: object
-              description: What the topic shall be.
+              description: The desired state of the topic.
               x-kubernetes-validations:
                 - rule: "has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)"
                   message: "topicName cannot be changed: make another KafkaTopic"
@@ -76,8 +76,8 @@ spec:
                   minimum: 1
                   maximum: 10000
                   description: >-
-                    Number of partitions; the cluster's num.partitions where it is not said. It may be raised, which adds
-                    empty partitions, but not lowered.
+                    Number of partitions; the cluster's num.partitions by default. It may be raised, which adds empty
+                    partitions, but not lowered.
                 replicas:
                   type: integer
                   format: int32
@@ -89,18 +89,18 @@ spec:
                 config:
                   type: object
                   description: >-
-                    Settings by Kafka's names, such as retention.ms: 86400000. What is not named has the cluster's
-                    default. Without config, settings are left as they are.
+                    Settings by Kafka's names, such as retention.ms: 86400000. Settings that are not listed have the
+                    cluster's default. Without config, settings are left as they are.
                   x-kubernetes-preserve-unknown-fields: true
                 deletionPolicy:
                   type: string
                   enum: [Delete, Retain]
                   description: >-
-                    What becomes of the topic, with all its records, when this resource is deleted. Without it, what the
-                    KafkaCluster says in topicOperator.deletionPolicy. status.deletionPolicy shows the result.
+                    What becomes of the topic, with all its records, when this resource is deleted. Defaults to the
+                    KafkaCluster's topicOperator.deletionPolicy. status.deletionPolicy shows the result.
             status:
               type: object
-              description: What the controller last saw and did.
+              description: The state that the controller last observed.
               default:
                 conditions:
                   - type: Ready
@@ -116,7 +116,7 @@ spec:
                   description: The topic's name.
                 topicId:
                   type: string
-                  description: The id of the topic; another one of the same name has another id.
+                  description: The id of the topic. A recreated topic has a new id.
                 partitions:
                   type: integer
                   format: int32
@@ -128,23 +128,23 @@ spec:
                 observedGeneration:
                   type: integer
                   format: int64
-                  description: The generation of the resource that this is about.
+                  description: The generation of the resource that was observed.
                 conditions:
                   type: array
                   description: >-
-                    Ready is True when the topic is as it shall be; else its reason and message say what is wrong.
+                    Ready is True when the topic matches the spec; otherwise its reason and message say what is wrong.
                   x-kubernetes-list-type: map
                   x-kubernetes-list-map-keys: [type]
                   items:
                     type: object
                     required: [type, status, lastTransitionTime, reason, message]
                     properties:
-                      type: { type: string, description: What this is about. }
-                      status: { type: string, enum: ["True", "False", "Unknown"], description: Whether it is so. }
-                      reason: { type: string, description: "Why, in one word." }
-                      message: { type: string, description: "Why, in full." }
-                      lastTransitionTime: { type: string, format: date-time, description: Since when. }
+                      type: { type: string, description: Type of the condition. }
+                      status: { type: string, enum: ["True", "False", "Unknown"], description: Its status. }
+                      reason: { type: string, description: "Machine-readable reason." }
+                      message: { type: string, description: "Human-readable explanation." }
+                      lastTransitionTime: { type: string, format: date-time, description: Last status change. }
                       observedGeneration:
                         type: integer
                         format: int64
-                        description: The generation of the resource that this is about.
+                        description: The generation of the resource that was observed.

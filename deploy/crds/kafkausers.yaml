@@ -46,11 +46,11 @@ spec:
           properties:
             spec:
               type: object
-              description: Who the user is, and what the user may do.
+              description: The user's authentication, ACLs and quotas.
               properties:
                 authentication:
                   type: object
-                  description: How the user proves who it is.
+                  description: How the user authenticates.
                   required: [type]
                   properties:
                     type:
@@ -58,10 +58,10 @@ spec:
                       enum: [scram-sha-256, scram-sha-512, tls, tls-external]
                       description: >-
                         scram-sha-256 and scram-sha-512 by a password, tls by a certificate that the cluster issues,
-                        tls-external by one that somebody else issues.
+                        tls-external by one from an external CA.
                     password:
                       type: object
-                      description: Where the password is; one is made where this is missing.
+                      description: Source of the password. If unset, a password is generated.
                       required: [valueFrom]
                       properties:
                         valueFrom:
@@ -82,7 +82,7 @@ spec:
                       message: "a password is for scram-sha-256 and scram-sha-512 only"
                 authorization:
                   type: object
-                  description: What the user may do; nothing that is not said here.
+                  description: The user's ACLs. Anything that they do not allow is denied.
                   required: [type, acls]
                   properties:
                     type:
@@ -111,7 +111,7 @@ spec:
                             description: The address or CIDR range that the rule is for; all with *.
                           resource:
                             type: object
-                            description: What the rule is about.
+                            description: The resource that the rule applies to.
                             required: [type]
                             properties:
                               type:
@@ -120,12 +120,12 @@ spec:
                                 description: The kind of resource.
                               name:
                                 type: string
-                                description: Its name, or the beginning of it; all with *. A cluster has no name.
+                                description: Its name or prefix; all with *. A cluster has no name.
                               patternType:
                                 type: string
                                 enum: [literal, prefix]
                                 default: literal
-                                description: Whether name is the whole name or its beginning.
+                                description: Whether name is a literal name or a prefix.
                             x-kubernetes-validations:
                               - rule: "(self.type == 'cluster') != has(self.name)"
                                 message: "all resources but the cluster have a name"
@@ -170,20 +170,20 @@ spec:
                 quotas:
                   type: object
                   description: >-
-                    How much of each broker the user may take: all its clients together, whatever their client ids. They are
-                    the quotas that kafka-configs shows, and go with this resource. Those of a KafkaUser called anonymous,
-                    without authentication, are for all clients that prove to be nobody else.
+                    The user's quotas on each broker, for all its clients together, whatever their client ids. They are
+                    the quotas that kafka-configs shows, and are removed with this resource. Those of a KafkaUser called
+                    anonymous, without authentication, apply to all unauthenticated clients.
                   properties:
                     producerByteRate:
                       type: integer
                       format: int64
                       minimum: 1
-                      description: Bytes a second that the user may write to each broker.
+                      description: Bytes per second that the user may write to each broker.
                     consumerByteRate:
                       type: integer
                       format: int64
                       minimum: 1
-                      description: Bytes a second that the user may read from each broker.
+                      description: Bytes per second that the user may read from each broker.
                     requestPercentage:
                       type: integer
                       minimum: 1
@@ -192,10 +192,10 @@ spec:
                       type: number
                       minimum: 0
                       exclusiveMinimum: true
-                      description: Partitions that the user may make and delete in a second.
+                      description: Partitions that the user may create and delete per second.
             status:
               type: object
-              description: What the controller last saw.
+              description: The state that the controller last observed.
               default:
                 conditions:
                   - type: Ready
@@ -215,7 +215,7 @@ spec:
                 observedGeneration:
                   type: integer
                   format: int64
-                  description: The generation of the resource that this is about.
+                  description: The generation of the resource that was observed.
                 conditions:
                   type: array
                   description: >-
@@ -227,12 +227,12 @@ spec:
                     type: object
                     required: [type, status, lastTransitionTime, reason, message]
                     properties:
-                      type: { type: string, description: What this is about. }
-                      status: { type: string, enum: ["True", "False", "Unknown"], description: Whether it is so. }
-                      reason: { type: string, description: "Why, in one word." }
-                      message: { type: string, description: "Why, in full." }
-                      lastTransitionTime: { type: string, format: date-time, description: Since when. }
+                      type: { type: string, description: Type of the condition. }
+                      status: { type: string, enum: ["True", "False", "Unknown"], description: Its status. }
+                      reason: { type: string, description: "Machine-readable reason." }
+                      message: { type: string, description: "Human-readable explanation." }
+                      lastTransitionTime: { type: string, format: date-time, description: Last status change. }
                       observedGeneration:
                         type: integer
                         format: int64
-                        description: The generation of the resource that this is about.
+                        description: The generation of the resource that was observed.

@@ -1,17 +1,17 @@
-# Name of the cluster, by which everything is called; the release's without. A DNS label that starts with a letter, of at
+# Name of the cluster and prefix of its objects; by default the release name. A DNS label that starts with a letter, of at
 # most 40 characters.
 clusterName: ""
 
 image:
   repository: kaas
-  # The chart's appVersion without.
+  # Defaults to the chart's appVersion.
   tag: ""
   # sha256:…; takes precedence over the tag.
   digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# TLS, SCRAM authentications and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
+# TLS, SCRAM authentication and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
 # everything. An upgrade can turn it on; see deploy/README.md.
 secure: false
 
@@ -52,7 +52,7 @@ broker:
   logLevel: info
   # Checks the volume before each start, in an init container.
   checkVolume: true
-  # SIGTERM hands partitions over for 60 s at most; then what is left is closed.
+  # After SIGTERM, a broker hands its partitions over for up to 60 s, and then closes the remaining ones.
   terminationGracePeriodSeconds: 120
   resources:
     requests:
@@ -66,7 +66,7 @@ broker:
   tolerations: []
   affinity: {}
   priorityClassName: ""
-  # Replaces the spread over nodes. labelSelector defaults to these pods.
+  # Replaces the default spread over nodes. labelSelector defaults to these pods.
   topologySpreadConstraints: []
   extraEnv: []
   extraVolumes: []
@@ -88,19 +88,19 @@ controller:
   tolerations: []
   affinity: {}
   priorityClassName: ""
-  # Replaces the spread over nodes. labelSelector defaults to these pods.
+  # Replaces the default spread over nodes. labelSelector defaults to these pods.
   topologySpreadConstraints: []
   extraEnv: []
   extraVolumes: []
   extraVolumeMounts: []
 
-# Where clients begin.
+# The bootstrap Service, to which clients connect first.
 bootstrap:
   serviceAnnotations: {}
 
 # The one volume of all brokers and controllers.
 volume:
-  # A claim that is there already; without, the chart makes one, which outlives the release.
+  # An existing claim. If empty, the chart creates one, which is kept when the release is uninstalled.
   existingClaim: ""
   accessModes: [ReadWriteMany]
   size: 100Gi
@@ -116,7 +116,7 @@ volume:
 
 # Backups and tiered storage; see docs/backup.md. Set url or claimName. The other backup settings belong in broker.settings.
 backup:
-  # s3://BUCKET/PREFIX, in any S3-compatible store.
+  # s3://BUCKET/PREFIX, in any S3-compatible object store.
   url: ""
   # A second ReadWriteMany claim, instead of a bucket.
   claimName: ""
@@ -126,16 +126,16 @@ backup:
   serviceAccountName: ""
   # Fills a new volume before the brokers start: latest, the ID of a backup, or the URL of a repository. Never overwrites data.
   restore: ""
-  # With restore: a separate cluster, which leaves the original and its backups alone.
+  # Tests a restore: creates a separate cluster, and leaves the original and its backups unchanged.
   drill: false
 
-# Follows another site's backups onto the volume, instead of running brokers and controllers; see docs/standby.md.
-# The standby's pod takes its resources, placement and extras from broker, and its store and credentials from backup.
+# Continuously copies another site's backups to the volume, instead of running brokers and controllers; see docs/standby.md.
+# The standby's pod takes its resources, placement and extras from broker, and its object store and credentials from backup.
 standby:
   enabled: false
   # The name of the repository to follow, if the object store has several.
   repository: ""
-  # Gives up the records and schemas that only this old site has.
+  # Discards the records and schemas that only this old site has.
   acceptDataLoss: false
 
 networkPolicy:

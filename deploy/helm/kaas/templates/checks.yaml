@@ -54,12 +54,12 @@
 
 {{- if (.Values.standby).enabled }}
   {{- if not (or (.Values.backup).url (.Values.backup).claimName) }}
-    {{- fail "standby.enabled: needs the first site's store, as backup.url or backup.claimName" }}
+    {{- fail "standby.enabled: needs the first site's object store, as backup.url or backup.claimName" }}
   {{- else if .Values.backup.restore }}
     {{- fail "backup.restore: must be empty for a standby, which fills the volume itself" }}
   {{- end }}
 {{- else if (.Values.standby).acceptDataLoss }}
-  {{- fail "standby.acceptDataLoss: turn it off together with standby.enabled, or the next switch would drop records unasked" }}
+  {{- fail "standby.acceptDataLoss: turn it off together with standby.enabled, or the next promotion would discard records without confirmation" }}
 {{- end }}
 
 {{- if and .Values.secure .Values.listeners }}

@@ -1,7 +1,7 @@
 {{- if (.Values.standby).enabled }}
 {{- $backup := default dict .Values.backup }}
 {{- $cluster := include "kaas.cluster" . -}}
-# Follows the object store onto the volume. The mounts are the brokers', because a promotion records the object store's path.
+# Copies the backups to the volume. It has the brokers' mounts, because a promotion records the object store's path.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
