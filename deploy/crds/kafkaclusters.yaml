@@ -54,9 +54,9 @@ spec:
           required: [spec]
           x-kubernetes-validations:
             - rule: "size(self.metadata.name) <= 40"
-              message: "the name may have 40 characters: names of pods and services are made of it"
+              message: "the name may have at most 40 characters: pod and service names are derived from it"
             - rule: "self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')"
-              message: "the name has to begin with a letter and to be without dots: names of services are made of it"
+              message: "the name has to begin with a letter and contain no dots: service names are derived from it"
           properties:
             spec:
               type: object
@@ -160,15 +160,15 @@ spec:
                         takes about five seconds.
                   x-kubernetes-validations:
                     - rule: "has(self.claimName) != has(self.size)"
-                      message: "say either claimName, for a claim that is there, or size, for one that is made"
+                      message: "set either claimName, to use an existing claim, or size, to create one"
                     - rule: "!has(self.claimName) || !has(self.class)"
-                      message: "class is for a claim that is made; claimName names one that is there"
+                      message: "class is for a generated claim, and cannot be combined with claimName"
                     - rule: "has(self.claimName) == has(oldSelf.claimName) && (!has(self.claimName) || self.claimName == oldSelf.claimName)"
-                      message: "the volume cannot be changed: some brokers would be on another one than the others"
+                      message: "the volume cannot be changed: the brokers would end up on different volumes"
                     - rule: "has(self.class) == has(oldSelf.class) && (!has(self.class) || self.class == oldSelf.class)"
-                      message: "class cannot be changed: the claim is there"
+                      message: "class cannot be changed: the claim already exists"
                     - rule: "self.accessModes == oldSelf.accessModes"
-                      message: "accessModes cannot be changed: the claim is there"
+                      message: "accessModes cannot be changed: the claim already exists"
                 listeners:
                   type: array
                   minItems: 1
@@ -277,9 +277,9 @@ spec:
                         additionalProperties: { type: string }
                     x-kubernetes-validations:
                       - rule: "self.type != 'internal' || !has(self.advertisedHost)"
-                        message: "advertisedHost is for listeners for the outside"
+                        message: "advertisedHost is for external listeners"
                       - rule: "self.type != 'internal' || !has(self.bootstrap)"
-                        message: "bootstrap is for listeners for the outside"
+                        message: "bootstrap is for external listeners"
                       - rule: "(self.type == 'nodeport') == has(self.nodePort)"
                         message: "nodePort is needed by, and only by, nodeport listeners"
                       - rule: "has(self.tls) && self.tls || !has(self.configuration) && (!has(self.authentication) || self.authentication.type != 'tls')"

@@ -57,7 +57,7 @@ spec:
                 - rule: "has(self.topicName) == has(oldSelf.topicName) && (!has(self.topicName) || self.topicName == oldSelf.topicName)"
                   message: "topicName cannot be changed: make another KafkaTopic"
                 - rule: "!has(oldSelf.partitions) || (has(self.partitions) && self.partitions >= oldSelf.partitions)"
-                  message: "partitions cannot become fewer: records would be lost"
+                  message: "partitions cannot be decreased: records would be lost"
               properties:
                 topicName:
                   type: string

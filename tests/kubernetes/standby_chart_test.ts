@@ -73,7 +73,7 @@ Deno.test("Upgrades between a standby and a cluster keep the claim and the admin
   const before = await kept();
   assert.equal(await workloads(), "kaas-standby");
   await assert.rejects(helm("standby.enabled=false,volume.existingClaim=other"), /data is on the claim kaas-data/);
-  assert.match(await helm(/helm upgrade .* --set (\S+)/.exec(notes)![1]), /Clients begin at/);
+  assert.match(await helm(/helm upgrade .* --set (\S+)/.exec(notes)![1]), /Clients bootstrap from/);
   assert.equal(await workloads(), "kaas-controller kaas");
   assert.match(await helm("standby.enabled=true"), /kaas diverged/);
   assert.equal(await workloads(), "kaas-standby");

@@ -57,7 +57,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['kaas.dev/cluster']
-            # What a KafkaCluster without an image runs.
+            # The default image of a KafkaCluster.
             - name: KAAS_IMAGE
               value: kaas
           ports:
@@ -112,7 +112,7 @@ metadata:
     app.kubernetes.io/component: controller
 spec:
   maxUnavailable: 1
-  # A pod that serves nothing holds up no node.
+  # An unready pod must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,4 +1,4 @@
-# Where else an image is named.
+# Further fields that hold an image name.
 images:
   - kind: Deployment
     path: spec/template/spec/containers/env/value

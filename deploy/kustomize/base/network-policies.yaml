@@ -1,5 +1,5 @@
 # Brokers: clients in this namespace, and in namespaces labelled kaas.dev/client=true, reach the listener; brokers reach
-# each other, and so does `kaas admin` in one of them, which asks the others for their health. They need no other way out but
+# each other, and so does `kaas admin` in one of them, which asks the others for their health. They need no egress except
 # DNS. Volumes are mounted by the node, outside of these rules; so are probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,11 +1,11 @@
-# What the controller asks of the Kubernetes API, and no more: a test holds this list against the requests that it makes. What
+# The minimal permissions of the controller: a test compares this list with the requests that it makes. What
 # it needs besides to make brokers of a KafkaCluster is a Role of its own, in ../components/operated.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: kaas-controller
 rules:
-  # Election. What is not there yet has no name that a rule could know.
+  # Leader election. RBAC cannot restrict create by resource name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
@@ -13,7 +13,7 @@ rules:
     resources: [leases]
     resourceNames: [kaas-controller]
     verbs: [get, update]
-  # Topics: resources follow topics that clients make, where that is asked for.
+  # Topics: the controller can create KafkaTopics for the topics that clients create.
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
@@ -24,7 +24,7 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics/status, kafkausers/status]
     verbs: [update]
-  # The cluster, if it is a KafkaCluster: what it says of topics, and whether its brokers are there.
+  # The cluster, if it is a KafkaCluster: its topic options and its status.
   - apiGroups: [kaas.dev]
     resources: [kafkaclusters]
     resourceNames: [kaas]

@@ -66,7 +66,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['kaas.dev/cluster']
-            # What a KafkaCluster without an image runs.
+            # The default image of a KafkaCluster.
             - name: KAAS_IMAGE
               value: {{ include "kaas.image" . }}
             {{- with .Values.controller.extraEnv }}

@@ -9,7 +9,7 @@ metadata:
     {{- include "kaas.labels" (list . "controller") | nindent 4 }}
 spec:
   maxUnavailable: 1
-  # A pod that serves nothing holds up no node.
+  # An unready pod must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -1,6 +1,6 @@
 {{- if not (.Values.standby).enabled }}
 {{- $cluster := include "kaas.cluster" . -}}
-# The controller makes StatefulSet, Services and PodDisruptionBudget of it.
+# The controller creates the StatefulSet, Services and PodDisruptionBudget from this resource.
 apiVersion: kaas.dev/v1alpha1
 kind: KafkaCluster
 metadata:

@@ -7,7 +7,7 @@
 {{- end -}}
 # Brokers: clients in this namespace, and in those with the labels of networkPolicy.clientNamespaceLabels, reach the
 # listener; brokers reach each other, and so does `kaas admin` in one of them, which asks the others for their health. They
-# need no other way out but DNS and the object store of backups. Volumes are mounted by the node, outside of these rules; so are probes.
+# need no egress except DNS and the object store of backups. Volumes are mounted by the node, outside of these rules; so are probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -18,7 +18,7 @@
   {{- end }}
 {{- end }}
 {{- if .Values.secure }}{{ $updated = append $updated (printf "%s-admin" $cluster) }}{{ end -}}
-# What the controller asks of the Kubernetes API, and no more.
+# The minimal permissions of the controller.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -27,7 +27,7 @@ metadata:
   labels:
     {{- include "kaas.commonLabels" . | nindent 4 }}
 rules:
-  # Election. What is not there yet has no name that a rule could know.
+  # Leader election. RBAC cannot restrict create by resource name.
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [create]
@@ -35,12 +35,12 @@ rules:
     resources: [leases]
     resourceNames: [{{ $cluster }}-controller]
     verbs: [get, update]
-  # Topics: resources follow topics that clients make, where that is asked for.
+  # Topics: the controller can create KafkaTopics for the topics that clients create.
   - apiGroups: [kaas.dev]
     resources: [kafkatopics]
     verbs: [get, list, watch, create, update, delete]
   {{- if has "*" $ofUsers }}
-  # Passwords and certificates of users and brokers. Let nothing else that is secret live in this namespace.
+  # Passwords and certificates of users and brokers. Keep no other Secrets in this namespace.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, update, delete]
@@ -65,7 +65,7 @@ rules:
   - apiGroups: [kaas.dev]
     resources: [kafkatopics/status, kafkausers/status]
     verbs: [update]
-  # The KafkaCluster: what it says of topics, and whether its brokers are there.
+  # The KafkaCluster: its topic options and its status.
   - apiGroups: [kaas.dev]
     resources: [kafkaclusters]
     resourceNames: [{{ quote $cluster }}]
@@ -102,8 +102,8 @@ subjects:
     name: {{ $cluster }}-controller
     namespace: {{ quote .Release.Namespace }}
 ---
-# What the controller needs besides to make brokers of a KafkaCluster. Who may make StatefulSets may run pods with any of the
-# namespace's Secrets: let nothing else that is secret live there.
+# Additional permissions for running the brokers of a KafkaCluster. Whoever creates StatefulSets can run pods with any of the
+# namespace's Secrets: keep no other Secrets there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -126,7 +126,7 @@ rules:
     resources: [poddisruptionbudgets]
     resourceNames: [{{ $cluster }}-broker]
     verbs: [patch]
-  # Two for the cluster, and one for each broker and listener for the outside.
+  # Two for the cluster, and one for each broker and external listener.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
@@ -134,7 +134,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
-  # Where storage.size says how large the volume shall be.
+  # For the claim that is created if storage.size is set.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [create]

@@ -11,7 +11,7 @@ metadata:
     {{- include "kaas.labels" (list . "standby") | nindent 4 }}
 spec:
   replicas: 1
-  # Two standbys on one volume would depose each other.
+  # Two standbys on one volume would fence each other.
   strategy:
     type: Recreate
   # The pod is ready after the first copy, which may take days. This value turns the deadline off.

@@ -4,7 +4,7 @@
 {{- /* PersistentVolumes have no namespace. A claim cannot change its volume, so an existing name stays. */}}
 {{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "%s-data" $cluster) }}
 {{- $volume := default (dig "spec" "volumeName" (printf "%s-data.%s" $cluster .Release.Namespace) $claim) $nfs.volumeName }}
-# The one volume of all brokers and controllers. It holds every record, so it stays when the release goes.
+# The one volume of all brokers and controllers. It holds every record, so it stays when the release is uninstalled.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -29,7 +29,7 @@ spec:
   {{- end }}
 {{- if $nfs.server }}
 ---
-# For what the options are: kustomize/components/volume-nfs/volume.yaml.
+# The options are explained in kustomize/components/volume-nfs/volume.yaml.
 apiVersion: v1
 kind: PersistentVolume
 metadata:

@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/component: broker
 spec:
   maxUnavailable: 1
-  # A pod that serves nothing holds up no node.
+  # An unready pod must not block a node drain.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:

@@ -18,7 +18,7 @@ spec:
       port: 9092
       targetPort: kafka
 ---
-# Where clients begin: any broker that is ready.
+# The bootstrap Service: any broker that is ready.
 apiVersion: v1
 kind: Service
 metadata:

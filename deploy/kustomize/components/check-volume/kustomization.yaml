@@ -1,4 +1,4 @@
-# A broker starts only on a volume that keeps what kaas needs of it. The check takes about five seconds at each start, and
+# A broker starts only on a volume that meets kaas's requirements. The check takes about five seconds at each start, and
 # may run beside brokers that serve.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

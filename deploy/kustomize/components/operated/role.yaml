@@ -1,5 +1,5 @@
-# What the controller needs besides to make brokers of a KafkaCluster. Who may make StatefulSets may run pods with any of the
-# namespace's Secrets: let nothing else that is secret live there.
+# Additional permissions for running the brokers of a KafkaCluster. Whoever creates StatefulSets can run pods with any of the
+# namespace's Secrets: keep no other Secrets there.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -19,7 +19,7 @@ rules:
     resources: [poddisruptionbudgets]
     resourceNames: [kaas-broker]
     verbs: [patch]
-  # Two for the cluster, and one for each broker and listener for the outside.
+  # Two for the cluster, and one for each broker and external listener.
   - apiGroups: [""]
     resources: [services]
     verbs: [list, watch, create, patch, delete]
@@ -27,7 +27,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch]
-  # Where storage.size says how large the volume shall be.
+  # For the claim that is created if storage.size is set.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [create]

@@ -1,4 +1,4 @@
-# For TLS listeners, and KafkaUsers with a password or certificate. Let nothing else that is secret live in the namespace.
+# For TLS listeners, and KafkaUsers with a password or certificate. Keep no other Secrets in the namespace.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
