@@ -16,7 +16,7 @@
 import { relative } from "node:path";
 import { runBatch } from "./runner/batch.ts";
 import type { Job, Result } from "./runner/job.ts";
-import { batchesOf, planJobs, type Tier } from "./runner/plan.ts";
+import { batchesOf, LONG_USE, planJobs, type Tier } from "./runner/plan.ts";
 import { progressLine, summaryOf, totalOf } from "./runner/report.ts";
 
 const cores = Math.min(navigator.hardwareConcurrency, 8);
@@ -62,9 +62,11 @@ async function runJobs(jobs: readonly Job[]): Promise<void> {
     }
   };
   console.log(`Running ${jobs.length} test file${jobs.length === 1 ? "" : "s"}, the longest first`);
-  const inRealTime = batchesOf(jobs.filter((job) => !job.isBackground));
+  const mostlyIdle = jobs.filter((job) => tier === "release" && job.file === LONG_USE);
+  const inRealTime = batchesOf(jobs.filter((job) => !job.isBackground && !mostlyIdle.includes(job)));
   const simulated = batchesOf(jobs.filter((job) => job.isBackground));
   await Promise.all([
+    work(batchesOf(mostlyIdle)),
     ...Array.from({ length: concurrency }, () => work(inRealTime)),
     ...Array.from({ length: Math.min(cores, concurrency) }, () => work(simulated)),
   ]);

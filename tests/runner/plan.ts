@@ -34,6 +34,9 @@ export const SECOND_ROUND = [
   "tests/quick/coordinator/simulation/transactions/transactions_cluster_test.ts",
 ];
 
+/** At its full size this test takes an hour, and little CPU time, so no other test waits for its end. */
+export const LONG_USE = "tests/slow/limits/long_use_test.ts";
+
 /** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
   CLUSTER_SWARM,
