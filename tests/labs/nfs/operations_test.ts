@@ -1,7 +1,8 @@
-/** Backups, memory limits and failures of the NFS server. Each needs a lab with settings of its own. */
+/** Backups, imports, memory limits and failures of the NFS server. Each needs a lab with settings of its own. */
 
 import { survivesFullExport, survivesServerReboots } from "./failure_cases.ts";
 import { backupsRestore, fitsCgroup } from "./healthy_cases.ts";
+import { importsThroughPowerCut } from "./import_case.ts";
 import { STORE, switchesSitesAndBack } from "./standby_case.ts";
 import { labTest } from "./suite.ts";
 
@@ -13,6 +14,9 @@ labTest("Backups on NFS", {}, {
   "backup.interval.ms": "1000",
   "backup.base.interval.ms": "10000",
   "remote.log.manager.task.interval.ms": "2000",
+});
+labTest("An import on NFS", { clients: 4, leaseSeconds: 20 }, {
+  "the importing machine loses power, and another completes the import": importsThroughPowerCut,
 });
 labTest("cgroup v2", { clients: 1 }, { "a broker fits its memory limit, or refuses it": fitsCgroup }, {
   "broker.session.timeout.ms": "60000",

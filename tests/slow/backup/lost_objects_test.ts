@@ -7,9 +7,13 @@ import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
 import { dirname } from "node:path";
 import { backupStateFile } from "../../../lib/backup/backup_state.ts";
+import { promote } from "../../../lib/backup/standby/promotion.ts";
+import { keepAlive } from "../../../lib/base/clock.ts";
+import { CommandFailure } from "../../../lib/base/command_errors.ts";
+import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { type Site, Sites, textOf } from "../../support/backup/sites.ts";
+import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
 import {
   admin,
   archived,
@@ -23,6 +27,8 @@ import {
 import { isFullSize } from "../../support/full_size.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
+/** Of the sites' clocks. */
+const SPEED = 5;
 const TOPICS = ["t", "tiered"] as const;
 const SETTINGS = { "remote.log.manager.task.interval.ms": 50, "backup.sweep.interval.ms": 1 };
 const QUIET = {
@@ -63,6 +69,8 @@ class History extends Sites {
   oldSite = "";
   newSite = "";
   standbyFolder = "";
+  /** Has not read the latest backup, nor the increments just before. */
+  laggingStandby = "";
   /** The objects that only the latest backup needs, and the increments after that backup. */
   ofLatestBackup: string[] = [];
   lastIncrements: string[] = [];
@@ -86,6 +94,7 @@ class History extends Sites {
     const site = await this.serve(this.newSite, { ...SETTINGS, "backup.sweep.interval.ms": 1e9 });
     await admin("backup run", site);
     await this.#write(site, "d");
+    this.laggingStandby = await this.standby();
     await write(site, "purged", "y".repeat(5), 1e6);
     await admin("topics delete purged --purge --yes", site);
     await this.#write(site, "e");
@@ -123,6 +132,16 @@ class History extends Sites {
     const copy = this.folder();
     cpSync(folder, copy, { recursive: true, preserveTimestamps: true });
     return copy;
+  }
+
+  /** Starts the cluster that owns the repository, on a copy of its folder. */
+  async startOwner(settings: StaticSettings): Promise<Site> {
+    const folder = this.copyOf(this.newSite);
+    const file = backupStateFile(realDisk, folder);
+    await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, inode: undefined });
+    const site = await this.start(folder, settings);
+    await until(async () => (await ask("backup status", site)).json !== undefined, "the controller");
+    return site;
   }
 
   /** Asserts that a restored folder serves all that was acknowledged before the stated time, except for the named gaps. */
@@ -200,11 +219,7 @@ async function checkCommands(history: History, path: string): Promise<void> {
 
 /** The cluster may mend the store, so a restore comes after its answers. */
 async function checkCluster(history: History): Promise<void> {
-  const folder = history.copyOf(history.newSite);
-  const file = backupStateFile(realDisk, folder);
-  await file.write(unfenced(realDisk), { ...(await file.readOrThrow())!, inode: undefined });
-  await using site = await history.start(folder, QUIET);
-  await until(async () => (await ask("backup status", site)).json !== undefined, "the controller");
+  await using site = await history.startOwner(QUIET);
   const isFine = (await ask("backup status", site)).isFine ||
     !/backup: (?!holds)/.test((await tryAdmin("health", site)).out);
   const restored = isFine && await checkRestore(history, (to) => `restore ${history.store.url} --data ${to} --drill`);
@@ -213,8 +228,33 @@ async function checkCluster(history: History): Promise<void> {
   }
 }
 
+/** A promotion must not trust the objects that its standby has never read. */
+async function checkLaggingStandby(history: History): Promise<void> {
+  const standby = history.copyOf(history.laggingStandby);
+  const promoted = await ask(`promote --data ${standby} --wait 1ms`);
+  if (promoted.isFine) await history.assertServes(standby, promoted.json);
+  else assert.match(promoted.err, /--accept-data-loss/);
+}
+
+/** A switch from a running site either loses nothing, or leaves that site serving. */
+async function checkSwitch(history: History): Promise<void> {
+  await using site = await history.startOwner({ ...QUIET, "backup.interval.ms": 20 });
+  const standby = history.copyOf(history.laggingStandby);
+  const options = { ...promotionOptions(standby), clock: fastClock(SPEED), waitMs: SPEED * 30_000 };
+  const report = await keepAlive(promote({ ...options, confirmed: "all" })).catch((error) => {
+    if (!(error instanceof CommandFailure)) throw error;
+  });
+  if (report === undefined) {
+    await site.opened("t");
+    return await write(site, "t", "h");
+  }
+  assert.ok(report.isLossless);
+  await site.broker.superseded;
+  await history.assertServes(standby, { takenMs: Infinity, lacks: { gaps: [] } });
+}
+
 Deno.test("Whatever happens to one object, no command says more than a restore gives", async (t) => {
-  await using history = await new History(5).make();
+  await using history = await new History(SPEED).make();
   const paths = history.objects(/./).filter((path) => !path.includes("/generations/"));
   const kinds = new Set(paths.map((path) => /\/(\w+)\/[^/]*?(\.[a-z]+)?$/.exec(path)!.slice(1).join("")));
   for (const kind of ["backups.json", "data", "increments", "pins.json", "promotions.done", "promotions.heartbeat"]) {
@@ -226,7 +266,7 @@ Deno.test("Whatever happens to one object, no command says more than a restore g
       // Below the full size, each object has one of the faults.
       for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
         try {
-          for (const check of [checkCommands, checkCluster]) {
+          for (const check of [checkCommands, checkCluster, checkLaggingStandby, checkSwitch]) {
             history.reset();
             fault(path);
             await check(history, path);
