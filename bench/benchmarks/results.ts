@@ -8,26 +8,26 @@ import { keyed, keyedNfs, keyedRate } from "../results/keyed.ts";
 import { busyFailover, large, restart } from "../results/many_partitions.ts";
 import { nodes } from "../results/nodes.ts";
 import { labelOf, resultFiles, type Results } from "../results/page.ts";
-import type { Measure } from "../results/rows.ts";
+import { inThreeRounds, type Measure } from "../results/rows.ts";
 import { failover, local, nfs, queues, start, sync } from "../results/sections.ts";
 import { withBrokers } from "../support/brokers.ts";
 import { findTools } from "../support/tools.ts";
 
-/** In the order of the page. */
+/** In the order of the page. The sections without `inThreeRounds` have rounds of their own. */
 const sections: Record<string, Measure> = {
   local,
-  keyed,
-  "keyed-rate": keyedRate,
+  keyed: inThreeRounds(keyed),
+  "keyed-rate": inThreeRounds(keyedRate),
   queues,
   nfs,
-  "keyed-nfs": keyedNfs,
+  "keyed-nfs": inThreeRounds(keyedNfs),
   failover,
-  "busy-failover": busyFailover,
-  nodes,
-  sync,
+  "busy-failover": inThreeRounds(busyFailover),
+  nodes: inThreeRounds(nodes),
+  sync: inThreeRounds(sync),
   start,
-  restart,
-  large,
+  restart: inThreeRounds(restart),
+  large: inThreeRounds(large),
 };
 /** Measured only when named. */
 const OPTIONAL = ["large"];
@@ -35,7 +35,7 @@ const OPTIONAL = ["large"];
 const FIGURES = "bench/results/figures.json";
 
 export const resultsBenchmark = new Command("results")
-  .description("The published figures and charts, in about 40 minutes")
+  .description("The published figures and charts, in about two hours")
   .addArgument(new Argument("[section...]", `by default all but ${OPTIONAL.join(", ")}`).choices(Object.keys(sections)))
   .option("--small", "only try the sections out, and save nothing", false)
   .option("--render", "write the page from the saved figures, and measure nothing")

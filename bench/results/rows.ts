@@ -23,6 +23,18 @@ export class Rows {
   }
 }
 
+/** Returns a section that runs `measure` three times, each time with new brokers, and has the figures of all runs. */
+export function inThreeRounds(measure: Measure): Measure {
+  return async ({ tools, isSmall }) => {
+    const once = () => withBrokers(tools, (brokers) => measure({ tools, brokers, isSmall }));
+    const [first, ...others] = await Array.fromAsync({ length: isSmall ? 1 : 3 }, once);
+    for (const [at, { rounds }] of first.figures.entries()) {
+      for (const column in rounds) rounds[column].push(...others.flatMap(({ figures }) => figures[at].rounds[column]));
+    }
+    return first;
+  };
+}
+
 const CLUSTERS = {
   [KAAS]: (brokers: Brokers) => brokers.kaasCluster("kaas", 1),
   [DEFAULTS]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 1, "default"),

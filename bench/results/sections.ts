@@ -238,7 +238,7 @@ export const sync: Measure = async ({ tools, brokers, isSmall }) => {
 };
 
 export const start: Measure = async ({ tools, brokers, isSmall }) => {
-  const times = async (once: () => Promise<number>) => (await repeat(isSmall ? 1 : 2, once)).map(Math.round);
+  const times = async (once: () => Promise<number>) => (await repeat(isSmall ? 1 : 3, once)).map(Math.round);
   const rounds = {
     [KAAS]: await times(startKaas(kaasCommand(), brokers.folder("kaas"))),
     [FSYNC]: await times(startKafka(tools.kafka, brokers.folder("kafka"))),
