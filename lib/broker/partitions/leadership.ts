@@ -251,9 +251,10 @@ export class Leadership implements TopicListener, MembershipListener {
         // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
         led.isReleased = releasedEpochs.get(topic, partition)?.epoch === epoch;
         const former = before.get(topic, partition);
-        if (former !== undefined && former.broker !== name) {
-          const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
-          const vacancy = vacancies.get(ended);
+        const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
+        const vacancy = vacancies.get(ended);
+        // A handover that finds no successor brings the partition back to this broker.
+        if (former !== undefined && (former.broker !== name || vacancy?.cause === "handover")) {
           // Without a higher epoch, the topic was recreated and the partition has not moved.
           if (epoch > former.epoch) {
             led.onOpen = () => moves?.finished(led, former.broker, vacancy);
@@ -280,7 +281,7 @@ export class Leadership implements TopicListener, MembershipListener {
     const unused = entries.filter(({ broker, topic, partition, epoch, moveTo }) => {
       if (broker !== membership.name || moveTo !== undefined) return false;
       const led = partitions.get(topic, partition);
-      return led?.state === "unopened" && led.leaderEpoch === epoch;
+      return led?.state === "unopened" && led.leaderEpoch === epoch && led.handover === undefined;
     });
     if (unused.length === 0) return;
     for (const { topic, partition } of unused) {

@@ -31,7 +31,7 @@ import { PartitionLog } from "../../storage/partition_log.ts";
 import { type Handover, LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, isGone } from "../../volume/disk/disk.ts";
+import { type Disk, DiskError, ignoreDiskError, isGone } from "../../volume/disk/disk.ts";
 import { Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
@@ -362,6 +362,7 @@ export class Partition implements ReadablePartition {
    */
   async relinquish({ hasSuccessor = false } = {}): Promise<void> {
     this.#isLeaving = true;
+    if (this.isArriving && await this.#hasStaleSideFiles()) await this.opened();
     this.#record("relinquishing", "another broker takes over");
     // Do the slow I/O while still serving, so that the close is short.
     if (hasSuccessor) await this.#log?.prepareHandover();
@@ -373,6 +374,13 @@ export class Partition implements ReadablePartition {
       this.#record("follower", `closed uncleanly: ${error instanceof Error ? error.message : error}`);
       throw error;
     }
+  }
+
+  /** Whether the former leader has left the manifest and the producer snapshot to a takeover, by a handover or a crash. */
+  async #hasStaleSideFiles(): Promise<boolean> {
+    if (this.handover !== undefined || this.state === "opening") return true;
+    const entries = await this.located().then((directory) => this.options.disk.list(directory)).catch(ignoreDiskError);
+    return Fence.ownerEpoch(entries ?? [], LEADER_ROLE) !== null;
   }
 
   /** Closes all handles without writing, because leadership was lost or the topic was deleted. */
@@ -629,8 +637,6 @@ export class Partitions {
     const failures: { partition: Partition; error: unknown }[] = [];
     await mapLimited([...this.all()], RELINQUISHED_AT_ONCE, async (partition) => {
       try {
-        // The former leader has left the manifest and the producer snapshot to this broker.
-        if (partition.isArriving && partition.handover) await partition.opened();
         if (!await partition.unlessHung(partition.relinquish())) throw new DiskError("hung", "close", partition.folder);
       } catch (error) {
         failures.push({ partition, error });

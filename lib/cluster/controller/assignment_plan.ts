@@ -12,6 +12,7 @@
  *   Manually chosen leaders stay, and so do replica lists while one of their brokers is away.
  * - A partition with a replica list goes to a broker outside it only if none in it can take it.
  * - A partition does not return to a broker on which it has just stalled, unless it has stalled on all others too.
+ * - While all brokers drain, no move starts: the target might exit before the partition arrives.
  * - Nothing changes while no broker is alive.
  */
 
@@ -174,6 +175,7 @@ class Plan {
   visited: readonly number[] = [];
   readonly #brokers: ReadonlyMap<string, PlannedBroker>;
   readonly #eligible: readonly string[];
+  readonly #areAllDraining: boolean;
   readonly #load: Map<string, number>;
   /** By topic and broker: the partitions, for the topics in which this plan has changed that. */
   readonly #spreads = new Map<string, Map<string, number>>();
@@ -195,7 +197,8 @@ class Plan {
     this.#brokers = new Map(brokers.map((broker) => [broker.id, broker]));
     const alive = brokers.filter((broker) => broker.alive);
     const staying = alive.filter(({ draining }) => !draining);
-    this.#eligible = (staying.length > 0 ? staying : alive).map(({ id }) => id);
+    this.#areAllDraining = staying.length === 0;
+    this.#eligible = (this.#areAllDraining ? alive : staying).map(({ id }) => id);
     this.#load = new Map(alive.map(({ id }) => [id, 0]));
     this.#released = new PartitionMap(alive.flatMap(({ given }) => given));
     for (const { id, given } of alive) {
@@ -304,10 +307,8 @@ class Plan {
    * room that is left.
    */
   startMoves(next: PartitionAssignment[], room: number): number {
-    if (room <= 0 || this.#eligible.length === 0) return room;
-    const draining = this.input.brokers.flatMap(({ id, draining }) =>
-      draining && !this.#eligible.includes(id) ? id : []
-    );
+    if (room <= 0 || this.#areAllDraining) return room;
+    const draining = this.input.brokers.flatMap(({ id, draining }) => draining ? id : []);
     for (let at = 0; at < next.length && room > 0 && draining.length > 0; at++) {
       const entry = next[at];
       if (entry.moveTo !== undefined || !draining.includes(entry.broker)) continue;
@@ -448,7 +449,7 @@ class Plan {
     if (given) {
       this.vacancies.add(entry, given.why === "closed" ? "handover" : "stall", given.endedMs, given.syncedOffset);
     }
-    if (given?.why === "closed") return this.#to(this.#usable(moveTo) ?? (owner.draining ? undefined : broker), entry);
+    if (given?.why === "closed") return this.#to(this.#usable(moveTo) ?? this.#usable(broker), entry);
     if (given?.why === "stalled") {
       // The assignment may be older than the segments, e.g. after a restore.
       const onDisk = this.input.epochOnDisk(entry.topic, entry.partition);

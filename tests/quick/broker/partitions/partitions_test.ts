@@ -520,3 +520,18 @@ Deno.test("A stop writes the side files of a partition that was handed over and 
     assert.equal((await readSnapshot(disk, `${folder}/0`)).value?.offset, syncedOffset);
   });
 });
+
+Deno.test("A stop opens a partition that has just arrived only if its former leader has crashed", async () => {
+  await withPartitions(async (world) => {
+    const { partitions, disk, folder } = world;
+    const [crashed, stopped] = [0, 1].map((index) => world.lead(index));
+    for (const former of [crashed, stopped]) await produce(await opened(former), batchOf(1));
+    await crashed.abandon();
+    await stopped.relinquish();
+    for (const index of [0, 1]) world.lead(index, 2).onOpen = () => {};
+
+    assert.deepEqual(await partitions.relinquishAll(), []);
+    assert.equal((await readManifest(disk, `${folder}/0`)).value?.epoch, 2);
+    assert.equal((await readManifest(disk, `${folder}/1`)).value?.epoch, stopped.leaderEpoch);
+  });
+});

@@ -110,6 +110,21 @@ Deno.test("Brokers that are paused together, or one for a short time, keep their
   assert.deepEqual([machines.revocations, machines.leaders], [0, leaders]);
 });
 
+Deno.test("A broker under a CPU limit keeps its partitions, also if it is the controller", async () => {
+  using machines = await new Machines().start();
+  const { leaders } = machines;
+  for (const nodeId of [0, 2]) {
+    // A cgroup stops all threads for the rest of each period, which is at most a second.
+    for (let period = 0; period < 15; period++) {
+      machines.broker(nodeId).gate.pause(false);
+      await machines.write(950, 950);
+      machines.broker(nodeId).gate.resume();
+      await machines.world.pass(50);
+    }
+  }
+  assert.deepEqual([machines.revocations, machines.leaders], [0, leaders]);
+});
+
 Deno.test("A broker that comes back after each silence is revoked only once", async () => {
   using machines = await new Machines().start();
   for (let round = 0; round < 3; round++) {

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { sleep } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { requestDrain } from "../../../../lib/cluster/controller/drain_requests.ts";
+import { readManifest } from "../../../../lib/storage/side_files/manifest.ts";
+import { readSnapshot } from "../../../../lib/storage/side_files/producer_snapshot.ts";
 import { ClusterWorld } from "./cluster_world.ts";
 
 const MOVES = 4;
@@ -122,3 +124,26 @@ Deno.test("A broker stops at once if an operator has drained all the others", as
   assert.deepEqual([...world.processes.keys()], [1]);
   world.kill(world.processes.get(1)!);
 });
+
+for (const order of [[0, 1, 2], [2, 1, 0]]) {
+  Deno.test(`The side files are current after brokers ${order} have stopped during each other's drains`, async () => {
+    const partitions = [...Array(9).keys()];
+    for (const gapMs of [0, 1, 10, 30, 100]) {
+      const world = await worldOf([0, 1, 2]);
+      world.createTopic(world.processes.get(0)!, "busy", partitions.length);
+      await world.pass(1000);
+      for (const index of partitions) world.produce(world.leaders("busy", index)[0], "busy", index);
+      await world.pass(200);
+      for (const nodeId of order) {
+        world.terminate(world.processes.get(nodeId)!);
+        await world.pass(gapMs);
+      }
+      while (world.processes.size > 0) await world.pass(100);
+      for (const folder of partitions.map((index) => `/data/busy/${index}`)) {
+        const { value: manifest } = await readManifest(world.disk, folder);
+        const { value: snapshot } = await readSnapshot(world.disk, folder);
+        assert.deepEqual([manifest?.highWatermark, snapshot?.offset], [1, 1], `${folder}, ${gapMs} ms apart`);
+      }
+    }
+  });
+}
