@@ -1,4 +1,4 @@
-/** How admin commands get at a data folder. */
+/** Opens a data folder for admin commands. */
 
 import { resolve } from "node:path";
 import { CommandFailure } from "../../lib/base/command_errors.ts";

@@ -46,7 +46,7 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
     `Everything up to ${time} can be restored${despite}.`,
     ...isDamaged
       ? [
-        "Restore with --verify: without it, a large restore does not detect the damage and fall back to the intact copy.",
+        "Restore with --verify: without it, a large restore misses the damage, and does not use the intact copy.",
       ]
       : [],
     ...unreadLines(best.unreadBytes),

@@ -1,4 +1,4 @@
-/** Who is asking. Authentication produces a principal; authorization, quotas and the audit trail use it. */
+/** The identity of a client. Authentication produces a principal; authorization, quotas and the audit trail use it. */
 
 /** An identity. Immutable: a connection gets another object when it logs in, so caches may be keyed by object. */
 export interface Principal {

@@ -1,4 +1,4 @@
-/** Tells which retention applies to topics that have come back; see `lib/backup/restored_settings.ts`. */
+/** Prints the retention of restored and undeleted topics; see `lib/backup/restored_settings.ts`. */
 
 import type { RetentionReport } from "../../../lib/backup/restored_settings.ts";
 

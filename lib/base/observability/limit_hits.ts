@@ -1,4 +1,4 @@
-/** Tells the log, the metrics and `kaas health` which limit has acted on which client. */
+/** Reports which client has reached which limit, in the log, the metrics and `kaas health`. */
 
 import type { Clock } from "../clock.ts";
 import type { LogFields, Logger } from "./logger.ts";

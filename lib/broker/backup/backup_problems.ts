@@ -1,4 +1,4 @@
-/** Says in words what is wrong with a cluster's backups. */
+/** Describes the problems of a cluster's backups. */
 
 import type { BackupState } from "../../backup/backup_state.ts";
 import { type Gap, gapText } from "../../backup/repository/layout.ts";

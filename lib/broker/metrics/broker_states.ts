@@ -1,4 +1,4 @@
-/** Tells the log and the metrics what becomes of each broker. Every broker does, since the controller may be the one that dies. */
+/** Logs and exports the state of each broker. Every broker does so, because the controller itself may die. */
 
 import type { Logger } from "../../base/observability/logger.ts";
 import { type Metric, metricBuilders } from "../../base/observability/metric.ts";

@@ -1,5 +1,5 @@
 /**
- * What lets a deleted topic come back. A folder in `DATA/.deleted/` is kept while it has a recent deletion record.
+ * The state needed to undelete a topic. A folder in `DATA/.deleted/` is kept while it has a recent deletion record.
  *
  *     <topic>-<topic id>/.deletion.json               the topic, and when it was deleted
  *     <topic>-<topic id>/.offsets-<id>.json           its groups' offsets, saved before a coordinator drops them

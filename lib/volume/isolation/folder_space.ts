@@ -1,5 +1,5 @@
 /**
- * Keeps room in a data folder for everything but new records: sessions, offsets, transaction markers and takeovers.
+ * Reserves space in a data folder for everything but new records: sessions, offsets, transaction markers and takeovers.
  *
  * Producers are refused in two states:
  * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, or sooner, while records arrive.

@@ -1,4 +1,4 @@
-/** Has the controller make an incremental backup every `backup.interval.ms`, and says what keeps it from that. */
+/** Schedules an incremental backup on the controller every `backup.interval.ms`, and reports failures. */
 
 import { Backoff } from "../../../base/async/retry.ts";
 import { type Clock, repeat, type Timer } from "../../../base/clock.ts";

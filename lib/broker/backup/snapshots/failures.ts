@@ -1,4 +1,4 @@
-/** How snapshots, incremental backups and the recovery of topics fail. */
+/** The errors of snapshots, incremental backups and topic recovery. */
 
 import { retry } from "../../../base/async/retry.ts";
 import type { Clock } from "../../../base/clock.ts";
