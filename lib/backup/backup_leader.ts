@@ -38,6 +38,7 @@ import {
   newBackupState,
   repositoryUrl,
 } from "./backup_state.ts";
+import { emptyPlan, findingsFile } from "./garbage_collection.ts";
 import { retainedBackups, windowStart } from "./good_copy.ts";
 import { INCREMENTS, numberOfIncrement } from "./increments/increment.ts";
 import { RepositoryOwnership } from "./ownership.ts";
@@ -57,7 +58,6 @@ import {
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import { isListed, type Snapshot, SNAPSHOTS_FOLDER, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
-import { emptyPlan, findingsFile } from "./garbage_collection.ts";
 
 /** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
 const HEALING_ROUNDS = 2;

@@ -21,6 +21,7 @@ import type { Stub } from "../storage/remote/stub.ts";
 import { type Disk, ignoreGone } from "../volume/disk/disk.ts";
 import { compactJson } from "../volume/disk/json_file.ts";
 import { assess, type Assessment, type AssessmentQuery } from "./assessment.ts";
+import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
 import { Chain } from "./increments/chain.ts";
 import { type ChainEnd, readChainEnd } from "./increments/chain_end.ts";
 import { type History, readHistory } from "./increments/history.ts";
@@ -52,7 +53,6 @@ import {
 import { type PackUse, trimPack, withTrimmedPacks } from "./repository/trimmed_packs.ts";
 import { Upload } from "./repository/upload.ts";
 import { SnapshotUpload, type UploadedSnapshot, type UploadResult } from "./snapshot_upload.ts";
-import { type GcBasis, type GcPlan, planGc } from "./garbage_collection.ts";
 import { auditStubs, findStubs, moveStubs, type StubAudit } from "./volume_stubs.ts";
 
 const TRIMMED_AT_ONCE = 4;

@@ -222,7 +222,8 @@ export class LogCopy {
     await this.flush();
     await this.#active?.saveAborted();
     this.hasChanged = false;
-    const [startOffset, endOffset] = [this.#startOffset, this.#endOffset];
+    const startOffset = this.#startOffset;
+    const endOffset = this.#endOffset;
     return { startOffset, endOffset, segments: this.#segments, open: [...this.#open.values()] };
   }
 
@@ -348,7 +349,8 @@ class SegmentWriter {
   #firstTimestamp = NO_TIMESTAMP;
 
   constructor(private readonly options: LogCopyOptions, readonly segment: CopiedSegment) {
-    const [indexPath, timeIndexPath] = [this.#pathOf("index"), this.#pathOf("timeindex")];
+    const indexPath = this.#pathOf("index");
+    const timeIndexPath = this.#pathOf("timeindex");
     this.indexes = SegmentIndexes.empty({ baseOffset: segment.baseOffset, indexPath, timeIndexPath });
     const config = options.config();
     this.#maxBytes = Math.min(config.segmentBytes, MAX_SEGMENT_BYTES);

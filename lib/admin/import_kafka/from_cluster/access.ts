@@ -99,7 +99,10 @@ export async function addQuotas(state: StateOptions, quotas: readonly Quota[]) {
       }
       const altered = isRefusal(entity) ? entity : table.altered(entity, [{ key, value, remove: false }]);
       if (isRefusal(altered)) skip(altered.message);
-      else [table, outcome.added] = [altered, outcome.added + 1];
+      else {
+        table = altered;
+        outcome.added = outcome.added + 1;
+      }
     }
     return table;
   });

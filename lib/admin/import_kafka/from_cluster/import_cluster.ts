@@ -94,7 +94,8 @@ export async function dryRun(options: ClusterImportOptions): Promise<DryRun> {
     if (!(error instanceof ImportError || isSourceFailure(error))) throw error;
     problems.push(error.message);
   }
-  const [acls, quotas] = [access.acls.length, access.quotas.length];
+  const acls = access.acls.length;
+  const quotas = access.quotas.length;
   return { topics, published: [...plan.published.keys()], groups, acls, quotas, roomBytes, problems, notes };
 }
 
@@ -222,7 +223,8 @@ function compared(
       return `${topic.name} has just changed at the source`;
     }
     return copy.partitions.flatMap((partition) => {
-      const [key, { endOffset }] = [partitionKey(partition), partition.log];
+      const key = partitionKey(partition);
+      const { endOffset } = partition.log;
       const sourceEnd = endOffsets.get(key)!;
       const agrees = isForced ? endOffset >= sourceEnd : endOffset === sourceEnd;
       return agrees ? [] : `${key} ends at offset ${sourceEnd} at the source, and at ${endOffset} in the copy`;
@@ -283,7 +285,8 @@ async function recordsLeftBehind(
     const topics = (await source.metadata()).topics.filter(({ name }) => published.get(name)?.isFinal);
     const ends = await endOffsetsOf(source, topics);
     return topics.flatMap(({ partitions }) => partitions).flatMap((one) => {
-      const [key, copied] = [partitionKey(one), published.get(one.topic)!.endOffsets[one.partition] ?? 0];
+      const key = partitionKey(one);
+      const copied = published.get(one.topic)!.endOffsets[one.partition] ?? 0;
       const offsets = `offsets ${copied} to ${ends.get(key)! - 1}`;
       return ends.get(key)! > copied ? `${key} has grown at the source since its cut-over: kaas lacks ${offsets}.` : [];
     });

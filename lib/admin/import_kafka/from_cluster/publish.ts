@@ -22,8 +22,8 @@ import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../../volume/fence.ts";
 import type { StateOptions } from "../../../volume/state/state_file.ts";
 import { runJob } from "../../operations/jobs.ts";
-import { brokersOfVolume } from "../../operations/volume_brokers.ts";
 import { readVolume } from "../../operations/volume.ts";
+import { brokersOfVolume } from "../../operations/volume_brokers.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError } from "../outcome.ts";
 

@@ -1,8 +1,8 @@
 /** Replays Kafka's metadata log (KIP-631), from its newest snapshot on, for topics and their settings. */
 
 import type { Message } from "../../../protocol/schema.ts";
-import { batchesOfFile, batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import { ImportError } from "../outcome.ts";
+import { batchesOfFile, batchesOfReplica, dataRecords, type LogReadContext } from "./kafka_log.ts";
 import type { Replica } from "./log_folders.ts";
 import {
   configRecord,
