@@ -4,14 +4,14 @@
 #
 # Clients connect to localhost:9092, or from other services to kaas-0:19092. The console is at http://localhost:9080.
 # The schema registry is at http://localhost:8081, or from other services at http://kaas-0:8081.
-# Nobody has to log in, so the ports are open to this machine only.
+# Nobody has to authenticate, so the ports are open to this machine only.
 name: kaas
 
 x-broker: &broker
   build: ..
   volumes: [data:/data]
   restart: unless-stopped
-  # A broker hands its partitions over before it ends.
+  # A broker hands its partitions over before it exits.
   stop_grace_period: 2m
   ulimits: { nofile: 65536 }
   read_only: true

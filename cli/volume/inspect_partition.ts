@@ -142,9 +142,8 @@ function sayText(
     `folder          ${inspection.folder}`,
     `leader          ${leaderText(inspection)}`,
     `epoch           ${inspection.epoch ?? "none"}`,
-    `segments        ${live} live (${sizeText(inspection.liveBytes)}), ` +
-    `${inspection.segments.length - live} dead (${sizeText(inspection.deadBytes)}), ` +
-    `${inspection.foreign.length} foreign names`,
+    `segments        ${live} live (${sizeText(inspection.liveBytes)}), ${inspection.segments.length - live} dead ` +
+    `(${sizeText(inspection.deadBytes)}), ${inspection.foreign.length} unrecognized files`,
     `log start       ${inspection.logStartOffset}`,
     `high watermark  ${inspection.highWatermark ?? "not known"} (manifest)`,
     ...inspection.wal ? [`newest records  may be only in the write-ahead log ${inspection.wal}`] : [],
@@ -152,7 +151,7 @@ function sayText(
   ];
   terminal.out(lines.map((line) => `${line}\n`).join(""));
   terminal.out(segmentTable(inspection));
-  saySection(terminal, "foreign names", inspection.foreign);
+  saySection(terminal, "unrecognized files", inspection.foreign);
   saySection(terminal, "leftovers", inspection.leftovers);
   saySection(terminal, "not written yet", inspection.unwritten);
   saySection(terminal, "findings", inspection.findings);

@@ -50,7 +50,9 @@ export async function findWalDamage(disk: Disk, folders: DataFolders): Promise<D
   if (waiting.length > 0) {
     damages.push({
       files: waiting,
-      effect: "Their lost records are back, or given up. Restart their brokers to apply that.",
+      effect:
+        "The lost records of these partitions have been recovered or given up. Restart their brokers to apply the " +
+        "change.",
     });
   }
   for (const dataFolder of folders.paths) damages.push(...await vanishedTopics(disk, folders.home, dataFolder));
@@ -85,7 +87,7 @@ function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   if (isAwaited(pointer)) {
     return {
       files,
-      effect: `${lost} The repair instead gives them up for good: after that restart, consumers pass the gaps.`,
+      effect: `${lost} Repairing instead gives them up permanently: after that restart, consumers skip the gaps.`,
       needsRestart: true,
       repair: () => giveUp(disk, losses),
     };
@@ -120,8 +122,8 @@ async function vanishedTopics(disk: Disk, home: string, dataFolder: string): Pro
   for (const node of await listIfExists(disk, `${dataFolder}/${WAL_FOLDER}`)) {
     const folder = `${dataFolder}/${WAL_FOLDER}/${node.name}`;
     for (const set of node.isFolder ? setsOf(allFilesOf(await readWalFolder(disk, folder))) : []) {
-      const { labels, membersIn } = await readSet(disk, folder, set);
-      for (const label of membersIn.values().flatMap((ids) => ids.values()).map((id) => labels.get(id))) {
+      const { labels, logsIn } = await readSet(disk, folder, set);
+      for (const label of logsIn.values().flatMap((ids) => ids.values()).map((id) => labels.get(id))) {
         if (label) names.set(label.topicId, label.topic);
       }
     }

@@ -68,7 +68,7 @@ export class RestCall {
   require(operation: AclOperation, subject?: string): void {
     const topic = subject && topicOfSubject(subject);
     if (this.access.allows(operation, topic ? "topic" : "cluster", topic)) return;
-    refuseCall("DENIED", `This needs the right ${operation} on ${topic ? `the topic ${topic}` : "the cluster"}`);
+    refuseCall("DENIED", `This needs the permission ${operation} on ${topic ? `the topic ${topic}` : "the cluster"}`);
   }
 
   sees(subject: string): boolean {
@@ -121,7 +121,7 @@ export class RestCall {
     if (visible.length > 0) return visible;
     // The audit trail names the subject, and the refusal does not.
     this.access.allows("Describe", "topic", topicOfSubject(versions[0].subject));
-    return refuseCall("DENIED", `This needs the right Describe on a subject of schema ${id}`);
+    return refuseCall("DENIED", `This needs the permission Describe on a subject of schema ${id}`);
   }
 
   submission(subject: string): Submission {
@@ -220,7 +220,7 @@ export class RestCall {
     } catch (error) {
       ignoreMissing(error);
       const namesContext = context !== undefined || segments[0].startsWith(":.");
-      for (const other of namesContext ? [] : store.namesakesOf(subject).filter((one) => this.sees(one))) {
+      for (const other of namesContext ? [] : store.subjectsNamed(subject).filter((one) => this.sees(one))) {
         const found = await Promise.try(find, other).catch(ignoreMissing);
         // Consumers would take an ID that the subject itself has for that schema.
         const rival = found && store.schemaAt(DEFAULT_CONTEXT, found.schema.id);

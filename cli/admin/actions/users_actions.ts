@@ -80,7 +80,7 @@ export function setPassword(
       { user, clientFile, ...acls.length > 0 && { acls } },
       () =>
         `${isNew ? "Created user" : "Changed the password of"} ${user}.\n` + (acls.length > 0 ? aclTable(acls) : "") +
-        (clientFile === undefined ? "" : `Log in with --command-config ${clientFile}\n`),
+        (clientFile === undefined ? "" : `Authenticate with --command-config ${clientFile}\n`),
     );
   });
 }
@@ -140,11 +140,11 @@ async function writeClientFile(path: string, { settings }: Session, user: string
     throw new CommandFailure("--client-file: connect to a listener that asks for a password");
   }
   const { trustedCertificates } = await import("../../../lib/security/tls/client_tls.ts");
-  const authorities = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
+  const caCerts = (await trustedCertificates(settings)).map(({ pem }) => pem).join("");
   const text = clientProperties({
     bootstrap: settings["bootstrap.servers"]!,
     hasTls: protocol.endsWith("SSL"),
-    authorities,
+    caCerts,
     user,
     password,
   });

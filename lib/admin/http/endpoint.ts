@@ -30,7 +30,7 @@ export interface EndpointOptions {
   defaultAddress(loginListeners: readonly ListenerSecurity[]): HttpAddress;
   /** Default: {@link FEW_CONNECTIONS}. */
   maxConnections?(): number;
-  /** @param loginListeners the listeners whose ways of logging in the endpoint accepts */
+  /** @param loginListeners the listeners whose ways of authenticating the endpoint accepts */
   load(loginListeners: readonly ListenerSecurity[]): Promise<Answerer>;
   /** Returns the JSON for an unexpected failure. */
   failureOf(message: string): unknown;
@@ -82,7 +82,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
   }
   // By default, an endpoint is no more open than the listeners, of which the start line warns.
   if (address !== null && !isLocal && !broker.authentication.isSecured) {
-    logger.warn(`anyone on the network can use ${name} without logging in`);
+    logger.warn(`anyone on the network can use ${name} without authentication`);
   }
   const host = ["0.0.0.0", "::"].includes(hostname) ? "localhost" : hostname;
   return {

@@ -35,9 +35,10 @@ export const gapSchema = z.object({
   /** Exclusive. Null if nobody knows where the partition ended. */
   endOffset: z.int().nullable(),
   /**
-   * `damaged`: on the volume, before the upload. `lost`: in the store. For the other causes, the backup has the
+   * `damaged`: on the volume, before the upload. `lost`: in the object store. For the other causes, the backup has the
    * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
-   * Only an increment says `uploading`. `remote`: the records are only in a store that cannot be reached.
+   * Only an incremental backup says `uploading`. `remote`: the records are only in an object store that cannot be
+   * reached.
    */
   cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading", "remote"]),
 });
@@ -50,8 +51,8 @@ const CAUSES: Record<Gap["cause"], string> = {
   damaged: "they were damaged on the volume",
   lost: "an object is missing or damaged",
   offline: "the partition was offline",
-  remote: "they are only in the store, and cannot be read until the store is back",
-  unreadable: "its files could not be read, or had to make room for producers",
+  remote: "they are only in the object store, which is unavailable",
+  unreadable: "its files could not be read, or were removed to free space for producers",
   unhealed: "the volume has lost earlier records, and is not healed yet",
   uploading: "the topic had just been cloned or restored, and was still being uploaded",
   vanished: "the topic has vanished from the volume without being deleted",
@@ -82,7 +83,7 @@ export function partitionPath(topicId: string, index: number): string {
   return `topics/${topicId}/${index}`;
 }
 
-/** Returns a vanished topic under a name that does not collide with that of its namesake. */
+/** Returns a vanished topic under a name that does not collide with that of the recreated topic. */
 export function renamedAsLost(topic: TopicDefinition): TopicDefinition {
   return { ...topic, name: `${topic.name.slice(0, 200)}-lost-${topic.topicId.slice(0, 8)}` };
 }

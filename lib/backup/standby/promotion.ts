@@ -2,15 +2,15 @@
  * Makes a standby's data folder the cluster, which takes the repository over. A restore is the same, for a standby that has
  * copied nothing yet. Each step is durable before the next:
  *
- * 1. Stop the standby, and ask the old site for a sign of life; see `../repository/promotions.ts`.
- * 2. Assess the repository. An old site that has answered uploads whatever the store lacks.
- * 3. Tell that site to stop, and wait for its last increment.
+ * 1. Stop the standby, and ask whether the old site is alive; see `../repository/promotions.ts`.
+ * 2. Assess the repository. An old site that has answered uploads whatever the object store lacks.
+ * 3. Tell that site to stop, and wait for its last incremental backup.
  * 4. Write the data folder.
- * 5. Write the decision to the store.
+ * 5. Write the decision to the object store.
  * 6. Remove the standby's state. Only now can a broker start.
  *
- * A failure before step 5 cancels the attempt, so the old site and the standby go on. After a crash, the next command does
- * that first, or else finishes step 6.
+ * A failure before step 5 cancels the attempt, so the old site and the standby continue. After a crash, the next
+ * command does that first, or else finishes step 6.
  */
 
 import { basename } from "node:path";
@@ -52,7 +52,7 @@ import { calledOff, SwitchAttempt } from "./switch_attempt.ts";
 
 /** An old site that has answered gets at least this long for each further step. */
 const STEP_MS = 120_000;
-/** An old site that makes increments gets this long for its first answer. */
+/** An old site that makes incremental backups gets this long for its first answer. */
 const BUSY_SITE_MS = 10_000;
 
 export interface PromotionOptions
@@ -60,7 +60,7 @@ export interface PromotionOptions
   readonly acceptsLosses?: boolean | undefined;
   /** Whether to read every byte first. */
   readonly verifies?: boolean | undefined;
-  /** How long to wait for a sign of life from the old site. */
+  /** How long to wait for the old site to respond. */
   readonly waitMs: number;
   /** The questions that a person has answered in advance. */
   readonly confirmed?: "all" | "all but stopping a site" | undefined;
@@ -84,10 +84,10 @@ export async function restore(options: PromotionOptions, store: string): Promise
   const file = standbyStateFile(options);
   const finished = (await file.read()).value?.isRestore && await cancelPromotion(options);
   if (finished) return finished;
-  if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} is a standby's; use kaas promote`);
+  if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} belongs to a standby; use kaas promote`);
   await requireEmpty(options);
   const url = await findBackups(new StoreWork(options, options.access), store, options.id);
-  // No cluster could go on in a repository that was renamed.
+  // No cluster could continue in a repository that was renamed.
   if (!isRepositoryName(basename(url))) return await restoreApart(options, { url }, { dataFolder, isDrill: false });
   return await promote(options, { url, isRestore: true });
 }
@@ -127,7 +127,7 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
   try {
     return await new Promoter(options, folder).run();
   } catch (error) {
-    // The decision may have reached the store, and only its answer been lost.
+    // The decision may have reached the object store, and only its answer been lost.
     const finished = await folder.settle({ isLast: true }).catch((cause) => {
       throw folder.state.attempt?.report ? cause : error;
     });
@@ -156,7 +156,7 @@ async function readState(volume: StandbyVolume): Promise<StandbyState> {
   throw new CommandFailure(`${volume.dataFolder} is not the folder of a standby`);
 }
 
-/** A person has to agree before the promotion goes on. */
+/** A person has to agree before the promotion continues. */
 class Question extends Error {
   constructor(message: string, readonly stopsSite = false) {
     super(message);
@@ -173,7 +173,7 @@ class Sources {
     private readonly state: StandbyState,
     readonly stores: Stores,
     readonly history: History,
-    /** Set if the store cannot be read. The mirror stands in for the store then. */
+    /** Set if the object store cannot be read. The mirror is used instead. */
     readonly outage: StoreError | undefined,
   ) {}
 
@@ -192,7 +192,9 @@ class Sources {
     }
   }
 
-  /** Returns whether the owner has written an increment since an assessment that reached the end of its chain. */
+  /**
+   * Returns whether the owner has written an incremental backup since an assessment that reached the end of its chain.
+   */
   async hasNewIncrement({ url, owner, best }: Assessment): Promise<boolean> {
     const { id, timeMs } = this.options;
     if (typeof best === "string" || best.lacks.lostChanges || id !== undefined || timeMs !== undefined) return false;
@@ -218,11 +220,11 @@ class Sources {
   }
 }
 
-/** Without the store, nobody knows what else the old site has, or still acknowledges. */
+/** Without the object store, nobody knows what else the old site has, or still acknowledges. */
 function withoutOldSite(found: Assessment, error: StoreError): Assessment {
   const { best } = found;
   if (typeof best === "string") return found;
-  const lostChanges = best.lacks.lostChanges ?? `the old site can be neither asked nor stopped, since ${error.message}`;
+  const lostChanges = best.lacks.lostChanges ?? `the old site cannot be contacted or stopped, since ${error.message}`;
   return { ...found, best: { ...best, lacks: { ...best.lacks, lostChanges } } };
 }
 
@@ -249,7 +251,8 @@ class PromotedFolder {
 
   /**
    * Ends the folder's last attempt: cancels it, or else finishes it and resolves to its report.
-   * @param isLast whether no new attempt follows @param isForced whether to finish although the store cannot be asked
+   * @param isLast whether no new attempt follows @param isForced whether to finish although the object store cannot be
+   * asked
    */
   async settle({ isLast = false, isForced = false, mustReachStore = false }): Promise<PromotionReport | undefined> {
     const { volume, state: { attempt, isRestore } } = this;
@@ -266,9 +269,9 @@ class PromotedFolder {
         return await this.finish({ ...report, oldSite: "unasked", isLossless: false });
       } else if (report || mustReachStore) {
         throw new CommandFailure(
-          `the switch is neither finished nor cancelled, since ${decision.message}. When the store is back, run the ` +
-            `command again, or "kaas promote --cancel --data ${volume.dataFolder}". To serve from this folder without the ` +
-            `store, run the command again with ${ACCEPT_DATA_LOSS}`,
+          `the promotion is neither finished nor cancelled, since ${decision.message}. When the object store is ` +
+            `back, run the command again, or "kaas promote --cancel --data ${volume.dataFolder}". To serve from ` +
+            `this folder without the object store, run the command again with ${ACCEPT_DATA_LOSS}`,
         );
       }
     }
@@ -358,8 +361,8 @@ class Promoter {
       const answer = await attempt.ask(step, lost, Math.max(waitMs, STEP_MS));
       if (answer.problem === undefined || acceptsLosses) return answer;
       throw new CommandFailure(
-        `the old site cannot hand everything over, and goes on serving: ${answer.problem}\n` +
-          `Mend that there, or add ${ACCEPT_DATA_LOSS} to go on without what it lacks`,
+        `the old site cannot hand over all its data, and continues to serve clients: ${answer.problem}` +
+          `\nFix the problem at the old site, or add ${ACCEPT_DATA_LOSS} to continue without the missing data`,
       );
     };
     let [found, isAlive] = await settleAll([sources.assess(), attempt.isAnswered(waitMs)]);
@@ -384,21 +387,26 @@ class Promoter {
     let point = requirePoint(found, acceptsLosses);
     const isLatest = id === undefined && timeMs === undefined;
     if (isAlive) {
-      const later = isLatest ? "" : ` That gives up its changes after ${new Date(point.takenMs).toISOString()}.`;
-      this.#require(new Question(`The old site is running, and will be stopped for good.${later}`, true));
+      const later = isLatest ? "" : ` That discards its changes after ${new Date(point.takenMs).toISOString()}.`;
+      this.#require(new Question(`The old site is running, and will be stopped permanently.${later}`, true));
     } else if (isUnstarted(found, point)) {
       this.#require(
         new Question("Another folder has taken over, and has not reported yet. Its brokers will not start."),
       );
     }
     if (!attempt.isConditional) {
-      this.#require(new Question("The store has no conditional writes, so nobody else must promote or cancel now."));
+      this.#require(
+        new Question(
+          "The object store does not support conditional writes, so make sure that nobody else runs or cancels a " +
+            "promotion now.",
+        ),
+      );
     }
     let isLossless = false;
     if (isAlive) {
       const { increment = 0, problem } = await ask("stop");
       const expected = { backupId: "", increment, currentMs: 0 };
-      // The replay reads the increments anyway, and clients are waiting.
+      // The replay reads the incremental backups anyway, and clients are waiting.
       if (isLatest) found = await sources.assess({ expected, verified: point.verified, readsIncrements: false });
       point = requirePoint(found, acceptsLosses);
       isLossless = isLatest && problem === undefined && isComplete(point) && point.increment >= increment;
@@ -410,7 +418,7 @@ class Promoter {
     return await this.folder.finish(report);
   }
 
-  /** The brokers record the promotion when the store lets them; see `ownership.ts`. */
+  /** The brokers record the promotion when the object store lets them; see `ownership.ts`. */
   async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
     const { options, folder: { state } } = this;
     // A volume that is not mounted looks like an empty store, but its objects are not lost.

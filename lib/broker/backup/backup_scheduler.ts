@@ -15,7 +15,9 @@ import type { Healer } from "./healer.ts";
 import type { SegmentMover } from "./segment_mover.ts";
 
 const TICK_MS = 500;
-/** How long a shutdown waits for its last increment, and for a cancelled backup to remove its snapshot. */
+/**
+ * How long a shutdown waits for its last incremental backup, and for a cancelled base backup to remove its snapshot.
+ */
 const STOP_MS = 4000;
 
 interface Loaded {
@@ -59,9 +61,13 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
   exported.add(function* () {
     if (loaded === null) return;
     const remoteBytes = [...partitions.all()].reduce((sum, { openLog }) => sum + (openLog?.remoteBytes ?? 0), 0);
-    yield gauge("kaas_remote_bytes", "Size of the led segments that are only in an object store.", remoteBytes);
-    yield counter("kaas_remote_read_bytes_total", "Bytes read of such segments.", remote.counts.bytes);
-    yield counter("kaas_remote_read_failures_total", "Failed reads of such segments.", remote.counts.failures);
+    yield gauge(
+      "kaas_remote_bytes",
+      "Size of the remote segments (those only in the object store) of the partitions that this broker leads.",
+      remoteBytes,
+    );
+    yield counter("kaas_remote_read_bytes_total", "Bytes read from remote segments.", remote.counts.bytes);
+    yield counter("kaas_remote_read_failures_total", "Failed reads of remote segments.", remote.counts.failures);
     yield* healer.metrics();
     yield* loaded.backups.metrics();
   });

@@ -12,7 +12,7 @@ import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
-import type { BrokerLinks } from "../../network/client/broker_connections.ts";
+import type { InterBrokerConnections } from "../../network/client/broker_connections.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
@@ -52,7 +52,7 @@ export interface BrokerMetricsOptions {
   readonly memory: MemoryBudget;
   readonly yielder: Yielder;
   /** Connections for measuring consumer lag. `stop` closes them. */
-  readonly links: BrokerLinks;
+  readonly connections: InterBrokerConnections;
   readonly exported: MetricExport;
 }
 
@@ -77,7 +77,7 @@ export function createBrokerMetrics(
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
   const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, storage } = options;
-  const { traffic, groups, shares, lostFiles, memory, yielder, links, exported } = options;
+  const { traffic, groups, shares, lostFiles, memory, yielder, connections, exported } = options;
   const { partitions, resources, wals, moves } = storage;
   const { nodeId } = membership;
   const { otlp } = exported;
@@ -86,14 +86,18 @@ export function createBrokerMetrics(
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
   const sizes = new PartitionSizes(clock, partitions, probe);
   const states = new BrokerStates(cluster, assignment, logger);
-  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, links });
+  const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, connections });
 
   exported.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");
-    yield gauge("kaas_session_valid", "1 while this broker has a session.", Number(membership.isValid()));
+    yield gauge(
+      "kaas_session_valid",
+      "1 while this broker has a valid session (its lease on the volume), otherwise 0.",
+      Number(membership.isValid()),
+    );
     yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
     const lostCount = lostFiles.size + topics.lostConfigCount;
-    yield gauge("kaas_lost_files", "Settings files and journals that wait for `kaas admin repair`.", lostCount);
+    yield gauge("kaas_lost_files", "Damaged settings files and journals that need `kaas admin repair`.", lostCount);
     yield* controllerMetrics(controller.isActive, assignment.latest, brokers);
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
@@ -101,7 +105,11 @@ export function createBrokerMetrics(
     yield* folderMetrics(guardedDisk, resources, wals);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))
-      .gauge("kaas_metrics_omitted", "Topics, partitions and groups that a limit leaves out.", ([, count]) => count);
+      .gauge(
+        "kaas_metrics_omitted",
+        "Topics, partitions and groups that are omitted from the metrics because of a metrics.max setting.",
+        ([, count]) => count,
+      );
   });
 
   let measuredMs = -Infinity;
@@ -111,7 +119,7 @@ export function createBrokerMetrics(
     states.update();
   });
   return {
-    ...inOrder({ stop: () => links.close() }, rates, led, sizes, lag),
+    ...inOrder({ stop: () => connections.close() }, rates, led, sizes, lag),
     requests,
     telemetry: new ClientTelemetry({ nodeId, clock, random, config, receiver: otlp?.takesMetrics ? otlp : null }),
     measurements: {

@@ -132,7 +132,7 @@ export class Connection implements ExchangeOwner {
   #holder: Exchange | null = null;
   /** Whether the parked request waits for its turn, or has just got it. */
   #turn: "awaited" | "granted" | null = null;
-  /** Tells a Kafka client from a probe in another protocol. */
+  /** Distinguishes a Kafka client from a probe in another protocol. */
   #hasRequested = false;
   #writing = false;
   #advanceQueued = false;
@@ -291,7 +291,9 @@ export class Connection implements ExchangeOwner {
       const room = isFinishing ? discarded ??= new Uint8Array(4096) : this.#reader.room();
       if (room === null) {
         const isHeldUp = this.#turn !== null || this.#memory.isWaiting;
-        if (this.connectionState.login?.isPending && !isHeldUp) return this.close("sent too much before logging in");
+        if (this.connectionState.login?.isPending && !isHeldUp) {
+          return this.close("sent too much data before authenticating");
+        }
         await new Promise<void>((resolve) => this.#resumeReading = resolve);
         continue;
       }

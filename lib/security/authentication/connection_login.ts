@@ -27,9 +27,9 @@ import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
-/** A log-in takes five at most. */
+/** An authentication takes five at most. */
 const MAX_REQUESTS_BEFORE_LOGIN = 16;
-/** Enough for a log-in with a client certificate and SCRAM. */
+/** Enough for an authentication with a client certificate and SCRAM. */
 const MAX_TURNS_WITH_PRIORITY = 10;
 
 /** What the connections of one listener share. */
@@ -41,7 +41,7 @@ export interface ListenerLogins {
   readonly security: ListenerSecurity;
   readonly pending: PendingLogins;
   readonly failures: FailedLogins;
-  /** The log-ins whose {@link ConnectionLogin.recheck} is called periodically. */
+  /** The authentications whose {@link ConnectionLogin.recheck} is called periodically. */
   readonly revocable: Set<ConnectionLogin>;
   /** Validates a client's certificates. @throws {Error} */
   certify(chain: readonly Uint8Array[]): LoginProof;
@@ -77,7 +77,7 @@ export class ConnectionLogin implements Login {
   #earlyRequests = 0;
   #turns = 0;
   #deadline: Timer | null = null;
-  /** When the log-in must be over, in monotonic ms. */
+  /** When the authentication must be over, in monotonic ms. */
   #deadlineMs = Infinity;
   readonly #closed = new AbortController();
 
@@ -146,7 +146,7 @@ export class ConnectionLogin implements Login {
     if (session === ANONYMOUS_SESSION) return ANONYMOUS_PRINCIPAL;
     if (session === null) {
       if (LOGIN_APIS.includes(apiKey) && ++this.#earlyRequests <= MAX_REQUESTS_BEFORE_LOGIN) return ANONYMOUS_PRINCIPAL;
-      this.#audit("authentication failed", { reason: "a request came before the log-in" });
+      this.#audit("authentication failed", { reason: "a request arrived before authentication" });
       return null;
     }
     const isCurrent = session.endsMs === Infinity || this.shared.clock.monotonicMs() < session.endsMs;
@@ -261,7 +261,7 @@ export class ConnectionLogin implements Login {
     this.#deadline?.cancel();
     this.#deadline = clock.schedule(Math.ceil(ms), () => {
       reportLimit?.("connection.authentication.timeout.ms", this.connection.clientHost);
-      this.connection.close("did not log in in time");
+      this.connection.close("authentication timed out");
     });
   }
 

@@ -1,4 +1,4 @@
-/** Real clients, Kafka's tools and kaas's own client log in with every mechanism, at every kind of listener. */
+/** Real clients, Kafka's tools and kaas's own client authenticate with every mechanism, at every kind of listener. */
 
 import assert from "node:assert/strict";
 import { secureConnector } from "../../../lib/admin/operations/security.ts";
@@ -154,7 +154,7 @@ async function useOwnClient(broker: SecuredBroker, provider: Provider): Promise<
     "",
   );
   assert.equal(await errorOf("SASL_SSL", ca, as("alice")), "");
-  assert.match(await errorOf("SASL_SSL", ca, as("nobody")), /cannot log in.*invalid credentials/);
+  assert.match(await errorOf("SASL_SSL", ca, as("nobody")), /cannot authenticate.*invalid credentials/);
   assert.match(await errorOf("SASL_SSL", "--tls", as("alice")), /certificate/);
   assert.match(await errorOf("SASL_SSL", ca), /--username/);
   assert.match(await errorOf("SSL"), /--tls/);
@@ -188,7 +188,7 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
 }
 
 securityTest(
-  "Real clients log in",
+  "Real clients authenticate",
   async (pki, t) => {
     await using stack = new AsyncDisposableStack();
     const oidc = stack.adopt(ClientProcess.start("oidc", PASSWORD)!, (process) => process.close());

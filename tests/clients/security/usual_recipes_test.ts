@@ -161,7 +161,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
   await t.step("a list of suites selects the version, and the start says what the list cannot steer", async () => {
     const trust = ["-X", "security.protocol=ssl", "-X", `ssl.ca.location=${pki.path("ca.crt")}`];
     assert.ok((await kcat(`localhost:${broker.ports.RSA}`, ["-L", "-m", "60", ...trust])).success);
-    await broker.logged(/cannot steer.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
+    await broker.logged(/cannot influence.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
   });
   await t.step("the console and the health port follow the settings", async () => {
     await broker.logged(/broker started/);
@@ -187,9 +187,9 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       await errorOf("RSA", "rsa.crt"),
     ], ["", "", ""]);
   });
-  await t.step("without a check of the host, commands trust no public authority", () => {
+  await t.step("without a check of the host, commands trust no public CA", () => {
     const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");
-    // The runtime adds DENO_CERT to the public authorities.
+    // The runtime adds DENO_CERT to the public CAs.
     const connects = (trusted: string) =>
       succeeds(
         "env",
@@ -201,7 +201,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       );
     assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
   });
-  await t.step("--tls without --tls-ca trusts the public authorities, with the shipped permissions", async () => {
+  await t.step("--tls without --tls-ca trusts the public caCerts, with the shipped permissions", async () => {
     const [program, ...flags] = kaasCommand().slice(0, -1);
     const args = [...flags, "topics", "list", "-b", broker.address("RSA"), "--tls"];
     const asPublic = await new Deno.Command(program, { args, env: { DENO_CERT: pki.path("ca.crt") } }).output();
@@ -212,7 +212,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
   await t.step("commands refuse the rest, and say what to change", async () => {
     const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");
     const refusals = [
-      [await errorOf("OWN", "twin.crt"), /not from a trusted authority.*--tls-ca/],
+      [await errorOf("OWN", "twin.crt"), /not from a trusted CA.*--tls-ca/],
       [await errorOf("NAMED", "own.crt"), /give the certificate of CN=ca with --tls-ca/],
       [await errorOf("NAMED", "ca.crt", "127.0.0.1"), /is for localhost; use .*subjectAltName=IP:127.0.0.1/],
       [await errorOf("CLIENT", "ca.crt"), /is not for servers/],

@@ -1,4 +1,4 @@
-/** Continuous backup: what increments hold, what they cost, and how their chain survives trouble. */
+/** Continuous backup: what incremental backups hold, what they cost, and how their chain survives trouble. */
 
 import assert from "node:assert/strict";
 import { cpSync } from "node:fs";
@@ -56,7 +56,7 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   );
 });
 
-Deno.test("An idle cluster uploads nothing, and neither increments nor backups touch quiet partitions", async () => {
+Deno.test("An idle cluster uploads nothing, and neither incremental backups nor base backups touch quiet partitions", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", {}, 50);
@@ -84,7 +84,7 @@ Deno.test("An idle cluster uploads nothing, and neither increments nor backups t
   ]]);
 });
 
-Deno.test("Producers outlast the store, unless a bound stops them, and increments catch up past retention and restarts", async () => {
+Deno.test("Producers outlast the object store, unless a bound stops them, and incremental backups catch up past retention and restarts", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", { "segment.bytes": "3000000" });
@@ -93,7 +93,7 @@ Deno.test("Producers outlast the store, unless a bound stops them, and increment
   site.faults.isStoreAway = true;
   await write(site, "t", "bcdefghijk", 1e6);
   await site.deleteRecords("t", 4);
-  await until(async () => (await tryAdmin("health", site)).out.includes("increment failed"), "the report");
+  await until(async () => (await tryAdmin("health", site)).out.includes("incremental backup failed"), "the report");
   await admin("configs alter --all-brokers --set backup.max.lag.ms=1", site);
   assert.equal((await site.produce("t", batchOf(["x"]))).errorCode, ErrorCode.NOT_ENOUGH_REPLICAS);
   await admin("configs alter --all-brokers --set backup.max.lag.ms=600000", site);
@@ -112,7 +112,7 @@ Deno.test("Producers outlast the store, unless a bound stops them, and increment
   assert.equal((await copy.listOffset("t", -2)).offset, 4);
 });
 
-Deno.test("A missing, damaged or foreign increment is named, with the last consistent point", async () => {
+Deno.test("A missing, damaged or foreign incremental backup is named, with the last consistent point", async () => {
   await using sites = new Sites();
   await using others = new Sites();
   await others.serve();
@@ -123,7 +123,7 @@ Deno.test("A missing, damaged or foreign increment is named, with the last consi
   const bytes = Deno.readFileSync(path);
   const faults = [
     [/is missing/, () => Deno.removeSync(path)],
-    [/is foreign/, () => Deno.copyFileSync(others.objects(INCREMENT)[0], path)],
+    [/is misplaced/, () => Deno.copyFileSync(others.objects(INCREMENT)[0], path)],
     [/wrong checksum/, () => Deno.writeFileSync(path, bytes.subarray(0, 40))],
     [/wrong checksum/, () => Deno.writeFileSync(path, bytes.with(-2, ~bytes.at(-2)!))],
   ] as const;
@@ -153,15 +153,15 @@ Deno.test("A volume that was rolled back does not continue the chain", async () 
   await archived(site);
   await site.stop();
   Deno.renameSync(`${site.data}/__cluster/backup/mark`, `${saved}/__cluster/backup/mark`);
-  const twin = await sites.start(saved);
-  await twin.opened("t");
-  await write(twin, "t", "XY");
-  await archived(twin);
+  const cloned = await sites.start(saved);
+  await cloned.opened("t");
+  await write(cloned, "t", "XY");
+  await archived(cloned);
   assert.equal(await textOf(await sites.restored("--accept-data-loss", url)), "ab");
-  assert.equal(await textOf(await sites.restored("", (await admin("backup status", twin)).url)), "aXY");
+  assert.equal(await textOf(await sites.restored("", (await admin("backup status", cloned)).url)), "aXY");
 });
 
-Deno.test("A large clone waits for a backup, and increments expire with their window", async () => {
+Deno.test("A large clone waits for a base backup, and incremental backups expire with their window", async () => {
   await using sites = new Sites();
   const site = await sites.serve(undefined, { "backup.increment.retention.ms": 0, "backup.sweep.interval.ms": 1 });
   await site.createTopic("t");
@@ -176,7 +176,7 @@ Deno.test("A large clone waits for a backup, and increments expire with their wi
   await until(() => !sites.objects(/increments/).some((path) => early.includes(path)), "the expiry");
   assert.deepEqual(await valuesOf(await sites.restored(), "copy", 17), ["a", "b"]);
   await assertRefused(
-    /increments expire/,
+    /incremental backups expire/,
     `restore ${sites.store.url} --data ${sites.folder()} --to-datetime ${time} --drill`,
   );
 });

@@ -40,7 +40,7 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
       .catch(({ message }) => outcomes.push(`${clientHost}: ${message}`));
   const flood = Array.from({ length: 8193 }, () => attempt("flood"));
   await attempt("other");
-  const expected = ["flood: too many log-ins at once", "flood: unknown user", "other: unknown user"];
+  const expected = ["flood: too many concurrent authentications", "flood: unknown user", "other: unknown user"];
   assert.deepEqual(outcomes, expected);
   leaving.abort();
   await Promise.all(flood);
@@ -64,7 +64,7 @@ Deno.test("A right password does not overtake the guesses before it, which would
   assert.ok(await outcomes[30] instanceof TooManyFailures);
 });
 
-Deno.test("A burst of more log-ins than may wait does not keep each of them from ending", async () => {
+Deno.test("A burst of more authentications than may wait does not keep each of them from ending", async () => {
   for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 100, 1024);
@@ -94,7 +94,7 @@ Deno.test("A burst of more log-ins than may wait does not keep each of them from
   }
 });
 
-Deno.test("Log-ins take one step per turn, and more if a busy broker's turns are long", async () => {
+Deno.test("Authentications take one step per turn, and more if a busy broker's turns are long", async () => {
   for (const [turnMs, expected] of [[2, 11], [40, 101]]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 2048, 1024);
@@ -155,7 +155,7 @@ Deno.test("Hundreds of clients may send a large token at once, but few a huge to
   }
 });
 
-Deno.test("A log-in's time runs only while the broker waits for the client", async () => {
+Deno.test("An authentication's time runs only while the broker waits for the client", async () => {
   const clock = new SimulatedClock();
   const pending = { add() {}, delete() {}, turn: () => yieldToEventLoop().then(() => clock.advance(60_000)) };
   const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };
@@ -176,7 +176,7 @@ Deno.test("A large token that finds no memory waits, and that is reported", () =
   const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10, (setting) => events.push(setting));
   const clients = Array.from({ length: 65 }, () => ({ clientHost: "a", close() {} }));
   for (const one of clients) pending.admitsFrame(one, 500_000, () => events.push("granted"));
-  assert.deepEqual(events.splice(0), ["the bound on large log-in messages"]);
+  assert.deepEqual(events.splice(0), ["the bound on large authentication messages"]);
   pending.delete(clients[0]);
   assert.deepEqual(events, ["granted"]);
 });

@@ -1,7 +1,7 @@
 {{- if (.Values.standby).enabled }}
 {{- $backup := default dict .Values.backup }}
 {{- $cluster := include "kaas.cluster" . -}}
-# Follows the store onto the volume. The mounts are the brokers', because a promotion records the store's path.
+# Copies the backups to the volume. It has the brokers' mounts, because a promotion records the object store's path.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -11,7 +11,7 @@ metadata:
     {{- include "kaas.labels" (list . "standby") | nindent 4 }}
 spec:
   replicas: 1
-  # Two standbys on one volume would depose each other.
+  # Two standbys on one volume would fence each other.
   strategy:
     type: Recreate
   # The pod is ready after the first copy, which may take days. This value turns the deadline off.

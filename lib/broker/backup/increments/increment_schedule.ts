@@ -1,4 +1,4 @@
-/** Has the controller make an increment every `backup.interval.ms`, and says what keeps it from that. */
+/** Schedules an incremental backup on the controller every `backup.interval.ms`, and reports failures. */
 
 import { Backoff } from "../../../base/async/retry.ts";
 import { type Clock, repeat, type Timer } from "../../../base/clock.ts";
@@ -10,7 +10,7 @@ import { isSettling } from "../snapshots/failures.ts";
 import { Archiver } from "./archiver.ts";
 
 const IDLE_MS = 250;
-/** A move is over in a moment. A store in trouble should not be flooded. */
+/** A move is over in a moment. A failing object store should not be flooded. */
 const BACKOFF = { minMs: 20, maxMs: 4000 };
 const MAX_MOVE_RETRY_MS = 500;
 /** Longer than a failover. As in the alert `KaasBackupBehind`. */
@@ -21,7 +21,7 @@ interface ScheduleOptions {
   readonly config: BrokerConfig;
   readonly logger: Logger;
   readonly archiver: Archiver;
-  /** Whether this broker is the controller, and has a backup to continue. */
+  /** Whether this broker is the controller, and has a base backup to continue. */
   mayRun(): boolean;
 }
 
@@ -31,14 +31,17 @@ export function baseIntervalMs(config: BrokerConfig): number {
   return intervalMs === 0 ? 0 : Math.max(intervalMs, config.get("backup.base.interval.ms"));
 }
 
-/** Returns whether there are increments. They add nothing to backups of the same interval, except to enforce a bound. */
+/**
+ * Returns whether there are incremental backups. They add nothing to base backups of the same interval, except to
+ * enforce a bound.
+ */
 export function isContinuous(config: BrokerConfig): boolean {
   const intervalMs = config.get("backup.interval.ms");
   return intervalMs > 0 && (intervalMs < baseIntervalMs(config) || config.get("backup.max.lag.ms") > 0);
 }
 
 export class IncrementSchedule implements Component {
-  /** Of the store or the volume. */
+  /** Of the object store or the volume. */
   failures = 0;
   #timer: Timer | undefined;
   #backoff = new Backoff(BACKOFF);
@@ -58,22 +61,26 @@ export class IncrementSchedule implements Component {
     });
   }
 
-  /** Makes a last increment, so that a cluster which is stopped has its latest records in the store. */
+  /** Makes a last incremental backup, so that a cluster which is stopped has its latest records in the object store. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     if (this.#isActive) await this.#attempt();
   }
 
-  /** @param lagMs since the store last equalled the cluster */
+  /** @param lagMs since the object store was last up to date */
   problems(lagMs: number): string[] {
     const { config, archiver } = this.options;
     if (!isContinuous(config)) return [];
     const isBehind = lagMs > config.get("backup.interval.ms") + BEHIND_MS;
     const leftOut = Object.keys(archiver.gaps).length;
     return [
-      ...isBehind ? [`the store may lack the last ${Math.round(lagMs / 1000)} s`] : [],
-      ...this.#failure && (isBehind || !this.#failure.isSettling) ? [`increment failed: ${this.#failure.text}`] : [],
-      ...leftOut > 0 ? [`increments leave out ${counted(leftOut, "partition")}, offline or waiting for a backup`] : [],
+      ...isBehind ? [`the object store may lack the last ${Math.round(lagMs / 1000)} s`] : [],
+      ...this.#failure && (isBehind || !this.#failure.isSettling)
+        ? [`incremental backup failed: ${this.#failure.text}`]
+        : [],
+      ...leftOut > 0
+        ? [`incremental backups skip ${counted(leftOut, "partition")}, offline or waiting for a base backup`]
+        : [],
     ];
   }
 
@@ -92,7 +99,7 @@ export class IncrementSchedule implements Component {
     const wasFailing = this.#failure?.isSettling === false;
     try {
       await archiver.archive();
-      if (wasFailing) logger.info("increments work again");
+      if (wasFailing) logger.info("incremental backups have resumed");
       this.#failure = null;
       this.#succeededMs = startMs;
       this.#backoff = new Backoff(BACKOFF);
@@ -103,7 +110,7 @@ export class IncrementSchedule implements Component {
         Math.min(this.#backoff.nextMs(), settles ? MAX_MOVE_RETRY_MS : Infinity);
       if (settles) return;
       this.failures++;
-      if (!wasFailing) logger.error("increment failed", { problem: this.#failure.text });
+      if (!wasFailing) logger.error("incremental backup failed", { problem: this.#failure.text });
     }
   }
 }
