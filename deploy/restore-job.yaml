@@ -1,4 +1,4 @@
-# Restores the latest backup into a new claim, which takes the place of the lost cluster; see docs/backup.md.
+# Restores the latest backup into a new claim, which takes the place of the lost cluster; see docs/reference/backups.md.
 # It fails if that cluster is running. For a second cluster, add --drill. Adapt the claim, the image and the object store.
 apiVersion: v1
 kind: PersistentVolumeClaim

@@ -25,6 +25,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: npm install --global deno@2.9.6
       - run: deno task check
+      - run: deno task docs && git diff --exit-code
       - run: deno task test
 
   full:

@@ -72,7 +72,7 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
     note:
       `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/labs/nodes/lab/README.md),
 and \`cache 30\` in CoreDNS. Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
-[short timeouts](../docs/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
+[short timeouts](../docs/reference/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
 group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, and runs as plain processes on
 such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
     figures: rows.all,
@@ -81,7 +81,7 @@ such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
 
 /** Returns the settings of a client in the guide's table, so that the advice is what is measured. */
 function documentedSettings(client: string): string[] {
-  const row = readSource("docs/failures.md").split("\n").find((line) => line.startsWith(`| ${client} |`));
+  const row = readSource("docs/reference/failures.md").split("\n").find((line) => line.startsWith(`| ${client} |`));
   return row!.match(/[\w.]+=\w+/g)!;
 }
 

@@ -1,4 +1,4 @@
-# For the Prometheus Operator and Grafana's dashboard sidecar. See docs/metrics.md.
+# For the Prometheus Operator and Grafana's dashboard sidecar. See docs/reference/metrics.md.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-/** The life of an installation, with helm, kubectl and the commands of deploy/README.md. */
+/** The life of an installation, with helm, kubectl and the commands of the docs. */
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { version } from "../../lib/base/version.ts";

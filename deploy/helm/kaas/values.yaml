@@ -12,7 +12,7 @@ image:
   pullSecrets: []
 
 # TLS, SCRAM authentication and ACLs, with the administrator CLUSTER-admin. Without it, whoever reaches the brokers may do
-# everything. An upgrade can turn it on; see deploy/README.md.
+# everything. An upgrade can turn it on; see docs/reference/kubernetes.md.
 secure: false
 
 # The KafkaUsers whose Secrets the controller may manage, and the Secrets that they take passwords from; "*" for every
@@ -114,7 +114,7 @@ volume:
     volumeName: ""
     mountOptions: [hard, nfsvers=4.1]
 
-# Backups and tiered storage; see docs/backup.md. Set url or claimName. The other backup settings belong in broker.settings.
+# Backups and tiered storage; see docs/reference/backups.md. Set url or claimName. The other backup settings belong in broker.settings.
 backup:
   # s3://BUCKET/PREFIX, in any S3-compatible object store.
   url: ""
@@ -129,7 +129,7 @@ backup:
   # Tests a restore: creates a separate cluster, and leaves the original and its backups unchanged.
   drill: false
 
-# Continuously copies another site's backups to the volume, instead of running brokers and controllers; see docs/standby.md.
+# Continuously copies another site's backups to the volume, instead of running brokers and controllers; see docs/reference/standby.md.
 # The standby's pod takes its resources, placement and extras from broker, and its object store and credentials from backup.
 standby:
   enabled: false
@@ -144,7 +144,7 @@ networkPolicy:
   clientNamespaceLabels:
     kaas.dev/client: "true"
   # Who may reach external listeners, such as [{ipBlock: {cidr: 10.0.0.0/8}}]. Everyone if empty.
-  # On node ports, clients may appear with a node's address; see deploy/README.md.
+  # On node ports, clients may appear with a node's address; see docs/reference/kubernetes.md.
   externalFrom: []
   # Ports of the API server.
   apiServerPorts: [443, 6443]

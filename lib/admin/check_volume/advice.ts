@@ -1,4 +1,4 @@
-/** What to set on each kind of file system. docs/volumes.md has the trials behind this advice. */
+/** What to set on each kind of file system. docs/reference/volumes.md has the trials behind this advice. */
 
 import type { FileSystem } from "../../volume/disk/file_system.ts";
 import type { CheckResult } from "./check.ts";

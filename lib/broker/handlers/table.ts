@@ -1,4 +1,4 @@
-/** The table of all served APIs. Dispatch, ApiVersions and the API table in docs/compatibility.md derive from it. */
+/** The table of all served APIs. Dispatch, ApiVersions and the API table in docs/reference/compatibility.md derive from it. */
 
 import { createAclsHandler } from "./acls/create_acls.ts";
 import { deleteAclsHandler } from "./acls/delete_acls.ts";

@@ -1,6 +1,6 @@
 /**
  * A request handler is a request schema, a response schema and a function. Dispatch, ApiVersions and the API table in
- * docs/compatibility.md are all derived from the list of handlers.
+ * docs/reference/compatibility.md are all derived from the list of handlers.
  *
  * The contract between a handler and its connection:
  * - Requests of one connection are handled in order. The next one starts when `handle` has returned or, if it returned

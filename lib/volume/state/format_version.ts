@@ -9,7 +9,7 @@ import type { Disk } from "../disk/disk.ts";
 import { JsonFile } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 
-/** The format that this version writes. It reads all earlier ones; docs/upgrading.md lists them. */
+/** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
 export const FORMAT_VERSION = 3;
 
 /** Another format may change everything else in the file. */

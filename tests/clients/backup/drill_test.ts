@@ -1,4 +1,4 @@
-/** The drill for a lost volume, with the very commands of docs/backup.md, of the Job, and of the restore's output. */
+/** The drill for a lost volume, with the very commands of its guide, of the Job, and of the restore's output. */
 
 import assert from "node:assert/strict";
 import { shellWord } from "../../../lib/base/advice.ts";
@@ -7,6 +7,7 @@ import { parseManifests } from "../../support/kubernetes/manifests.ts";
 import { mayHaveOwnRoot, OwnRoot } from "../../support/processes/own_root.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { S3Server, s3Tool } from "../../support/processes/s3_server.ts";
+import { commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { readSource } from "../../support/source/source_files.ts";
 
 const ignore = !mayHaveOwnRoot();
@@ -30,9 +31,7 @@ Deno.test("The documented drill keeps old records, and backups go on", {
   await using s3 = await S3Server.start();
   const address = `127.0.0.1:${freePort()}`;
   using root = new OwnRoot({ ...s3.environment, KAAS_BOOTSTRAP: address, KAFKA_LOG_RETENTION_MS: "1000" });
-  const drill = /^## Restoring a lost volume.*?^#/ms.exec(readSource("docs/backup.md"))![0].match(
-    /(?<=^ {7})kaas .*/gm,
-  )!;
+  const drill = commandsIn(sectionOf("docs/guides/restore-a-cluster.md", "Steps"));
   await root.run(`kaas admin import-kafka ${kafkaFolder(root)} --unclean --data /data`);
   const flags = "--set backup.url=s3://backups/kaas --set log.retention.ms=-1 --set log.retention.check.interval.ms=50";
   await root.serve(`kaas broker --data /data --listen ${address} ${flags}`, () => root.run("kaas admin backup run"));

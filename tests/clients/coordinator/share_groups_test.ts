@@ -99,7 +99,7 @@ clusterTest("Share consumers accept, release and reject through a kill and a sto
   assert.deepEqual((await run("kafka-share-groups", "--list")).trim().split("\n").sort(), ["confluent", "franz-go"]);
 });
 
-// Apache Kafka 4.4.0 gives the same outcomes. If a newer client does not stall, update docs/queues.md.
+// Apache Kafka 4.4.0 gives the same outcomes. If a newer client does not stall, update docs/reference/compatibility.md.
 clusterTest("Java's share consumer stalls unless its renewal is answered last, and its successor gets the records", {
   brokerCount: 2,
   settings,

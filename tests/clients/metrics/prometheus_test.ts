@@ -28,7 +28,7 @@ const alerts = parse(readSource("deploy/monitoring/alerts.yaml")).spec;
 /** Its name needs every escape of the text format. */
 const GROUP = 'a "b"\\\né\0\r';
 
-/** The Kafka metrics that Strimzi's Kafka and exporter dashboards read, except those in docs/metrics.md that are absent. */
+/** The Kafka metrics that Strimzi's Kafka and exporter dashboards read, except those in docs/reference/metrics.md that are absent. */
 const strimziSeries = [
   ...["leadercount", "partitioncount", "underreplicatedpartitions"].map((name) => `server_replicamanager_${name}{}`),
   ...["activecontrollercount", "offlinepartitionscount"].map((name) => `controller_kafkacontroller_${name}{}`),
@@ -200,11 +200,15 @@ clusterTest("Dashboards and alerts have data, and each fact is reported once whi
   ];
   for (const query of [...facts, ...scraped, ...strimziSeries]) await prometheus.finds(query);
   await promtool(["check", "config", "--lint-fatal", `${prometheus.folder}/prometheus.yml`]);
-  const documented = readSource("docs/metrics.md");
+  const documented = readSource("docs/reference/metrics.md");
   for (const port of ports) {
     const text = await scrapeText(port);
     await promtool(["check", "metrics"], text);
-    for (const [, name] of text.matchAll(/^# TYPE (\w+)/gm)) assert.ok(documented.includes(`\`${name}\``), name);
+    for (const [, name, type, series] of text.matchAll(/^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)/gm)) {
+      const labels = new Set(series.match(/(?<=[{,])(?!le=|worker=)\w+(?==")/g));
+      const row = `| \`${name}\` | ${type} |${labels.size > 0 ? ` ${[...labels].join(", ")} |` : ""}`;
+      assert.ok(documented.includes(row), row);
+    }
   }
 
   const leftMs = Date.now();

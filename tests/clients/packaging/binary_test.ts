@@ -18,10 +18,12 @@ import { hasKubeTools } from "../../support/kubernetes/tools.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { checkConsole } from "../../support/processes/console_check.ts";
 import { compileExecutable, compilingDeno } from "../../support/processes/executable.ts";
+import { mayHaveOwnRoot, OwnRoot } from "../../support/processes/own_root.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { roleServices } from "../../support/processes/s3_server.ts";
 import { checkRegistry } from "../../support/schemas/rest.ts";
 import { securityTest } from "../../support/security/secured_broker.ts";
+import { commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
 
 /** The runtime alone has 92 MB. */
@@ -388,4 +390,22 @@ Deno.test("The bundled library for AWS's roles finds credentials", options, asyn
     // Only a request that could be signed gets this far.
     assert.match(new TextDecoder().decode((await command.output()).stderr), /the response is not an object listing/);
   }
+});
+
+Deno.test("The README's commands work as written", { ignore: options.ignore || !mayHaveOwnRoot() }, async () => {
+  const [compile, broker, controller, ...others] = commandsIn(sectionOf("README.md", "The executable"));
+  // That task's script has made the executable.
+  assert.equal(compile, "deno task compile");
+  const address = `localhost:${freePort()}`;
+  using root = new OwnRoot({ KAAS_BOOTSTRAP: address });
+  await root.run(`ln -sf ${executable!.path} ${root.folder}/bin/kaas`);
+  await root.serve(`env KAAS_LISTEN=${address} ${broker}`, async () => {
+    const log = `${root.folder}/controller.log`;
+    const output = await root.run(`(exec ${controller}
+      ) >${log} &
+      trap 'kill $!; wait' EXIT
+      until grep -qs 'controller started' ${log}; do kill -0 $!; sleep 0.1; done
+      ${others.join("\n")}`);
+    assert.match(output, /^hello\n.*greetings/s);
+  });
 });

@@ -8,6 +8,7 @@ import { NpmProject } from "../../support/processes/npm_package.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { checkRegistry } from "../../support/schemas/rest.ts";
+import { codeBlocks, commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { readSource, repositoryFolder } from "../../support/source/source_files.ts";
 
 const runners = installedFolder("test-runners");
@@ -24,7 +25,10 @@ const examples: Record<string, string> = {
 
 Deno.test("The npm package", { ignore: runners === null }, async (t) => {
   using project = new NpmProject();
-  await t.step("the README's quick start works as written, in a fresh clone with only Node", () => quickStart(project));
+  await t.step(
+    "the README and the quick start work as written, in a fresh clone with only Node",
+    () => quickStart(project),
+  );
   await project.add("./kaas-*.tgz kafkajs@2.2.4");
 
   for (const { name } of Deno.readDirSync(`${repositoryFolder}deploy/npm/examples`)) {
@@ -67,11 +71,12 @@ async function serving(project: NpmProject, script: string, ready: RegExp) {
 
 /** Leaves the package's file in the project. Only the port differs from a user's, and that through the environment. */
 async function quickStart(project: NpmProject): Promise<void> {
-  const section = /^## Quick start$(.*?)^## /ms.exec(readSource("README.md"))![1];
-  const [install, start, talk] = section.match(/(^ {4}.*\n)+/gm)!;
+  const [install, start, talk] = codeBlocks(readSource("docs/getting-started/quick-start.md"), "sh");
+  const [broker, test, ...untested] = commandsIn(sectionOf("README.md", "Run it"));
+  assert.deepEqual(untested, []);
   await project.says(
     `mkdir -p user/clone user/bin
-    (cd "${repositoryFolder}"; ls | grep -vxE 'data|dist|kaas.*|node_modules|release|.*tmp' | tar -c -T -) | tar -x -C user/clone
+    (cd "${repositoryFolder}"; ls | grep -vxE 'data|dist|kaas.*|node_modules|release|.*tmp' | tar -c --exclude=docs/node_modules -T -) | tar -x -C user/clone
     ln -s $(type -P node npm npx sh env) user/bin`,
     {},
   );
@@ -84,6 +89,13 @@ async function quickStart(project: NpmProject): Promise<void> {
     await using _ = await serving(project, `${asUser}exec ${start}`, /kaas broker started/);
     assert.equal(await project.says(asUser + talk), "hello\n");
   }
+  {
+    await using _ = await serving(project, `${asUser}exec ${broker}`, /kaas broker started/);
+    assert.equal(await project.says(`${asUser}kaas consume greetings`), "hello\n");
+  }
+  // The whole suite runs anyway, so one file is enough here.
+  const oneFile = test.replace("task test", "$& tests/quick/repository/benchmarks_test.ts");
+  assert.match(await project.says(asUser + oneFile), /passed, 0 failed/);
   await project.says("mv user/clone/kaas-*.tgz .; rm -r user");
 }
 

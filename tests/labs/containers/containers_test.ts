@@ -8,12 +8,16 @@ import { installedFolder } from "../../support/clients/toolchain.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { compilingDeno } from "../../support/processes/executable.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { readSource } from "../../support/source/source_files.ts";
 import { output } from "../nodes/lab/kube_lab.ts";
 
 const PACKAGES = ["podman", "runc", "netavark", "aardvark-dns", "iptables", "iproute2", "debootstrap", "kcat"];
 /** A busy machine makes the volume slow. */
 const SERVING = /The cluster is (healthy|degraded)/;
+
+const [readmeBuild, readmeRun, ...untested] = commandsIn(sectionOf("README.md", "The container"));
+assert.deepEqual(untested, []);
 
 function canRun(): boolean {
   const hasAll = Deno.uid() === 0 && succeeds("dpkg", "--status", ...PACKAGES) && succeeds("npm", "--version");
@@ -60,8 +64,8 @@ class Podman implements AsyncDisposable {
 
   /** Builds the image `kaas`, on this machine's network, since that downloads packages. */
   async build(): Promise<void> {
-    const script =
-      "tests/labs/containers/base-images; podman build --network=host --pull=never --layers=false --tag=kaas .";
+    const build = readmeBuild.replace("docker build", "podman build --network=host --pull=never --layers=false");
+    const script = `tests/labs/containers/base-images; ${build}`;
     await output("env", ...this.#environment, "sh", "-ec", script);
   }
 
@@ -88,7 +92,7 @@ class Podman implements AsyncDisposable {
 }
 
 async function runsImage(podman: Podman): Promise<void> {
-  await podman.run("podman run --detach --name=single -p 9092:9092 -v kaas-data:/data kaas");
+  await podman.run(readmeRun.replace("docker run", "podman run --detach --name=single"));
   await podman.until("podman exec single kaas health", SERVING);
   assert.equal(await podman.run("echo one | kcat -Pb 127.0.0.1 -t orders; kcat -Ceb 127.0.0.1 -t orders"), "one");
   assert.equal(await podman.run("podman stop --time=120 single >&2; podman wait single"), "0");
@@ -127,7 +131,8 @@ async function runsUnit(podman: Podman): Promise<void> {
     podman cp deploy machine:/`);
   const run = (script: string) => podman.run('podman exec machine sh -ec "$1"', script);
   await podman.until("podman exec machine systemctl is-system-running", /^(running|degraded)$/m);
-  await run(/ {4}sudo install kaas.*?\n\n/s.exec(readSource("docs/operations.md"))![0]);
+  const guide = commandsIn(readSource("docs/guides/install-on-servers.md"));
+  await run(guide.filter((command) => command !== "deno task compile").join("\n"));
   await run("kaas topics create orders; echo one | kaas produce orders");
   assert.match(await run("cat /proc/$(systemctl show --value -p MainPID kaas)/mountinfo"), / \/ \/ ro,/);
 

@@ -2,17 +2,16 @@
 
 import assert from "node:assert/strict";
 import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { resultFiles } from "../../../bench/results/page.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { generatedDocs, withCurrentTables } from "../../support/source/doc_tables.ts";
+import { brokenLinksOf, commandsIn, markdownFiles, sectionOf } from "../../support/source/markdown.ts";
 import { readSource, repositoryFolder, sourceFiles } from "../../support/source/source_files.ts";
 
 const MAX_README_BYTES = 8000;
 
-const docs = [".", "docs", "bench", "deploy"].flatMap((folder) =>
-  Array.from(Deno.readDirSync(`${repositoryFolder}${folder}`), ({ name }) => join(folder, name))
-).filter((path) => path.endsWith(".md"));
+const docs = [...markdownFiles("docs"), "bench/README.md", "bench/results.md", "deploy/README.md"];
 const allText = docs.map(readSource).join("\n");
 
 function exists(path: string): boolean {
@@ -22,17 +21,6 @@ function exists(path: string): boolean {
 /** The first group of each match. */
 function captures(text: string, pattern: RegExp): string[] {
   return Array.from(text.matchAll(pattern), ([, capture]) => capture);
-}
-
-/** The text of a document without its fenced code blocks. */
-function proseOf(path: string): string {
-  return readSource(path).replace(/^```.*?^```/gms, "");
-}
-
-function anchorsOf(path: string): string[] {
-  return captures(proseOf(path), /^#+ (.+)$/gm).map((heading) =>
-    heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-")
-  );
 }
 
 Deno.test("The generated tables are current", () => {
@@ -53,17 +41,18 @@ Deno.test("README.md is at most 8 KB", () => {
 });
 
 Deno.test("Every relative link leads to an existing file and heading", () => {
-  const broken: string[] = [];
-  for (const path of docs) {
-    for (const link of captures(proseOf(path), /\]\((?![a-z]+:)([^)]+)\)/g)) {
-      const [file, anchor] = link.split("#");
-      const target = file === "" ? path : join(dirname(path), file);
-      if (!exists(target) || (anchor !== undefined && !anchorsOf(target).includes(anchor))) {
-        broken.push(`${path}: ${link}`);
-      }
-    }
-  }
-  assert.deepEqual(broken, []);
+  assert.deepEqual(docs.flatMap((path) => brokenLinksOf(path).map((link) => `${path}: ${link}`)), []);
+});
+
+Deno.test("The index, which is also the site's navigation, lists every page", () => {
+  const listed = captures(readSource("docs/README.md"), /^- \[.+?\]\((.+?)\)/gm).map((link) => join("docs", link));
+  assert.deepEqual(docs.filter((path) => /^docs\/.+\//.test(path) && !listed.includes(path)), []);
+});
+
+Deno.test("The README has commands only in the sections that tests run", () => {
+  // In this order: package_test.ts, binary_test.ts and containers_test.ts.
+  const tested = ["Run it", "The executable", "The container"].map((heading) => sectionOf("README.md", heading));
+  assert.deepEqual(commandsIn(readSource("README.md")), tested.flatMap(commandsIn));
 });
 
 Deno.test("Every repository path that the docs name exists", () => {
@@ -72,15 +61,15 @@ Deno.test("Every repository path that the docs name exists", () => {
   assert.deepEqual(paths.filter((path) => !exists(path)), []);
 });
 
-Deno.test("Every room of lib/ has a row in docs/architecture.md", () => {
+Deno.test("Every room of lib/ has a row in docs/internals/architecture.md", () => {
   const rooms = new Set(sourceFiles("lib").map((path) => /^lib\/\w+\//.exec(path)?.[0] ?? path));
-  const listed = captures(readSource("docs/architecture.md"), /^\| `(lib\/[^`]+)` \|/gm);
+  const listed = captures(readSource("docs/internals/architecture.md"), /^\| `(lib\/[^`]+)` \|/gm);
   assert.deepEqual([...rooms].filter((room) => !listed.includes(room)), []);
 });
 
-Deno.test("Every message that docs/troubleshooting.md quotes is in the source", () => {
+Deno.test("Every message that the docs quote is in the source", () => {
   const source = ["lib", "cli"].flatMap(sourceFiles).map(readSource).join("\n").replace(/^\s*(\/\/|\/?\*).*$/gm, "");
-  const messages = captures(readSource("docs/troubleshooting.md"), /`"([^`]+)"`/g);
+  const messages = captures(allText, /`"([^`]+)"`/g);
   assert.ok(messages.length > 0);
   assert.deepEqual(messages.filter((message) => !source.includes(message)), []);
 });
@@ -113,8 +102,8 @@ Deno.test("The docs, the Dockerfile and the CI script pin the same version of De
 
 Deno.test("Every flag that the docs show for a command is one that the command knows", async () => {
   for (
-    const [, line] of allText.matchAll(
-      /(?:(?:^ +|`|\| |-- )kaas|task(?= (?:broker|controller|admin|produce|consume))) ([^\n`|#]*)/gm,
+    const [, line] of allText.replace(/^( *)```text.*?^\1```/gms, "").replace(/\\\n */g, "").matchAll(
+      /(?:(?:^ *|`|\| |-- )kaas|task(?= (?:broker|controller|admin|produce|consume))) ([^\n`|#]*)/gm,
     )
   ) {
     const flags = line.match(/--[a-z-]+/g) ?? [];

@@ -1,17 +1,18 @@
-/** Runs the commands of deploy/README.md as they stand. */
+/** Runs the commands of the guide and the reference for Kubernetes as they stand. */
 import assert from "node:assert/strict";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
+import { codeBlocks, commandsIn } from "../source/markdown.ts";
 import { readSource } from "../source/source_files.ts";
 import type { KubeServer } from "./kube.ts";
 import { outputOf } from "./tools.ts";
 
-const text = readSource("deploy/README.md");
-const commands = Array.from(
-  text.replace(/^```.*?^```/gms, "").matchAll(/^ {4}((?:kubectl|helm|kaas) (?:.*\\\n)*.*)/gm),
+const text = ["docs/guides/install-on-kubernetes.md", "docs/reference/kubernetes.md"].map(readSource).join("\n");
+/** The YAML examples of those pages. */
+export const examples = codeBlocks(text, "yaml");
+const commands = commandsIn(text).filter((command) => /^(kubectl|helm|kaas) /.test(command))
   // Without nodes, no pod becomes ready.
-  ([, command]) => command.replace(" --wait", ""),
-);
+  .map((command) => command.replace(" --wait", ""));
 /** Commands that need running pods. */
 const needsNodes = / (rollout status|run|exec|--kube-context) /;
 
@@ -27,9 +28,7 @@ export class Guide {
 
   /** Returns the first YAML example that contains `words`. */
   example(words: string): string {
-    return Array.from(text.matchAll(/^```yaml\n(.*?)^```/gms), ([, yaml]) => yaml).find((yaml) =>
-      yaml.includes(words)
-    )!;
+    return examples.find((yaml) => yaml.includes(words))!;
   }
 
   /** Runs the commands that match, in the guide's order. @throws with the stderr of the first that fails */

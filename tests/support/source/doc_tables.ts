@@ -7,12 +7,17 @@ import { formatSetting, type Setting } from "../../../lib/config/setting.ts";
 import { brokerSettings } from "../../../lib/config/settings.ts";
 import { topicSettings } from "../../../lib/config/topic_settings.ts";
 import { missingFeatures } from "../../../lib/config/unused_settings.ts";
+import { commandReference } from "./command_reference.ts";
+import { fromPlainText } from "./markdown.ts";
+import { metricReference } from "./metric_reference.ts";
 import { readSource } from "./source_files.ts";
 
 /** The tables of each document, by the name in their markers. */
 const tables: Record<string, Record<string, () => string>> = {
-  "docs/compatibility.md": { "clients": clientTable, "apis": apiTable, "other apis": otherApiTable },
-  "docs/configuration.md": {
+  "docs/reference/compatibility.md": { "clients": clientTable, "apis": apiTable, "other apis": otherApiTable },
+  "docs/reference/commands.md": { commands: commandReference },
+  "docs/reference/metrics.md": { metrics: metricReference },
+  "docs/reference/settings.md": {
     "topic settings": () => settingsTable(applied(topicSettings)),
     "group settings": () => settingsTable(applied(groupSettings)),
     "settings": () => settingsTable(applied(brokerSettings)),
@@ -114,7 +119,7 @@ function settingsTable(settings: readonly Setting[]): string {
   const rows = settings.map((setting) => {
     const value = formatSetting(setting);
     return `| \`${setting.name}\` | ${value === null ? "not set" : value === "" ? "empty" : `\`${value}\``} | ` +
-      `${setting.doc.replaceAll("|", "\\|")} |\n`;
+      `${fromPlainText(setting.doc)} |\n`;
   });
   return `| Setting | Default | Description |\n|---|---|---|\n${rows.join("")}`;
 }
@@ -125,7 +130,7 @@ function withoutEffectTable(): string {
   for (const [of, table] of [["topics", topicSettings], ["brokers", brokerSettings]] as const) {
     for (const { name, effect, doc } of sorted(table)) {
       if (effect === "applied") continue;
-      const row = `${of} | ${effect} | ${doc.replace(/^No effect: /, "").replaceAll("|", "\\|")}`;
+      const row = `${of} | ${effect} | ${fromPlainText(doc.replace(/^No effect: /, ""))}`;
       names.set(row, [...names.get(row) ?? [], `\`${name}\``]);
     }
   }

@@ -1,6 +1,6 @@
 /**
  * Sends every request of `cases.ts` with every set of `rights.ts` to Apache Kafka and to kaas, in the oldest and the
- * newest version that both have (in `test:release`, in each). The table in docs/authorization.md is made of
+ * newest version that both have (in `test:release`, in each). The table in docs/reference/authorization.md is made of
  * Kafka's answers; `KAAS_TEST_WRITE=docs` rewrites it.
  */
 
@@ -20,7 +20,7 @@ import { freePort } from "../../../support/processes/ports.ts";
 import { type Case, cases, DOOMED, DOOMED_ID, streamsMember, TOPIC_ID } from "./cases.ts";
 import { acls, leastOf, rightSets, users } from "./rights.ts";
 
-const DOCUMENT = new URL("../../../../docs/authorization.md", import.meta.url);
+const DOCUMENT = new URL("../../../../docs/reference/authorization.md", import.meta.url);
 /** Names that a response must not reveal without the right. */
 const secrets = ["topic", DOOMED, "group", "group-live", "txn-open", "owner"];
 

@@ -116,7 +116,7 @@ storageTest("An aborted record that its index has lost does not replace the comm
   assert.deepEqual(await offsetsOf(log), [0, 1, 2]);
   await log.relinquish();
 
-  // The remedy in docs/troubleshooting.md.
+  // The remedy in docs/reference/troubleshooting.md.
   Deno.removeSync(bench.path("producer-state.snapshot"));
   const repaired = await bench.takeOver(3, compacting);
   await clean(repaired);

@@ -221,7 +221,7 @@ export class History implements AsyncDisposable {
     );
   }
 
-  /** Follows `docs/backup.md`: the old store goes once the status no longer names it. */
+  /** Follows `docs/guides/change-object-store.md`: the old store goes once the status no longer names it. */
   async changeUrl(): Promise<void> {
     const old = this.#store;
     this.#store = this.#newFolder();
