@@ -61,10 +61,10 @@ Deno.test("Every repository path that the docs name exists", () => {
   assert.deepEqual(paths.filter((path) => !exists(path)), []);
 });
 
-Deno.test("Every room of lib/ has a row in docs/internals/architecture.md", () => {
-  const rooms = new Set(sourceFiles("lib").map((path) => /^lib\/\w+\//.exec(path)?.[0] ?? path));
+Deno.test("Every folder of lib/ has a row in docs/internals/architecture.md", () => {
+  const folders = new Set(sourceFiles("lib").map((path) => /^lib\/\w+\//.exec(path)?.[0] ?? path));
   const listed = captures(readSource("docs/internals/architecture.md"), /^\| `(lib\/[^`]+)` \|/gm);
-  assert.deepEqual([...rooms].filter((room) => !listed.includes(room)), []);
+  assert.deepEqual([...folders].filter((folder) => !listed.includes(folder)), []);
 });
 
 Deno.test("Every message that the docs quote is in the source", () => {

@@ -17,8 +17,8 @@ const commonFlags = Map.groupBy(
 );
 
 export function commandReference(): string {
-  // Only the commands' actions use the context.
-  const context = {} as CommandContext;
+  // Only the commands' actions use the rest of the context.
+  const context = { environment: {} } as CommandContext;
   const program = new Command("kaas").addCommand(brokerCommand(context, () => {}));
   addCommands(program, context, () => {}, []);
   const commands = program.commands.filter((command) => command.name() !== "admin");

@@ -192,7 +192,7 @@ Deno.test("Every API needs the same rights as in Apache Kafka, and as the docs s
     }
   }
   const before = await Deno.readTextFile(DOCUMENT);
-  const after = before.replace(/(?<=\| API \| Rights .*\n.*\n)(\|.*\n)*/, [...rows.values()].join(""));
+  const after = before.replace(/(?<=\| API \| Permissions .*\n.*\n)(\|.*\n)*/, [...rows.values()].join(""));
   if (Deno.env.get("KAAS_TEST_WRITE") === "docs") await Deno.writeTextFile(DOCUMENT, after);
   assert.ok(differences.length === 0, differences.join("\n"));
   assert.ok(after.includes(rows.get(cases[0])!), "the document has no table");
