@@ -88,12 +88,13 @@ async function measure(seconds: number): Promise<void> {
   await load(WARM_UP_SECONDS);
   await admin("backup run", brokers[1]);
   const before = { ...seen, writtenBytes: await writtenBytes() };
-  // Between the loads, nothing was written that could be lost.
+  // Before and after the load, nothing is written that could be lost.
   void pause(5000).then(() => seen.worstLossMs = 0);
   const [plain, backedUp] = await load(seconds);
+  const { worstLossMs } = seen;
   await admin("backup run", brokers[1]);
   console.log("| | |\n|---|---|");
-  row("Worst RPO, s", seen.worstLossMs / 1000);
+  row("Worst RPO, s", worstLossMs / 1000);
   row("Uploaded ÷ written", (seen.uploadedBytes - before.uploadedBytes) / (await writtenBytes() - before.writtenBytes));
   row("PUTs/s", (seen.puts - before.puts) / seconds);
   row("CPU without; with backups, % of a core", plain.cpu, backedUp.cpu);

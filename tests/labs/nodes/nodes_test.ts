@@ -135,11 +135,15 @@ async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
 
     await lab.killContainer(victim);
     await revokedAsOneThat("refuses connections");
+    // The partitions are still even just after the revocation, so they do not show that the broker is back.
+    const container = "--for=jsonpath={.status.containerStatuses[0]";
+    for (const state of [`${container}.restartCount}=1`, `${container}.ready}=true`]) {
+      await lab.kubectl("wait", state, `pod/kaas-broker-${victim}`, `--timeout=${TIMEOUT_MS}ms`);
+    }
     await lab.untilLed("orders", EVEN);
 
     await lab.run("off", nodes[victim]);
-    await revokedAsOneThat("is silent");
-    await lab.run("on", nodes[victim]);
+    await revokedAsOneThat("is silent").finally(() => lab.run("on", nodes[victim]));
     await lab.untilLed("orders", EVEN);
   });
   await verify(lab, offsets);

@@ -52,6 +52,8 @@ Deno.test("Topics and groups that come and go wear nothing out", { ignore: !awai
     used.bytes.push(bsize * (blocks - bfree));
     used.inodes.push(files - ffree);
     used.heap.push((await scrape(healthPort)).kaas_heap_used_bytes);
+    // The runner takes a test that prints nothing for hung.
+    if (round % 300 === 299) console.log(`${round + 1} of ${ROUNDS} rounds`);
     await pause;
   }
   await until(() => broker.logs().includes("purging a deleted topic"), "a shortage");
