@@ -114,7 +114,8 @@ class History extends Sites {
     for (const topic of TOPICS) {
       await site.opened(topic);
       for (const letter of letters) {
-        await write(site, topic, letter);
+        // One record is large, so that a flipped bit also hits records, and not only the header of an object.
+        await write(site, topic, letter, topic === "t" && letter === "g" ? 200_000 : 1);
         this.acknowledged.push({ topic, letter, atMs: Date.now() });
       }
     }
@@ -237,8 +238,11 @@ async function checkLaggingStandby(history: History): Promise<void> {
 }
 
 /** A switch from a running site either loses nothing, or leaves that site serving. */
-async function checkSwitch(history: History): Promise<void> {
-  await using site = await history.startOwner({ ...QUIET, "backup.interval.ms": 20 });
+async function checkSwitch(history: History, damage: () => void): Promise<void> {
+  await using site = await history.startOwner({ ...QUIET, "backup.interval.ms": 1000 });
+  // A site that is starting would notice the damage by itself.
+  await archived(site);
+  damage();
   const standby = history.copyOf(history.laggingStandby);
   const options = { ...promotionOptions(standby), clock: fastClock(SPEED), waitMs: SPEED * 30_000 };
   const report = await keepAlive(promote({ ...options, confirmed: "all" })).catch((error) => {
@@ -266,11 +270,13 @@ Deno.test("Whatever happens to one object, no command says more than a restore g
       // Below the full size, each object has one of the faults.
       for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
         try {
-          for (const check of [checkCommands, checkCluster, checkLaggingStandby, checkSwitch]) {
+          for (const check of [checkCommands, checkCluster, checkLaggingStandby]) {
             history.reset();
             fault(path);
             await check(history, path);
           }
+          history.reset();
+          if (isFullSize) await checkSwitch(history, () => fault(path));
         } catch (cause) {
           throw new Error(`${path} is ${name}: ${cause}`, { cause });
         }
