@@ -84,9 +84,12 @@ export default {
   },
   vite: {
     // Pages outside docs/ would not find the packages in docs/node_modules.
-    resolve: {
-      alias: { "vue/server-renderer": resolve(repository, "docs/node_modules/vue/server-renderer/index.mjs") },
-    },
+    plugins: [{
+      name: "find-vue",
+      resolveId(id) {
+        return /^vue($|\/)/.test(id) ? this.resolve(id, resolve(repository, "docs/README.md")) : null;
+      },
+    }],
     // The search index is one large file, which loads on the first search.
     build: { chunkSizeWarningLimit: 2000 },
   },
