@@ -5,6 +5,7 @@ import { existsSync } from "node:fs";
 const DESCRIPTIONS = {
   go: "go (Go 1.26 or later)",
   java: "java (JDK 17 or later)",
+  kcat: "kcat",
   mvn: "mvn (Maven)",
   python3: "python3 (Python 3.10 or later)",
 };
