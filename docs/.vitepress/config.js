@@ -11,9 +11,7 @@ const read = (path) => readFileSync(resolve(repository, path), "utf8");
 
 /** Returns the place on the site of a Markdown file of the repository. */
 function pageOf(path) {
-  return path === "README.md"
-    ? "about.md"
-    : path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
+  return path === "README.md" ? "about.md" : path.replace(/^docs\//, "").replace(/README\.md$/, "index.md");
 }
 
 /** Makes a group of each heading of the index, and an entry of each item in its lists. */
@@ -21,19 +19,11 @@ function sidebar() {
   const sections = [];
   let group;
   for (
-    const [, level, heading, text, link] of read("docs/README.md").matchAll(
-      /^(###?) (.+)|^- \[(.+?)\]\((.+?)\)/gm,
-    )
+    const [, level, heading, text, link] of read("docs/README.md").matchAll(/^(###?) (.+)|^- \[(.+?)\]\((.+?)\)/gm)
   ) {
     if (level === "##") sections.push(group = { text: heading, items: [] });
-    else if (level === "###") {
-      sections.at(-1).items.push(
-        group = { text: heading, collapsed: true, items: [] },
-      );
-    } else {group.items.push({
-        text,
-        link: `/${pageOf(posix.join("docs", link))}`,
-      });}
+    else if (level === "###") sections.at(-1).items.push(group = { text: heading, collapsed: true, items: [] });
+    else group.items.push({ text, link: `/${pageOf(posix.join("docs", link))}` });
   }
   return sections;
 }
@@ -42,24 +32,16 @@ function sidebar() {
 function resolveLinks({ tokens, env }) {
   for (const { children } of tokens) {
     for (const [at, token] of (children ?? []).entries()) {
-      if (
-        token.type !== "link_open" || /^([a-z]+:|#)/.test(token.attrGet("href"))
-      ) continue;
+      if (token.type !== "link_open" || /^([a-z]+:|#)/.test(token.attrGet("href"))) continue;
       const [file, anchor] = token.attrGet("href").split("#");
-      const path = relative(
-        repository,
-        resolve(env.realPath ?? env.path, "..", file),
-      ).replaceAll(sep, "/");
+      const path = relative(repository, resolve(env.realPath ?? env.path, "..", file)).replaceAll(sep, "/");
       if (path.endsWith(".md")) {
         token.attrSet("href", `/${pageOf(path)}${anchor ? `#${anchor}` : ""}`);
         continue;
       }
       const end = children.slice(at).find(({ type }) => type === "link_close");
       Object.assign(token, { type: "text", content: "" });
-      Object.assign(end, {
-        type: "html_inline",
-        content: ` (<code>${path}</code>)`,
-      });
+      Object.assign(end, { type: "html_inline", content: ` (<code>${path}</code>)` });
     }
   }
 }
@@ -68,31 +50,20 @@ function resolveLinks({ tokens, env }) {
 function wrapLongNames({ renderer: { rules } }) {
   const render = rules.code_inline;
   rules.code_inline = (...args) =>
-    render(...args).replace(
-      /[\w.]{24,}/g,
-      (name) => name.replace(/(?<=[a-z])[._]/gi, "$&<wbr>"),
-    );
+    render(...args).replace(/[\w.]{24,}/g, (name) => name.replace(/(?<=[a-z])[._]/gi, "$&<wbr>"));
 }
 
 export default {
   title: "kaas",
-  description:
-    "A Kafka-compatible broker whose partitions live on one shared volume",
+  description: "A Kafka-compatible broker whose partitions live on one shared volume",
   srcDir: "..",
   srcExclude: ["data/**", "release/**", "deploy/npm/**", "tests/clients/**"],
   rewrites: pageOf,
   ignoreDeadLinks: "localhostLinks",
-  head: [["link", { rel: "icon", href: "data:," }], [
-    "style",
-    {},
-    read("docs/.vitepress/style.css"),
-  ]],
+  head: [["link", { rel: "icon", href: "data:," }], ["style", {}, read("docs/.vitepress/style.css")]],
   markdown: {
     // The same anchors as on GitHub.
-    anchor: {
-      slugify: (heading) =>
-        heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-"),
-    },
+    anchor: { slugify: (heading) => heading.toLowerCase().replace(/[^\w -]/g, "").replaceAll(" ", "-") },
     attrs: { disable: true },
     config(markdown) {
       markdown.core.ruler.push("resolve_links", resolveLinks);
@@ -116,9 +87,7 @@ export default {
     plugins: [{
       name: "find-vue",
       resolveId(id) {
-        return /^vue($|\/)/.test(id)
-          ? this.resolve(id, resolve(repository, "docs/README.md"))
-          : null;
+        return /^vue($|\/)/.test(id) ? this.resolve(id, resolve(repository, "docs/README.md")) : null;
       },
     }],
     // The search index is one large file, which loads on the first search.
