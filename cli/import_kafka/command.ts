@@ -44,7 +44,7 @@ export function importKafkaCommand(context: CommandContext) {
     .option("--no-quotas", "leave out the quotas")
     .option("--discard", "remove the copies that are not published; needs no --from")
     .option("--timeout <DURATION>", "how long the source may be unavailable (default: 60s)", secondsFrom(0.001))
-    .option("--profile <NAME>", "a saved log-in for the source")
+    .option("--profile <NAME>", "saved credentials for the source")
     .addHelpText("after", HELP);
   addLoginOptions(command);
   return command.action(async (folders, options) => {

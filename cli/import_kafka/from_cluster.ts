@@ -112,7 +112,7 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
   }
 }
 
-/** The log-in flags are for the source. For kaas's own brokers, the volume has the secret. */
+/** The authentication flags are for the source. For kaas's own brokers, the volume has the secret. */
 async function sourceClient(context: CommandContext, flags: Flags): Promise<ClusterClient> {
   // Checked here, so that an error names the right flag.
   for (const address of flags.from!.split(",")) hostAndPort(address.trim(), "--from");
