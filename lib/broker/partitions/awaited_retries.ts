@@ -5,12 +5,16 @@
  * A producer has several batches in flight. A later one may find the partition open, and a log accepts any first
  * sequence number from an unknown producer. The rejected batch could then never be appended. So later batches are
  * rejected too, until it has been retried.
+ *
+ * A log that knows the producer would answer OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then begins a new epoch, in which
+ * it sends its unanswered batches of all partitions again, and those are no longer recognized as duplicates.
  */
 import { FairCache } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
+import { expectedSequence, type ProducerEntry } from "../../storage/side_files/producer_state.ts";
 
 /** The producers' default delivery timeout. After it, a producer gives up on the batch and continues. */
 const MEMORY_MS = 120_000;
@@ -66,12 +70,19 @@ export class AwaitedRetries {
     const key = keyOf(destination, producerId(bytes));
     const first = this.#refused.get(key);
     if (first === undefined) return false;
-    const isBehind = follows(originOf(bytes)!, first) && this.clock.monotonicMs() < first.untilMs &&
-      // A log that knows the producer detects the sequence gap itself.
-      log.producer(producerId(bytes)) === undefined;
+    const batch = originOf(bytes)!;
+    const isBehind = follows(batch, first) && this.clock.monotonicMs() < first.untilMs &&
+      mayLeaveGap(batch, log.producer(batch.producerId));
     if (!isBehind) this.#refused.delete(key);
     return isBehind;
   }
+}
+
+/** The awaited batch may be in the log after all, for example through another leader. */
+function mayLeaveGap(batch: BatchOrigin, known: Readonly<ProducerEntry> | undefined): boolean {
+  if (known === undefined) return true;
+  const expected = { ...batch, baseSequence: expectedSequence(batch, known) };
+  return batch.producerEpoch >= known.producerEpoch && follows(batch, expected);
 }
 
 /** Whether a batch comes after another one in the same epoch. Sequence numbers wrap around at 2^31. */

@@ -7,6 +7,10 @@ import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 const destination = { topic: "t", index: 0 };
 const strange = { producer: () => undefined };
 
+function logUpTo(lastSequence: number, producerEpoch = 0) {
+  return { producer: () => ({ producerEpoch, window: [{ lastSequence }] }) as ProducerEntry };
+}
+
 function batch(baseSequence: number, { producerId = 7, producerEpoch = 0 } = {}): Uint8Array {
   return buildBatch({ producerId, producerEpoch, baseSequence, records: [{ value: "v" }] });
 }
@@ -31,7 +35,19 @@ Deno.test("Nobody waits for what will not come: from an older epoch, given up, o
   clock.advance(120_000);
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
   awaitedRetries.record(destination, originOf(batch(0)));
-  assert.ok(!awaitedRetries.mustWait(destination, batch(1), { producer: () => ({}) as ProducerEntry }));
+  assert.ok(!awaitedRetries.mustWait(destination, batch(1), logUpTo(0)));
+});
+
+Deno.test("A known producer waits only where the log would find a gap", () => {
+  const mustWait = (log: ReturnType<typeof logUpTo>) => {
+    const awaitedRetries = new AwaitedRetries(new SimulatedClock());
+    awaitedRetries.record(destination, originOf(batch(3)));
+    return awaitedRetries.mustWait(destination, batch(4), log);
+  };
+  assert.ok(mustWait(logUpTo(2)));
+  assert.ok(!mustWait(logUpTo(3)), "the next batch");
+  assert.ok(!mustWait(logUpTo(4)), "a duplicate");
+  assert.ok(!mustWait(logUpTo(2, 1)), "a fenced producer");
 });
 
 Deno.test("Batches without a producer, and what is no batch, are not remembered", () => {
