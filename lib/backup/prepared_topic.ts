@@ -22,7 +22,11 @@ export interface PreparedLog extends LogImage {
   readonly segments: readonly (SegmentImage & { readonly prefix: string })[];
 }
 
+/** The IDs that the source has, and the time from which its records were copied; null for all records. */
+const origin = z.object({ clusterId: z.string(), topicId: z.string(), sinceMs: z.number().nullable() });
+
 export interface Preparation {
+  readonly origin: z.infer<typeof origin>;
   readonly replicationFactor: number;
   readonly configs: GivenSettings;
   readonly offsets: readonly GroupOffset[];
@@ -32,13 +36,14 @@ export interface Preparation {
 }
 
 const preparation = z.object({
+  origin,
   replicationFactor: z.int().positive(),
   configs: z.array(z.object({ name: z.string(), value: z.string() })),
   offsets: z.custom<readonly GroupOffset[]>(Array.isArray),
   logs: z.custom<readonly PreparedLog[]>(Array.isArray),
   isFinal: z.boolean(),
 });
-const publication = z.object({ endOffsets: z.array(z.int()), isFinal: z.boolean() });
+const publication = z.object({ origin, endOffsets: z.array(z.int()), isFinal: z.boolean() });
 export type Publication = z.infer<typeof publication>;
 
 export const PREPARED_NAME = "prepared.json";
@@ -91,8 +96,9 @@ export class PreparedTopic {
 
   /** Lets an import that was interrupted distinguish its own topic from another topic of that name. */
   recordPublication(topicId: string): Promise<void> {
-    const { logs, isFinal } = this.content;
+    const { origin, logs, isFinal } = this.content;
     const endOffsets = logs.map(({ logEndOffset }) => logEndOffset);
-    return publicationFile(this.disk, this.folder, topicId).write(unfenced(this.disk), { endOffsets, isFinal });
+    const file = publicationFile(this.disk, this.folder, topicId);
+    return file.write(unfenced(this.disk), { origin, endOffsets, isFinal });
   }
 }

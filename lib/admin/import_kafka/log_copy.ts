@@ -55,7 +55,7 @@ const segmentSchema = z.object({
   /** The offset after the last batch that is not a transaction marker; 0 without one. */
   dataEndOffset: count,
   bytes: count,
-  /** The time of the file after the last write. */
+  /** The time of the file when it was last known to be intact. With any other time, its batches are checked. */
   modifiedMs: z.number(),
   lastCrc: count,
   hasIndexes: z.boolean(),
@@ -395,6 +395,7 @@ class SegmentWriter {
     if (this.#unwritten.length === 0) return;
     const { disk } = this.options;
     const path = this.#pathOf("log");
+    const isUntouched = this.#writtenBytes === 0 || (await disk.stat(path)).modifiedMs === this.segment.modifiedMs;
     const file = await disk.open(path, this.#writtenBytes === 0 ? "create" : "write");
     try {
       for (const { bytes, start, end } of this.#unwritten.splice(0)) {
@@ -405,7 +406,7 @@ class SegmentWriter {
     } finally {
       await file.close();
     }
-    this.segment.modifiedMs = (await disk.stat(path)).modifiedMs;
+    if (isUntouched) this.segment.modifiedMs = (await disk.stat(path)).modifiedMs;
   }
 
   async #saveIndexes(): Promise<void> {

@@ -388,7 +388,8 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
   await atTarget.grant({ principal: "User:carol" });
   await admin("quotas alter --user bob --set producer_byte_rate=1000 --set consumer_byte_rate=2000", source);
   await admin("quotas alter --user bob --set producer_byte_rate=5", target);
-  await admin(`users create dave --client-file ${source.folder}/dave.properties`, source);
+  await Deno.writeTextFile(`${source.folder}/.password`, "secret");
+  await admin(`users create dave --password-file ${source.folder}/.password`, source);
 
   const ends = { port: source.broker.listeners[1].port, folder: target.folder };
   const asAlice = [ends, "--topics t --username alice --sasl-mechanism PLAIN", {
@@ -455,6 +456,54 @@ importTest("A sample has the chosen topics from a time on, though the source is 
   assert.match(committed[0], /^2 .*=1h$/);
   assert.deepEqual(await groupOffsetsAt(target.port), ["g t/0 2 m"]);
   assert.deepEqual(await admin("quotas list", target), []);
+});
+
+importTest("A published topic does not pass for another topic of its name", {}, async ({ source, ends, cleanup }) => {
+  await source.createTopic("t");
+  await write(source, "t", "abc");
+  await imported(ends);
+  await source.deleteTopic("t");
+  const other = cleanup.use(await WireBroker.start());
+  for (const [broker, message] of [[source, /t: .* created again/], [other, /t: .* from the cluster/]] as const) {
+    await broker.createTopic("t");
+    await write(broker, "t", "x");
+    await assertImportFails(message, { ...ends, port: broker.port });
+  }
+});
+
+importTest("A published sample does not pass for the whole topic", {}, async ({ source, ends }) => {
+  for (const name of ["recent", "early"]) await source.createTopic(name);
+  await imported(ends, "--sample --topics recent --since 2h");
+  await imported(ends, "--sample --topics early");
+  await write(source, "early", "ab");
+  await imported(ends, "--sample --topics recent,early --since 2h");
+  await assertImportFails(/recent: kaas already has the topic, but only from/, ends, "--topics recent");
+  await assertImportFails(/early\/0 has grown .* lacks offsets 0 to 1/, ends, "--topics early");
+});
+
+importTest("A run that publishes nothing adds no ACL or quota", { source: secured, target: secured }, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  await imported(ends);
+  await new LooseClient(source.client).grant({ principal: "User:bob", name: "t" });
+  await admin("quotas alter --user bob --set producer_byte_rate=1000", source);
+  await imported(ends);
+  assert.deepEqual([await admin("acls list", target), await admin("quotas list", target)], [[], []]);
+});
+
+importTest("Damage to a segment is found though the follower has appended to it since", {}, async (world) => {
+  const { source, target, ends, assertSame } = world;
+  await source.createTopic("t");
+  await write(source, "t", "ab");
+  await using follower = new ImportProcess(ends);
+  await follower.untilUpToDate(1);
+  await follower.untilUpToDate(1);
+  await Deno.truncate(copyFiles(target.folder, /\.log$/)[0], 10);
+  await write(source, "t", "c");
+  await follower.untilUpToDate(1);
+  await follower.stop();
+  assert.match(await imported(ends), /is missing or damaged; copying again/);
+  await assertSame("t");
 });
 
 importTest("The rate limit holds, and the status tells the lag and the time left", {}, async (world) => {

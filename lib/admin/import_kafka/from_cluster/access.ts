@@ -36,7 +36,7 @@ export interface SourceAccess {
 
 /**
  * Reads the ACLs and quotas. If only some topics are selected, ACLs for other topics are left out.
- * @param topics the names of the selected topics
+ * @param topics the topics to publish. Without any, nothing is copied, so that a later check restores no revoked ACL
  * @throws {KafkaError} @throws {CommandFailure}
  */
 export async function readAccess(
@@ -45,8 +45,10 @@ export async function readAccess(
   { copiesAcls, copiesQuotas }: AccessChoice,
 ): Promise<SourceAccess> {
   const [acls, quotas, users] = await Promise.all([
-    copiesAcls ? unlessDenied(client, describeAclsRequest, () => servedAcls(client).list()) : [],
-    copiesQuotas ? unlessDenied(client, describeClientQuotasRequest, () => describeQuotas(client)) : [],
+    copiesAcls && topics.length > 0 ? unlessDenied(client, describeAclsRequest, () => servedAcls(client).list()) : [],
+    copiesQuotas && topics.length > 0
+      ? unlessDenied(client, describeClientQuotasRequest, () => describeQuotas(client))
+      : [],
     unlessDenied(client, describeUserScramCredentialsRequest, async () => [
       ...(await servedUsers(client)).mechanisms.keys(),
     ]),

@@ -278,11 +278,12 @@ async function unservedRecords(target: ClusterClient, copies: readonly TopicCopy
 
 /** Returns a sentence for each partition that has grown at the source since its cut-over. */
 async function recordsLeftBehind(
-  { source }: ClusterImportOptions,
+  { source, isForced }: ClusterImportOptions,
   published: ReadonlyMap<string, Publication>,
 ): Promise<string[]> {
+  const mustBeWhole = (name: string) => isForced ? published.get(name)?.isFinal : published.has(name);
   try {
-    const topics = (await source.metadata()).topics.filter(({ name }) => published.get(name)?.isFinal);
+    const topics = (await source.metadata()).topics.filter(({ name }) => mustBeWhole(name));
     const ends = await endOffsetsOf(source, topics);
     return topics.flatMap(({ partitions }) => partitions).flatMap((one) => {
       const key = partitionKey(one);

@@ -61,7 +61,7 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     unreadableTopics(source, free),
     // Sizes only serve estimates, so a broker that is down must not stop the import here.
     source.sizes().catch((error) => isSourceFailure(error) ? null : Promise.reject(error)),
-    readAccess(source, [...listed], options),
+    readAccess(source, free.map(({ name }) => name), options),
     mayDescribeCluster(source),
     mapLimited(free, FILES_AT_ONCE, (topic) => examineCopy({ ...options, clusterId }, topic)),
     copiedTopics(options, source.selection),
@@ -82,9 +82,13 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
   const problems = [...absent, ...unreadable, ...copies.flatMap(({ mismatch }) => mismatch ?? []), ...access.problems];
   const notes = copied.filter((name) => !listed.has(name))
     .map((name) => `Not imported: ${name}, which the source no longer lists. --discard removes its copy.`);
-  for (const [name, standing] of standings) {
-    if (standing.kind === "published") published.set(name, standing.publication);
+  for (const { name, topicId } of all) {
+    const standing = standings.get(name)!;
     if (standing.kind === "refused") problems.push(standing.why);
+    if (standing.kind !== "published") continue;
+    published.set(name, standing.publication);
+    const difference = differenceOf(standing.publication.origin, { clusterId, topicId, sinceMs });
+    if (difference !== null) problems.push(`${name}: ${difference}; leave it out with --exclude`);
   }
   for (const [name, found] of settings) {
     if (found instanceof SourceProblem) problems.push(found.text);
@@ -99,6 +103,18 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     ...neededBytes > roomBytes ? [`the volume has room for ${roomBytes} bytes, and the copy needs ${neededBytes}`] : [],
   ];
   return { clusterId, topics, published, sizes, roomBytes, access, problems, risks, notes };
+}
+
+/** Returns why a published topic is not what this import asks for; null if it is. */
+function differenceOf(published: Publication["origin"], wanted: Publication["origin"]): string | null {
+  if (published.clusterId !== wanted.clusterId) {
+    return `kaas already has a topic of this name, from the cluster ${published.clusterId}`;
+  }
+  if (published.topicId !== wanted.topicId) {
+    return "the topic was created again at the source after its cut-over, and kaas lacks its new records";
+  }
+  if (published.sinceMs === null || (wanted.sinceMs ?? -1) >= published.sinceMs) return null;
+  return `kaas already has the topic, but only from ${new Date(published.sinceMs).toISOString()} on`;
 }
 
 /** Tries a fetch from each topic, since no other request needs the right Read. */

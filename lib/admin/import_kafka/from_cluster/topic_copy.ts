@@ -168,11 +168,12 @@ export class TopicCopy {
   }
 
   /** Ends the copy, and durably leaves what a broker needs to publish the topic. */
-  async prepare(topic: Omit<Preparation, "logs">): Promise<void> {
+  async prepare(topic: Omit<Preparation, "origin" | "logs">): Promise<void> {
     for (const { log } of this.partitions) log.roll();
     await mapLimited(this.partitions, FILES_AT_ONCE, ({ log }) => log.flush());
     const logs = this.partitions.map(({ log, leaderEpoch }) => log.image(leaderEpoch));
-    await this.checkpoint(preparedFiles(this.options.disk, this.fence.folder, { ...topic, logs }));
+    const origin = { clusterId: this.options.clusterId, topicId: this.topicId, sinceMs: this.sinceMs };
+    await this.checkpoint(preparedFiles(this.options.disk, this.fence.folder, { ...topic, origin, logs }));
   }
 }
 
