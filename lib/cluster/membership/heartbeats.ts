@@ -18,6 +18,7 @@ import type { StateChangeNotifier } from "../../volume/state/state_file.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
 import { type BrokerRecord, parseBrokerRecord } from "./broker_record.ts";
 import type { Membership } from "./membership.ts";
+import { brokerIdOf } from "./worker_ids.ts";
 
 const HEARTBEAT_VERSION = 0;
 const INTERVAL_MS = 250;
@@ -25,6 +26,8 @@ const INTERVAL_MS = 250;
 const SILENT_INTERVALS = 3;
 /** The controller reads the leases this often for their renewals, and at most this often for a silent broker. */
 const READ_MS = { usual: 500, shortest: 20 };
+/** The pause between two attempts to reach a session that has never answered. */
+const FIRST_CONTACT_MS = 2000;
 
 type Heartbeat = ValueOf<typeof brokerHeartbeatRequest>;
 
@@ -39,6 +42,8 @@ interface Peer {
   /** The exchange in flight, with those that are queued behind it. */
   sending: Promise<void> | null;
   queued: Update | null;
+  /** When the last heartbeat was sent. */
+  sentMs?: number;
   /** When the oldest heartbeat without a response was sent; -Infinity after a failure. */
   unansweredSinceMs: number;
   /** The session that has last answered, and when. */
@@ -123,15 +128,22 @@ export class Heartbeats implements StateChangeNotifier {
     return { lastMs: Math.max(answered.atMs, this.heardAtMs.get(nodeId) ?? 0), isRefused };
   }
 
-  /** Probes the controller if its heartbeat is overdue, or it has never answered. The id is -1 unless it is a broker. */
+  /**
+   * Probes the controller if its heartbeat is overdue. Also probes each worker of that broker until its session has
+   * answered: the workers die together, and the next controller can revoke only the sessions that it has reached.
+   * @param controllerId -1 unless the controller is a broker
+   */
   watchController(controllerId: number): void {
     const { clock, brokers } = this.options;
-    const record = this.#others().find(({ nodeId }) => nodeId === controllerId);
-    const lastMs = record && this.contactWith(record)?.lastMs;
-    const isOverdue = lastMs === undefined
-      ? this.hearsController && !this.#peers.has(controllerId)
-      : clock.monotonicMs() - lastMs > brokers.pollIntervalMs(INTERVAL_MS);
-    if (record && isOverdue) this.probe(controllerId);
+    const nowMs = clock.monotonicMs();
+    for (const record of this.#others().filter(({ nodeId }) => brokerIdOf(nodeId) === controllerId)) {
+      const { nodeId } = record;
+      const contact = this.contactWith(record);
+      const isDue = contact === undefined
+        ? this.hearsController && nowMs - (this.#peers.get(nodeId)?.sentMs ?? -Infinity) >= FIRST_CONTACT_MS
+        : nodeId === controllerId && nowMs - contact.lastMs > brokers.pollIntervalMs(INTERVAL_MS);
+      if (isDue) this.probe(nodeId);
+    }
   }
 
   /** Shows a broker that this process reaches it. */
@@ -199,7 +211,8 @@ export class Heartbeats implements StateChangeNotifier {
     while (peer.queued !== null) {
       const { hasRecord, ...update } = peer.queued;
       peer.queued = null;
-      peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, clock.monotonicMs());
+      peer.sentMs = clock.monotonicMs();
+      peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, peer.sentMs);
       const known = this.#others().find((record) => record.nodeId === nodeId);
       const response = await connections.call(
         nodeId,

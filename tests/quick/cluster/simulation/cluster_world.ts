@@ -211,7 +211,7 @@ export class ClusterWorld {
           dataFolder: DATA,
           machine: { host: this.#isOneMachine ? "machine" : `machine ${nodeId}`, bootMs: 0 },
           locks: this.#locksOf(nodeId),
-          listeners: [{ name: "PLAINTEXT", host: "localhost", port: 9000 + nodeId }],
+          listeners: [{ name: "PLAINTEXT", host: "localhost", port: 9000 + nodeId % 1000 }],
         });
         process.node = node;
         const { membership } = node;

@@ -1,6 +1,7 @@
 /** Who is replaced early and who is not, in simulated time; and that a wrong suspicion costs no record. */
 
 import assert from "node:assert/strict";
+import { workerId } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { ClusterWorld, type Flaws, type Process } from "./cluster_world.ts";
 
 const SESSION_MS = 10_000;
@@ -173,4 +174,17 @@ async function wakeReplacedBroker(flaws: Flaws): Promise<void> {
 Deno.test("A replaced broker that wakes up loses no record, but would if its clocks had stood still", async () => {
   await wakeReplacedBroker({});
   await assert.rejects(wakeReplacedBroker({ clocksStop: true }), { name: "Violation" });
+});
+
+Deno.test("All workers of a killed controller are replaced at once", async () => {
+  using machines = await new Machines().start();
+  const { world } = machines;
+  const workers = [0, workerId(0, 1)];
+  world.start(workers[1]);
+  await machines.write(4000);
+  world.refusesConnections = true;
+  for (const nodeId of workers) world.kill(machines.broker(nodeId));
+  await machines.write(2000);
+  const { brokers } = machines.broker(1).node!.assignment.latest!;
+  assert.equal(brokers.filter(({ health }) => health === "dead").length, workers.length);
 });
