@@ -232,7 +232,7 @@ async function restores(lab: KubeLab): Promise<void> {
   await lab.kaas("topics create later");
   await lab.kubectl("delete", "pod/kaas-broker-0");
   const restoreLog = () => lab.kubectl("logs", "kaas-broker-0", "--container=restore").catch(String);
-  await until(async () => /holds an active cluster/.test(await restoreLog()), "the next start", TIMEOUT_MS);
+  await until(async () => /holds a cluster/.test(await restoreLog()), "the next start", TIMEOUT_MS);
   assert.match(await lab.kaas("topics list", 1), /later/);
   await lab.kubectl("rollout", "status", "deployment/kaas-controller", `--timeout=${TIMEOUT_MS}ms`);
 
