@@ -116,12 +116,15 @@ async function importUnderLoad(
   );
   await admin("configs alter --topic cleaned --set min.cleanable.dirty.ratio=1", kafka);
   const held = { topic: "open", generate: { count: 2, prefix: "k" } };
-  const open = client.transact({
+  const holder = javaClient(cleanup, kafka);
+  const open = holder.transact({
     transactionalId: "holder",
     transactionTimeoutMs: 900_000,
     transactions: [held, { ...held, hold: true }],
   });
   await open.until(({ event }) => event === "held");
+  // The transaction stays open without its producer, and for longer than a client's command may take.
+  await holder.close();
 
   {
     await using _load = keepDoing(async (count) => {
