@@ -18,7 +18,7 @@ export type ReadableLog =
     | "segmentBaseOffsets"
     | "activeProducers"
   >
-  & Partial<Pick<PartitionLog, "localStartOffset" | "tieredEndOffset" | "isRemoteAt">>;
+  & Partial<Pick<PartitionLog, "localStartOffset" | "tieredEndOffset" | "isRemoteAt" | "isSealedAt">>;
 
 export type LogPhase = "unopened" | "opening" | "leading" | "stalled" | "closed";
 

@@ -3,7 +3,13 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
-import { batchOf, fetchedValues, type FetchInput, WireBroker } from "../../support/brokers/wire_broker.ts";
+import {
+  batchOf,
+  fetchedValues,
+  type FetchInput,
+  WireBroker,
+  withWireBroker,
+} from "../../support/brokers/wire_broker.ts";
 
 const versions = Array.from({ length: fetchRequest.maxVersion + 1 }, (_, version) => version);
 /** Longer than any test may take: who waits this long waits for ever. */
@@ -94,4 +100,16 @@ Deno.test("Replies behind a long poll wait for it, and come in order when it end
     assert.equal(correlationId, expected);
     assert.deepEqual(fetchedValues(body.responses[0].partitions[0].records), ["a"]);
   }
+});
+
+Deno.test("A fetch does not wait for minBytes if its read was cut short by a segment's end or its limit", async () => {
+  await withWireBroker(async (wire) => {
+    await wire.createTopic("rolled", { "segment.bytes": "100" });
+    await wire.createTopic("plain");
+    for (const [topic, minBytes] of [["rolled", 10_000], ["plain", 100]] as const) {
+      for (const value of "ab") await wire.append(topic, { records: [{ value }] });
+      const { records } = await wire.fetch(topic, 0, { minBytes, partitionMaxBytes: 100, maxWaitMs: 3_600_000 });
+      assert.deepEqual(fetchedValues(records), ["a"]);
+    }
+  });
 });

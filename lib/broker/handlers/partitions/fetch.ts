@@ -31,6 +31,7 @@ import {
 } from "../shared/response_size.ts";
 import type { Broker } from "../shared/served_broker.ts";
 import {
+  availableBytes,
   type FetchParams,
   type FetchResult,
   noLeader,
@@ -161,7 +162,8 @@ class FetchOperation {
   isEnough(fetchResult: FetchResult): boolean {
     const count = this.session.session?.partitions.size ?? this.#requested.length;
     return fetchResult.urgent || fetchResult.bytes >= this.#minBytes || fetchResult.unknown === count ||
-      this.broker.clock.monotonicMs() >= this.#deadlineMs;
+      this.broker.clock.monotonicMs() >= this.#deadlineMs ||
+      availableBytes(fetchResult, this.#params) >= this.#minBytes;
   }
 
   /** Waits and rereads until there are enough bytes or the wait ends. */

@@ -113,6 +113,22 @@ export function readPartitions(
   return proceed();
 }
 
+/**
+ * Returns what a result counts towards `minBytes`. A read ends with a whole batch, and at the end of a segment, so it can
+ * be short although more records are readable. As in Kafka's DelayedFetch, such a read counts as full, and a read of an
+ * older segment never waits.
+ */
+export function availableBytes({ parts, bytes }: FetchResult, { apiVersion, isolation }: FetchParams): number {
+  if (bytes === 0 || apiVersion < RECORD_BATCHES_SINCE) return bytes;
+  for (const { wanted, partition, records, highWatermark, lastStableOffset } of parts) {
+    const limitOffset = isolation === "readCommitted" ? lastStableOffset : highWatermark;
+    if (records.length === 0 || endOfBatches(records) >= limitOffset) continue;
+    if (partition?.openLog?.isSealedAt?.(wanted.fetchOffset)) return Infinity;
+    bytes += Math.max(0, wanted.maxBytes - records.length);
+  }
+  return bytes;
+}
+
 function add(fetchResult: FetchResult, part: PartitionRead): void {
   fetchResult.parts.push(part);
   fetchResult.bytes += part.records.length;
