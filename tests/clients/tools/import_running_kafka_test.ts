@@ -14,6 +14,7 @@ import { kcat } from "../../support/clients/kcat.ts";
 import { allEnded } from "../../support/clients/read_committed.ts";
 import { Application, countsOf, GROUPS } from "../../support/clients/streams_application.ts";
 import { clientCommand, installedFolder } from "../../support/clients/toolchain.ts";
+import { goesOn } from "../../support/clients/written_records.ts";
 import { isFullSize } from "../../support/full_size.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, codecs } from "../../support/processes/client_process.ts";
@@ -151,7 +152,11 @@ async function importUnderLoad(
     }
     await using follower = new ImportProcess(ends);
     await trouble(follower);
+    // The load above can pause for longer than a cut-over watches the source.
+    const writer = client.write({ topic: "plain", partitions: 3, everyMs: 50, idempotent: true });
+    await goesOn([writer], "progress");
     await assertImportFails(/is still being written|still commits/, ends);
+    await client.stop(writer);
     assert.deepEqual(await topicsAt(kaas.port), []);
   }
   await client.transact({ transactionalId: "payer", transactions: [] }).result;

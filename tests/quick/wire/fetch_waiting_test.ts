@@ -108,7 +108,7 @@ Deno.test("A fetch does not wait for minBytes if its read was cut short by a seg
     await wire.createTopic("plain");
     for (const [topic, minBytes] of [["rolled", 10_000], ["plain", 100]] as const) {
       for (const value of "ab") await wire.append(topic, { records: [{ value }] });
-      const { records } = await wire.fetch(topic, 0, { minBytes, partitionMaxBytes: 100, maxWaitMs: 3_600_000 });
+      const { records } = await wire.fetch(topic, 0, { minBytes, partitionMaxBytes: 100, maxWaitMs: FOR_EVER_MS });
       assert.deepEqual(fetchedValues(records), ["a"]);
     }
   });
