@@ -5,6 +5,7 @@
  * Invariant: when {@link Brokers.stop} has returned, every process is gone, and so is every folder.
  */
 
+import { fileURLToPath } from "node:url";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
@@ -31,7 +32,7 @@ export type KafkaMode = "default" | "fsync";
 
 const ANSWER_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
-const repository = new URL("../../", import.meta.url).pathname;
+const repository = fileURLToPath(new URL("../../", import.meta.url));
 
 export class Brokers {
   readonly #folder: string;

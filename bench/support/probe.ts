@@ -7,11 +7,12 @@
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
 import { installedFolder } from "../../tests/support/clients/toolchain.ts";
 import { until } from "../../tests/support/processes/broker_process.ts";
 import { output } from "./tools.ts";
 
-const sources = new URL("../tools/probes", import.meta.url).pathname;
+const sources = fileURLToPath(new URL("../tools/probes", import.meta.url));
 const PARTITIONS = 12;
 const TIMEOUT_MS = 300_000;
 

@@ -1,9 +1,10 @@
 /** Access to the programs in `bench/tools/`, and small helpers for measuring. */
 
+import { fileURLToPath } from "node:url";
 import { kafkaLauncher } from "../../tests/support/processes/broker_process.ts";
 import { KAFKA_TOOLS, requireTools } from "../../tests/support/processes/required_tools.ts";
 
-const toolsFolder = new URL("../tools/", import.meta.url).pathname;
+const toolsFolder = fileURLToPath(new URL("../tools/", import.meta.url));
 
 /** Commands and paths, all absolute. */
 export interface Tools {

@@ -55,11 +55,14 @@ clusterTest(
     const [staying, leaving] = cluster.brokers;
     for (const broker of cluster.brokers) {
       using client = await RawClient.connect(broker.port);
-      const { topics, brokers } = await metadataAt(client, "orders");
-      const mine = brokers.find(({ port }) => port === broker.port)!.nodeId;
-      for (const { partitionIndex, leaderId } of topics[0].partitions) {
-        if (leaderId === mine) assert.equal(await writeOnce(client, "orders", partitionIndex), ErrorCode.NONE);
-      }
+      // A broker that was still starting when the topic was created gets its half by moves.
+      await until(async () => {
+        const { topics, brokers } = await metadataAt(client, "orders");
+        const mine = brokers.find(({ port }) => port === broker.port)!.nodeId;
+        const led = topics[0].partitions.filter(({ leaderId }) => leaderId === mine);
+        const codes = await Array.fromAsync(led, ({ partitionIndex }) => writeOnce(client, "orders", partitionIndex));
+        return led.length === partitions / 2 && codes.every((code) => code === ErrorCode.NONE);
+      }, "each broker to serve half of the partitions");
     }
     const ended = leaving.terminate();
     let lookedWhileMoving = 0;

@@ -2,7 +2,9 @@
  * The repository's own source text, for tests that hold rules over it.
  */
 
-export const repositoryFolder = new URL("../../../", import.meta.url).pathname;
+import { fileURLToPath } from "node:url";
+
+export const repositoryFolder = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** Paths of the TypeScript files under a folder, relative to the repository, sorted. */
 export function sourceFiles(folder: string): string[] {

@@ -1,5 +1,6 @@
 /** Faults in the file operations of real processes, injected by the preloaded library `faults.c`. Linux only. */
 
+import { fileURLToPath } from "node:url";
 import { isAvailable, succeeds } from "../processes/programs.ts";
 
 const LETTERS = {
@@ -23,7 +24,7 @@ export class InjectedFaults implements Disposable {
   readonly environment = { LD_PRELOAD: `${this.#folder}/faults.so`, KAAS_TEST_FAULTS: `${this.#folder}/fault` };
 
   constructor() {
-    const source = new URL("faults.c", import.meta.url).pathname;
+    const source = fileURLToPath(new URL("faults.c", import.meta.url));
     if (!succeeds("cc", "-shared", "-fPIC", "-o", this.environment.LD_PRELOAD, source)) {
       throw new Error(`${source} does not compile`);
     }

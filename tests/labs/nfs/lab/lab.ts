@@ -1,6 +1,8 @@
 /** A Linux NFS server and its clients, each with a kernel of its own; see README.md. */
 
-const script = new URL("nfs-lab", import.meta.url).pathname;
+import { fileURLToPath } from "node:url";
+
+const script = fileURLToPath(new URL("nfs-lab", import.meta.url));
 
 /** Where each client has the export, and where the server keeps it. */
 export const MOUNT = "/mnt/nfs";

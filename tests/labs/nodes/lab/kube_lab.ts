@@ -1,11 +1,12 @@
 /** Kubernetes with real nodes, and kaas on it; see README.md. */
 
+import { fileURLToPath } from "node:url";
 import { runtimeFlags } from "../../../../deploy/build/bundle.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { succeeds } from "../../../support/processes/programs.ts";
 import { outputOf } from "../../nfs/lab/lab.ts";
 
-const script = new URL("kube-lab", import.meta.url).pathname;
+const script = fileURLToPath(new URL("kube-lab", import.meta.url));
 
 /** How long to wait for what must happen. The lab shares the cores with other tests. */
 export const TIMEOUT_MS = 600_000;
@@ -94,7 +95,7 @@ export class KubeLab implements AsyncDisposable {
     const bundling = `import { bundle } from "./deploy/build/bundle.ts"; await bundle("${work}/dist")`;
     await output(Deno.execPath(), "eval", bundling);
     const words = ["deno", "run", ...runtimeFlags, "/usr/local/bin/dist/main.js"].map((word) => `"${word}"`);
-    const launcher = new URL("launcher.c", import.meta.url).pathname;
+    const launcher = fileURLToPath(new URL("launcher.c", import.meta.url));
     await output("cc", `-DCOMMAND=${words}`, "-o", `${work}/kaas`, launcher);
     await this.run("image", "kaas:lab", `${work}/kaas`, Deno.execPath(), `${work}/dist`);
   }

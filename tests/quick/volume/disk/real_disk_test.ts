@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
@@ -14,7 +15,7 @@ async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
 
 Deno.test("A full device is no-space, and the handle can be closed after it", () => {
   // Deno lets a process touch devices with all rights only; the test itself runs with fewer.
-  const script = new URL("../../../support/volumes/full_device.ts", import.meta.url).pathname;
+  const script = fileURLToPath(new URL("../../../support/volumes/full_device.ts", import.meta.url));
   const { stdout } = new Deno.Command(Deno.execPath(), { args: ["run", "--allow-all", "--no-check", script] })
     .outputSync();
   assert.equal(new TextDecoder().decode(stdout), "no-space, 0 open\n");
