@@ -42,7 +42,7 @@ const settings = {
   "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
   "super.users": "User:ANONYMOUS",
 };
-const COMPACTING = "--config cleanup.policy=compact --config segment.ms=1000 --config min.cleanable.dirty.ratio=0";
+const COMPACTING = { "cleanup.policy": "compact", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0" };
 
 const pause = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
@@ -79,6 +79,22 @@ function javaClient(cleanup: AsyncDisposableStack, { bootstrap }: BrokerProcess)
   return cleanup.adopt(ClientProcess.start("kafka-clients-4.4", bootstrap)!, (one) => one.close());
 }
 
+/** Creates a topic whose one partition has these replicas. */
+async function createOn(
+  { port }: BrokerProcess,
+  name: string,
+  brokerIds: number[],
+  own: Record<string, string>,
+): Promise<void> {
+  using client = clientAt(port);
+  const assignments = [{ partitionIndex: 0, brokerIds }];
+  const configs = Object.entries(own).map(([name, value]) => ({ name, value }));
+  const { topics: [{ errorCode }] } = await client.controller(createTopicsRequest, createTopicsResponse, {
+    topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs }],
+  });
+  assert.equal(errorCode, 0);
+}
+
 /** Writes `KEY:VALUE` lines. An empty value is a tombstone. */
 async function produceLines({ bootstrap }: BrokerProcess, topic: string, lines: readonly string[]): Promise<void> {
   const input = new TextEncoder().encode(`${lines.join("\n")}\n`);
@@ -103,7 +119,10 @@ async function importUnderLoad(
   const ends = { port: kafka.port, folder: kaas.dataFolder };
   await admin("topics create plain paid --partitions 3", kafka);
   await admin("topics create trimmed open --partitions 1", kafka);
-  await admin(`topics create cleaned cleaning --partitions 1 ${COMPACTING}`, kafka);
+  // Each replica compacts by itself, so only a log with a single replica has the same bytes after a change of leader.
+  await createOn(kafka, "cleaned", [1], COMPACTING);
+  const compacting = Object.entries(COMPACTING).map(([name, value]) => `--config ${name}=${value}`);
+  await admin(`topics create cleaning --partitions 1 ${compacting.join(" ")}`, kafka);
   await admin("acls allow bob --read --topic paid", kafka);
   await admin("quotas alter --user bob --set producer_byte_rate=1000", kafka);
   await until(
@@ -202,16 +221,7 @@ Deno.test("Three Kafka brokers under load are imported, through a kill and an un
   await until(async () => (await client.metadata([])).brokers.length === 3, "three brokers");
 
   const kaas = await importUnderLoad(cleanup, first, async (follower) => {
-    const { topics: [{ errorCode }] } = await client.controller(createTopicsRequest, createTopicsResponse, {
-      topics: [{
-        name: "unclean",
-        numPartitions: -1,
-        replicationFactor: -1,
-        assignments: [{ partitionIndex: 0, brokerIds: [2, 3] }],
-        configs: [{ name: "unclean.leader.election.enable", value: "true" }],
-      }],
-    });
-    assert.equal(errorCode, 0);
+    await createOn(first, "unclean", [2, 3], { "unclean.leader.election.enable": "true" });
     await becomes(({ leaderId }) => leaderId === 2);
     await produceLines(first, "unclean", ["k:kept"]);
     await third.kill();
