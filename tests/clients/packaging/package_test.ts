@@ -82,7 +82,7 @@ async function quickStart(project: NpmProject): Promise<void> {
   );
   const address = `localhost:${freePort()}`;
   const asUser =
-    `cd user; export PATH="$PWD/bin" DENO_DIR="$PWD/cache" npm_config_prefix="$PWD" npm_config_prefer_offline=true \\
+    `cd user; unset KAAS_TEST_CLIENTS; export PATH="$PWD/bin" DENO_DIR="$PWD/cache" npm_config_prefix="$PWD" npm_config_prefer_offline=true \\
     npm_config_globalconfig="$(npm config get globalconfig)" npm_config_audit=false KAAS_LISTEN=${address} KAAS_BOOTSTRAP=${address}; cd clone\n`;
   await project.says(asUser + install);
   {
