@@ -14,7 +14,7 @@ import { findCoordinatorRequest, findCoordinatorResponse } from "../../protocol/
 import { metadataRequest, metadataResponse } from "../../protocol/messages/metadata.ts";
 import { type Message, type ValueOf, ZERO_UUID } from "../../protocol/schema.ts";
 import { BrokerRefusal } from "./broker_refusal.ts";
-import { type Connect, Connection, ConnectionFailure } from "./connection.ts";
+import { type Connect, Connection, ConnectionFailure, UnsupportedApi } from "./connection.ts";
 import { CLIENT_BACKOFF, Leaders } from "./leaders.ts";
 import { connectTcp } from "./transport.ts";
 
@@ -197,7 +197,8 @@ export class ClusterClient {
     const mayRetry = (error: unknown, attempts: number) => {
       if (systemClock.monotonicMs() >= deadlineMs) return false;
       if (error instanceof BrokerRefusal) return isMoving(error.code);
-      return error instanceof ConnectionFailure && (this.#metadata !== null || attempts < 2);
+      return error instanceof ConnectionFailure && !(error instanceof UnsupportedApi) &&
+        (this.#metadata !== null || attempts < 2);
     };
     return retry(systemClock, run, { backoff: CLIENT_BACKOFF, isRetriable: mayRetry });
   }

@@ -20,6 +20,9 @@ import type { Socket } from "../server/connection.ts";
 /** A network error, a timeout or a protocol mismatch. The broker may still have executed the request. */
 export class ConnectionFailure extends CommandFailure {}
 
+/** The broker lacks an API, as Apache Kafka lacks those of kaas. A retry would not help. */
+export class UnsupportedApi extends ConnectionFailure {}
+
 /** Sends a request and resolves to its response. */
 export type SendRequest = <Input, Value>(
   request: Message<unknown, Input>,
@@ -179,7 +182,7 @@ export class Connection {
   async #send<Input>(request: Message<unknown, Input>, value: Input, version = this.versionOf(request)): Promise<Sent> {
     if (this.#failure !== null) throw this.#failure;
     if (version === null) {
-      throw new ConnectionFailure(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
+      throw new UnsupportedApi(`${this.address} does not support ${request.name.replace(/Request$/, "")}`);
     }
     const correlationId = this.#correlationId = (this.#correlationId + 1) & 0x7fff_ffff;
     const header = { apiKey: request.apiKey, apiVersion: version, correlationId, clientId: this.options.clientId };

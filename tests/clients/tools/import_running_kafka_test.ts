@@ -118,7 +118,8 @@ async function importUnderLoad(
   const client = javaClient(cleanup, kafka);
   const ends = { port: kafka.port, folder: kaas.dataFolder };
   await admin("topics create plain paid --partitions 3", kafka);
-  await admin("topics create trimmed open --partitions 1", kafka);
+  await admin("topics create open --partitions 1", kafka);
+  await createOn(kafka, "trimmed", [1], {});
   // Each replica compacts by itself, so only a log with a single replica has the same bytes after a change of leader.
   await createOn(kafka, "cleaned", [1], COMPACTING);
   const compacting = Object.entries(COMPACTING).map(([name, value]) => `--config ${name}=${value}`);
@@ -147,7 +148,8 @@ async function importUnderLoad(
   await holder.close();
 
   {
-    await using _load = keepDoing(async (count) => {
+    let rounds = 0;
+    const writeRound = async (count: number) => {
       const generate = { count: 300, prefix: `k${count}`, valueBytes: 300, partitions: 3 };
       await client.produce({
         topic: "plain",
@@ -157,13 +159,16 @@ async function importUnderLoad(
       });
       const paid = { topic: "paid", generate: { ...generate, count: 6 } };
       const transactions = [paid, { ...paid, end: "abort" as const }, paid];
-      // A transaction may fail while a broker dies.
-      await client.transact({ transactionalId: "payer", transactions }).result.catch(() => {});
+      await client.transact({ transactionalId: "payer", transactions }).result;
       await produceLines(kafka, "cleaning", [`${count % 5}:${count}`, `${(count + 2) % 7}:`]);
       await produceLines(kafka, "trimmed", ["a:1", "b:2", "c:3"]);
-      await admin(`delete-records --topic trimmed --before-offset ${2 * count} --yes`, kafka).catch(() => {});
+      await admin(`delete-records --topic trimmed --before-offset ${2 * count} --yes`, kafka);
       await client.committed({ groupId: "reader", topic: "plain", commitOffset: count, metadata: "m" });
-    });
+      rounds++;
+    };
+    // A round may fail while a broker dies.
+    await using _load = keepDoing((count) => Promise.allSettled([writeRound(count), pause(500)]));
+    await until(() => rounds >= 2, "two rounds of the load", 100_000);
     for (let kills = 0; kills < (isFullSize ? 20 : 4); kills++) {
       await using follower = new ImportProcess(ends);
       await follower.until("a status", () => true);
