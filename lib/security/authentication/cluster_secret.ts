@@ -8,10 +8,12 @@
 
 import * as z from "zod";
 import { finishesWithin } from "../../base/clock.ts";
+import type { Refusal } from "../../base/errors.ts";
 import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/principal.ts";
 import type { SendRequest } from "../../network/client/connection.ts";
-import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
+import type { Disk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { refusalOfChange } from "../../volume/state/change_lock.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
 import { hmac, isSameSecret, MIN_ITERATIONS, randomText, type SaltedPassword } from "../sasl/scram.ts";
@@ -53,7 +55,7 @@ export function principalOfBrokerLogin(name: string): Principal {
 export class ClusterSecret {
   readonly #file: StateFile<{ secret: string | null }>;
   #secret: string | null = null;
-  #reading: Promise<void> | null = null;
+  #reading: Promise<Refusal | null> | null = null;
 
   constructor(private readonly options: StateOptions) {
     this.#file = new StateFile<{ secret: string | null }>(options, {
@@ -67,9 +69,14 @@ export class ClusterSecret {
 
   /** Returns a key for one purpose. The file is read again, since it may have been replaced. @throws {Error} */
   async derive(purpose: string): Promise<Uint8Array> {
-    const reading = this.#reading ??= this.#readOrCreate().catch(ignoreDiskError).finally(() => this.#reading = null);
+    const reading = this.#reading ??= this.#readOrCreate().catch(refusalOfChange).finally(() => this.#reading = null);
     await (this.#secret === null ? reading : finishesWithin(this.options.clock, REREAD_MS, reading));
-    if (this.#secret === null) throw new Error("__cluster/secret.json can neither be read nor created");
+    if (this.#secret === null) {
+      const refusal = await reading;
+      throw new Error(
+        `cannot read or create __cluster/secret.json (${refusal?.message}); check the volume and try again`,
+      );
+    }
     return hmac(BROKER_SCRAM, this.#secret, purpose);
   }
 
@@ -89,9 +96,10 @@ export class ClusterSecret {
     return await logInAsBroker(exchange, await this.brokerKey(serverCertificate));
   }
 
-  async #readOrCreate(): Promise<void> {
+  async #readOrCreate(): Promise<Refusal | null> {
     await this.#file.load();
-    if (this.#secret === null) await this.#file.alter(({ secret }) => ({ secret: secret ?? randomText() }));
+    if (this.#secret !== null) return null;
+    return await this.#file.alter(({ secret }) => ({ secret: secret ?? randomText() }));
   }
 }
 
