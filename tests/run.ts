@@ -16,7 +16,7 @@
 import { relative } from "node:path";
 import { runBatch } from "./runner/batch.ts";
 import type { Job, Result } from "./runner/job.ts";
-import { batchesOf, LONG_USE, planJobs, type Tier } from "./runner/plan.ts";
+import { batchesOf, LONG_USE, needsAllCores, planJobs, type Tier } from "./runner/plan.ts";
 import { progressLine, summaryOf, totalOf } from "./runner/report.ts";
 
 const cores = Math.min(navigator.hardwareConcurrency, 8);
@@ -27,8 +27,8 @@ const options = {
   flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(rest|pauses|(jobs|minutes)=\d+)$/.test(arg)),
   pauses: args.includes("--pauses") || tier === "soak",
 };
-// Tests in real time often wait, so more of them run than there are cores. Two labs would starve each other.
-const concurrency = numberOf("--jobs") ?? (tier === "release" ? 1 : cores + 2);
+// Tests in real time often wait, so more of them run than there are cores. At their full size they wait less.
+const concurrency = numberOf("--jobs") ?? (tier === "release" ? cores : cores + 2);
 const repeatsUntilMs = tier === "soak" ? (numberOf("--minutes") ?? 60) * 60_000 : 0;
 const results: Result[] = [];
 
@@ -62,12 +62,18 @@ async function runJobs(jobs: readonly Job[]): Promise<void> {
     }
   };
   console.log(`Running ${jobs.length} test file${jobs.length === 1 ? "" : "s"}, the longest first`);
-  const mostlyIdle = jobs.filter((job) => tier === "release" && job.file === LONG_USE);
-  const inRealTime = batchesOf(jobs.filter((job) => !job.isBackground && !mostlyIdle.includes(job)));
-  const simulated = batchesOf(jobs.filter((job) => job.isBackground));
-  await Promise.all([
-    work(batchesOf(mostlyIdle)),
-    ...Array.from({ length: concurrency }, () => work(inRealTime)),
-    ...Array.from({ length: Math.min(cores, concurrency) }, () => work(simulated)),
-  ]);
+  const runQueue = (name: ReturnType<typeof queueOf>, processes: number) => {
+    const queue = batchesOf(jobs.filter((job) => queueOf(job) === name));
+    return Promise.all(Array.from({ length: processes }, () => work(queue)));
+  };
+  const mostlyIdle = runQueue("mostly idle", 1);
+  await Promise.all([runQueue("in real time", concurrency), runQueue("simulated", Math.min(cores, concurrency))]);
+  await runQueue("alone", 1);
+  await mostlyIdle;
+}
+
+function queueOf({ file, isBackground }: Job) {
+  if (tier === "release" && file === LONG_USE) return "mostly idle";
+  if (tier === "release" && needsAllCores(file)) return "alone";
+  return isBackground ? "simulated" : "in real time";
 }

@@ -37,6 +37,9 @@ export const SECOND_ROUND = [
 /** At its full size this test takes an hour, and little CPU time, so no other test waits for its end. */
 export const LONG_USE = "tests/slow/limits/long_use_test.ts";
 
+/** These labs simulate whole machines, which would miss their deadlines if other tests took the CPU. */
+const LABS_OF_MACHINES = ["tests/labs/nfs", "tests/labs/nodes"];
+
 /** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
   CLUSTER_SWARM,
@@ -83,6 +86,11 @@ export function batchesOf(jobs: readonly Job[]): Job[][] {
     return (isBackground ? folders : folders.slice(0, 3)).join("/");
   });
   return [...batches.values()];
+}
+
+/** Whether `release` runs a file after the others, and alone. */
+export function needsAllCores(file: string): boolean {
+  return LABS_OF_MACHINES.some((path) => isUnder(file, path));
 }
 
 /** Returns the folder of tests/ that holds a file. */
