@@ -32,7 +32,7 @@ export function startupBanner(served: BannerInfo, kaas = "kaas"): string {
     : "the only broker";
   const next = served.clientFile === undefined
     ? `echo hello | ${kaas} produce ${target}; ${kaas} consume ${target}`
-    : `${kaas} admin users create alice --produce demo --consume demo --client-file alice.properties --command-config ${
+    : `${kaas} users create alice --produce demo --consume demo --client-file alice.properties --command-config ${
       shellWord(resolve(served.clientFile))
     }`;
   return `kaas ${version} serves Kafka clients on ${addresses.join(", ")}. Ctrl-C stops it.\n` +

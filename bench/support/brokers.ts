@@ -5,10 +5,10 @@
  * Invariant: when {@link Brokers.stop} has returned, every process is gone, and so is every folder.
  */
 
-import { fileURLToPath } from "node:url";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { metadataRequest, metadataResponse } from "../../lib/protocol/messages/metadata.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { repositoryFolder } from "../../tests/support/source/source_files.ts";
 import { output, type Tools } from "./tools.ts";
 
 export interface MeasuredBroker {
@@ -32,7 +32,6 @@ export type KafkaMode = "default" | "fsync";
 
 const ANSWER_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
-const repository = fileURLToPath(new URL("../../", import.meta.url));
 
 export class Brokers {
   readonly #folder: string;
@@ -191,7 +190,7 @@ export function spawnKaas(command: readonly string[], { port, dataFolder, settin
   if (command[0] === kaasCommand()[0]) flags.push("--set", "delete.topic.retention.ms=0");
   const child = new Deno.Command(command[0], {
     args: [...command.slice(1), ...flags, ...settings.flatMap((setting) => ["--set", setting])],
-    cwd: repository,
+    cwd: repositoryFolder,
     // The variables of the benchmarks are no settings of the broker.
     clearEnv: true,
     env: Object.fromEntries(Object.entries(Deno.env.toObject()).filter(([name]) => !name.startsWith("KAAS_"))),

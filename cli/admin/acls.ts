@@ -1,4 +1,4 @@
-/** `kaas admin acls`: who may do what. */
+/** `kaas acls`: who may do what. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext, SetExitCode } from "../command_context.ts";
@@ -37,7 +37,7 @@ export function aclsCommand(context: CommandContext, endWith: SetExitCode) {
         .argument("<USER>", "a name, or User:NAME")
         .action(async (user, options) => endWith(await (await actions()).test(context, user, options))),
     )
-    .addHelpText("after", "\n  kaas admin acls allow alice --topic orders --read --write");
+    .addHelpText("after", "\n  kaas acls allow alice --topic orders --read --write");
 }
 
 function subcommand(name: string, description: string) {

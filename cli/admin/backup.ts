@@ -1,4 +1,4 @@
-/** `kaas admin backup` and `kaas admin restore`. */
+/** `kaas backup` and `kaas restore`. */
 
 import { Command, InvalidArgumentError, Option } from "@commander-js/extra-typings";
 import { ACCEPT_DATA_LOSS } from "../../lib/base/advice.ts";
@@ -114,8 +114,8 @@ export function restoreCommand(context: CommandContext) {
       "\nBrokers serve clients immediately, and read from the object store until the records are back on the " +
         "volume." +
         "\nTo restore one topic, see kaas topics restore --help." +
-        "\n  kaas admin restore s3://backups/kaas --data /data" +
-        "\n  kaas admin restore s3://backups/kaas --data /practice --drill",
+        "\n  kaas restore s3://backups/kaas --data /data" +
+        "\n  kaas restore s3://backups/kaas --data /practice --drill",
     )
     .action(async (from, options) =>
       await (await import("./actions/standby_actions.ts")).restoreCluster(context, from, options)

@@ -1,4 +1,4 @@
-/** `kaas admin certificates`: certificates for trying out TLS, and the principal of a certificate. */
+/** `kaas certificates`: certificates for trying out TLS, and the principal of a certificate. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";

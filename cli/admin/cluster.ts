@@ -1,4 +1,4 @@
-/** `kaas admin cluster|brokers|partitions|drain|forget|rebalance`. These ask a broker, or work on the data folder. */
+/** `kaas cluster|brokers|partitions|drain|forget|rebalance`. These ask a broker, or work on the data folder. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";

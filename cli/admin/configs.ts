@@ -1,4 +1,4 @@
-/** `kaas admin configs`: settings of topics, groups and brokers. */
+/** `kaas configs`: settings of topics, groups and brokers. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -30,7 +30,7 @@ export function configsCommand(context: CommandContext) {
         .option("--dry-run", "only validate")
         .addHelpText(
           "after",
-          "\n  kaas admin configs alter --topic orders --set retention.ms=3600000 --delete segment.bytes",
+          "\n  kaas configs alter --topic orders --set retention.ms=3600000 --delete segment.bytes",
         )
         .action(async (options) => {
           const { alter } = await import("./actions/configs_actions.ts");

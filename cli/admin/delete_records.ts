@@ -1,4 +1,4 @@
-/** `kaas admin delete-records`: removes the records at the beginning of partitions. */
+/** `kaas delete-records`: removes the records at the beginning of partitions. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -10,7 +10,7 @@ export function deleteRecordsCommand(context: CommandContext) {
     .option("--before-offset <N|end>", "first offset to keep; end deletes all records")
     .option("--from-file <JSON>", `partitions and offsets in kafka-delete-records format: {"partitions": [...]}`)
     .option("--yes", "do not ask for confirmation")
-    .addHelpText("after", "\n  kaas admin delete-records --topic orders:0 --before-offset 1000")
+    .addHelpText("after", "\n  kaas delete-records --topic orders:0 --before-offset 1000")
     .action(async (options) => {
       const { deleteRecords } = await import("./actions/delete_records_action.ts");
       await deleteRecords(context, options);

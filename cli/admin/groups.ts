@@ -1,4 +1,4 @@
-/** `kaas admin groups`: groups of all types, their lag, and their offsets. */
+/** `kaas groups`: groups of all types, their lag, and their offsets. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -19,7 +19,7 @@ export function groupsCommand(context: CommandContext) {
     .addCommand(
       withClusterOptions(new Command("describe").description("Show members, offsets and lag."))
         .argument("<GROUP...>", "ids of groups")
-        .addHelpText("after", "\n  kaas admin groups describe billing\n  kaas admin groups describe billing --json")
+        .addHelpText("after", "\n  kaas groups describe billing\n  kaas groups describe billing --json")
         .action(async (groups, options) => {
           const { describe } = await import("./actions/groups_actions.ts");
           await describe(context, groups, options);
@@ -48,9 +48,9 @@ export function groupsCommand(context: CommandContext) {
           `
 Out-of-range offsets are clamped to the start or end of the log. Without --execute nothing is changed.
 
-  kaas admin groups reset-offsets billing --topic orders --to-earliest
-  kaas admin groups reset-offsets billing --topic orders:0,1 --shift-by -100 --execute
-  kaas admin groups reset-offsets billing --all-topics --to-current --export > offsets.csv`,
+  kaas groups reset-offsets billing --topic orders --to-earliest
+  kaas groups reset-offsets billing --topic orders:0,1 --shift-by -100 --execute
+  kaas groups reset-offsets billing --all-topics --to-current --export > offsets.csv`,
         )
         .action(async (group, options) => {
           const { resetOffsets } = await import("./actions/reset_offsets.ts");
@@ -67,7 +67,7 @@ Out-of-range offsets are clamped to the start or end of the log. Without --execu
           "after",
           "\nEvery consumer of those topics sees the records again. A second run sends only newer dead letters." +
             "\n" +
-            "\n  kaas admin groups redrive workers --execute",
+            "\n  kaas groups redrive workers --execute",
         )
         .action(async (group, options) => {
           const { redriveDeadLetters } = await import("./actions/groups_actions.ts");

@@ -1,4 +1,4 @@
-/** `kaas admin import-strimzi`: converts exported Strimzi resources. It contacts no cluster. */
+/** `kaas import-strimzi`: converts exported Strimzi resources. It contacts no cluster. */
 import { Command } from "@commander-js/extra-typings";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";

@@ -1,4 +1,4 @@
-/** `kaas admin quotas`: limits for users, client ids and addresses. */
+/** `kaas quotas`: limits for users, client ids and addresses. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { QuotaHolder } from "../../lib/admin/operations/configs.ts";

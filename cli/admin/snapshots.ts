@@ -1,4 +1,4 @@
-/** `kaas admin snapshots`: create, list, delete and schedule snapshots. */
+/** `kaas snapshots`: create, list, delete and schedule snapshots. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -34,7 +34,7 @@ export function snapshotsCommand(context: CommandContext) {
         .option("--keep <N>", "how many scheduled snapshots to keep", integerFrom(1))
         .option("--topics <TOPICS>", `${TOPICS_HELP}; '' for the whole cluster`, commaSeparated)
         .addOption(new Option("--off", "take no more snapshots").conflicts("every"))
-        .addHelpText("after", "\n  kaas admin snapshots schedule --every 1h --keep 24")
+        .addHelpText("after", "\n  kaas snapshots schedule --every 1h --keep 24")
         .action(async (options) => await (await actions()).schedule(context, options)),
     );
 }

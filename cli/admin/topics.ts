@@ -1,4 +1,4 @@
-/** `kaas admin topics`: list, describe, create, alter, delete, undelete, clone and restore topics. */
+/** `kaas topics`: list, describe, create, alter, delete, undelete, clone and restore topics. */
 
 import { Command, Option } from "@commander-js/extra-typings";
 import { ACCEPT_DATA_LOSS } from "../../lib/base/advice.ts";
@@ -34,7 +34,7 @@ export function topicsCommand(context: CommandContext) {
         .option("--replication-factor <N>", "brokers that may lead each partition; there is one copy", integerFrom(1))
         .option("--config <NAME=VALUE>", "a setting of the topic (repeatable)", collect)
         .option("--if-not-exists", "do nothing if the topic exists")
-        .addHelpText("after", "\n  kaas admin topics create orders --partitions 6 --config retention.ms=1d")
+        .addHelpText("after", "\n  kaas topics create orders --partitions 6 --config retention.ms=1d")
         .action(async (topics, options) => {
           const { create } = await import("./actions/topics_actions.ts");
           await create(context, topics, options);

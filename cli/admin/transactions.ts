@@ -1,4 +1,4 @@
-/** `kaas admin transactions`: lists the cluster's transactions, and finds and aborts hanging ones. */
+/** `kaas transactions`: lists the cluster's transactions, and finds and aborts hanging ones. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";
@@ -39,8 +39,8 @@ export function transactionsCommand(context: CommandContext) {
           `
 A hanging transaction is open in a partition's log but unknown to the coordinators. find-hanging lists them.
 
-  kaas admin transactions abort payments-1
-  kaas admin transactions abort --topic orders:0 --start-offset 4711`,
+  kaas transactions abort payments-1
+  kaas transactions abort --topic orders:0 --start-offset 4711`,
         )
         .action(async (id, options) => {
           const { abort } = await import("./actions/transactions_actions.ts");

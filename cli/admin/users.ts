@@ -1,4 +1,4 @@
-/** `kaas admin users`: the users that authenticate with a password. */
+/** `kaas users`: the users that authenticate with a password. */
 
 import { Command } from "@commander-js/extra-typings";
 import type { CommandContext } from "../command_context.ts";

@@ -1,5 +1,5 @@
 /**
- * `kaas admin check-volume`: tests whether a volume gives the guarantees that kaas needs, and measures its latency.
+ * `kaas check-volume`: tests whether a volume gives the guarantees that kaas needs, and measures its latency.
  * Safe while brokers run: it works in a temporary folder, which is removed at the end, even after Ctrl-C.
  */
 

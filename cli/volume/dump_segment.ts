@@ -1,5 +1,5 @@
 /**
- * `kaas admin dump-segment FILE...`: prints the batches of segment files in file order, and their records with
+ * `kaas dump-segment FILE...`: prints the batches of segment files in file order, and their records with
  * `--records`. Read-only. Invalid bytes are reported with position and reason, and fail the command. A truncated last
  * batch does not, because a broker may still be writing it.
  */

@@ -1,4 +1,4 @@
-/** `kaas admin free-space`: the way out of a data folder that is so full that no broker can start. */
+/** `kaas free-space`: the way out of a data folder that is so full that no broker can start. */
 
 import { Command } from "@commander-js/extra-typings";
 import { systemRandom } from "../../lib/base/clock.ts";
@@ -26,7 +26,7 @@ export function freeSpaceCommand(context: CommandContext) {
       const { readVolume } = await import("../../lib/admin/operations/volume.ts");
       const { withVolumeState } = await import("../admin/volume_state.ts");
       if ((await readVolume(data, { watch: true })).brokers.some(({ state }) => state === "up")) {
-        throw new CommandFailure("a broker is running: free space with kaas admin topics delete, or a lower retention");
+        throw new CommandFailure("a broker is running: free space with kaas topics delete, or a lower retention");
       }
       await withVolumeState(context, data, async (state) => {
         const volume = await FullVolume.open(state, systemRandom);

@@ -1,5 +1,5 @@
 /**
- * `kaas admin inspect-partition`: shows the contents of a partition folder and the steps a takeover would take. Opens
+ * `kaas inspect-partition`: shows the contents of a partition folder and the steps a takeover would take. Opens
  * .log and index files only with `--verify`. Read-only, and safe while a broker leads the partition.
  */
 

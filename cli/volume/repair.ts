@@ -1,5 +1,5 @@
 /**
- * `kaas admin repair`: finds damaged control files and write-ahead logs that brokers cannot restore by themselves, says what a repair would
+ * `kaas repair`: finds damaged control files and write-ahead logs that brokers cannot restore by themselves, says what a repair would
  * lose, and repairs them with the operator's consent. Safe while brokers run.
  */
 

@@ -124,7 +124,7 @@ spec:
                 storage:
                   type: object
                   description: >-
-                    The one volume of all brokers and the controller. It must be ReadWriteMany; see kaas admin check-volume.
+                    The one volume of all brokers and the controller. It must be ReadWriteMany; see kaas check-volume.
                   properties:
                     claimName:
                       type: string

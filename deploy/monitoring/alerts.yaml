@@ -42,7 +42,7 @@ spec:
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: "{{ $labels.instance }} has a damaged or missing settings file or journal. Run kaas admin repair."
+            summary: "{{ $labels.instance }} has a damaged or missing settings file or journal. Run kaas repair."
         - alert: KaasSegmentsDamaged
           expr: sum by (namespace, strimzi_io_cluster) (kaas_damaged_segments) > 0
           for: 1m
@@ -54,13 +54,13 @@ spec:
           for: 5m
           labels: { severity: critical }
           annotations:
-            summary: "The base backup is {{ $value | humanizeDuration }} overdue. Run kaas admin backup status."
+            summary: "The base backup is {{ $value | humanizeDuration }} overdue. Run kaas backup status."
         - alert: KaasBackupBehind
           expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lag_seconds - (kaas_backup_increment_interval_seconds > 0)) > 60
           for: 1m
           labels: { severity: critical }
           annotations:
-            summary: "RPO at risk: incremental backups are {{ $value | humanizeDuration }} overdue. Run kaas admin backup status."
+            summary: "RPO at risk: incremental backups are {{ $value | humanizeDuration }} overdue. Run kaas backup status."
         - alert: KaasStandbyBehind
           expr: kaas_standby_lag_seconds > 300
           for: 1m
@@ -71,7 +71,7 @@ spec:
           expr: max by (namespace, strimzi_io_cluster) (kaas_backup_lost_objects + kaas_backup_gaps) > 0
           labels: { severity: critical }
           annotations:
-            summary: "Not every record can be read back from the object store. Run kaas admin backup status."
+            summary: "Not every record can be read back from the object store. Run kaas backup status."
         - alert: KaasRemoteReadsFail
           expr: rate(kaas_remote_read_failures_total[5m]) > 0
           for: 10m

@@ -1,4 +1,4 @@
-/** What `kaas admin repair` reports. */
+/** What `kaas repair` reports. */
 
 /** Damaged files, and how to repair them. */
 export interface Damage {

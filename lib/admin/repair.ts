@@ -41,7 +41,7 @@ const STARTS_EMPTY =
 const SHARE_LOSS = "Share groups may get records again, or go to share.auto.offset.reset.";
 const JOURNAL_LOSSES = {
   [GROUP_SHARDS]: "Groups of this shard may go back to older offsets, or to auto.offset.reset.",
-  [TRANSACTION_SHARDS]: "Restart the transactional producers, and run kaas admin transactions find-hanging.",
+  [TRANSACTION_SHARDS]: "Restart the transactional producers, and run kaas transactions find-hanging.",
   [SCHEMA_SHARDS]: "Records whose schemas are lost cannot be decoded until those are imported with their IDs.",
 };
 

@@ -1,4 +1,4 @@
-/** Finds for `kaas admin repair` what takeovers would miss in the write-ahead logs, and what those keep in vain. */
+/** Finds for `kaas repair` what takeovers would miss in the write-ahead logs, and what those keep in vain. */
 
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";

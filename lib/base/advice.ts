@@ -6,7 +6,7 @@ export function shellWord(text: string): string {
 
 /** Returns the advice for damage in a data folder. */
 export function repairAdvice(dataFolder: string): string {
-  return `run kaas admin repair --data ${shellWord(dataFolder)}`;
+  return `run kaas repair --data ${shellWord(dataFolder)}`;
 }
 
 /** Like {@link repairAdvice}, given a path in `__cluster`, or a partition's folder or file. */

@@ -8,7 +8,7 @@ import { peerCertificates } from "../deno_internals/tls_socket.ts";
 export const hasFullTls = "getPeerX509Certificate" in TLSSocket.prototype;
 
 /** How to get a certificate that works everywhere. */
-export const REISSUE_ADVICE = "make a new one with kaas admin certificates create DIR --host HOST, or with " +
+export const REISSUE_ADVICE = "make a new one with kaas certificates create DIR --host HOST, or with " +
   "openssl req -x509 -newkey rsa:2048 -noenc -CA ca.crt -CAkey ca.key -days 365 -subj /CN=HOST " +
   "-addext subjectAltName=DNS:HOST -addext basicConstraints=CA:FALSE -keyout new.key -out new.crt";
 

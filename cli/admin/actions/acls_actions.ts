@@ -1,4 +1,4 @@
-/** The actions of `kaas admin acls`. */
+/** The actions of `kaas acls`. */
 
 import { type AclSource, servedAcls, storedAcls } from "../../../lib/admin/operations/acls.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
@@ -61,7 +61,7 @@ export async function list(context: CommandContext, user: string | undefined, op
 export async function remove(context: CommandContext, user: string, options: AclOptions) {
   const filters = filtersOf(options, { principal: principalOf(user), permission: options.deny ? "Deny" : "Allow" });
   const removed = await withAcls(context, options, (source) => source.remove(filters));
-  if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas admin acls list");
+  if (removed.length === 0) throw new CommandFailure("no ACL matches; see kaas acls list");
   printResult(context, options, removed, (acls) => `removed ${counted(acls.length, "ACL")}\n${aclTable(acls)}`);
 }
 

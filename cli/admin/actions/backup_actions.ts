@@ -1,4 +1,4 @@
-/** Implements `kaas admin backup`. */
+/** Implements `kaas backup`. */
 
 import { runBackup, unreadableRecords, verifyServedBackup } from "../../../lib/admin/operations/backup.ts";
 import { backupHealth } from "../../../lib/admin/operations/health.ts";

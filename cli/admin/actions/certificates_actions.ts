@@ -1,4 +1,4 @@
-/** Implements `kaas admin certificates`. */
+/** Implements `kaas certificates`. */
 
 import { join } from "node:path";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";

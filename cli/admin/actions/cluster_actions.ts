@@ -1,4 +1,4 @@
-/** Implements `kaas admin cluster|brokers|partitions`. */
+/** Implements `kaas cluster|brokers|partitions`. */
 
 import { type ClusterSummary, countBrokers, type PartitionRow } from "../../../lib/admin/operations/cluster_rows.ts";
 import {

@@ -1,4 +1,4 @@
-/** Implements `kaas admin configs`. */
+/** Implements `kaas configs`. */
 
 import {
   alterConfigs,

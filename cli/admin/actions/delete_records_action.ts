@@ -1,4 +1,4 @@
-/** Implements `kaas admin delete-records`. */
+/** Implements `kaas delete-records`. */
 
 import { deleteRecordsBefore, type RecordsToDelete } from "../../../lib/admin/operations/partitions.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";

@@ -1,4 +1,4 @@
-/** Implements `kaas admin drain`: orders the drain, and waits until the broker leads nothing. */
+/** Implements `kaas drain`: orders the drain, and waits until the broker leads nothing. */
 
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";

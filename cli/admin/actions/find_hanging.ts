@@ -1,4 +1,4 @@
-/** Implements `kaas admin transactions find-hanging`. */
+/** Implements `kaas transactions find-hanging`. */
 
 import { findHangingTransactions } from "../../../lib/admin/operations/hanging_transactions.ts";
 import { partitionsOf } from "../../../lib/admin/operations/partitions.ts";
@@ -31,7 +31,7 @@ export async function findHanging(
     if (found.length > 0) {
       throw new CommandFailure(
         `${counted(found.length, "transaction")} hang${found.length === 1 ? "s" : ""}: ` +
-          "'kaas admin transactions abort --topic TOPIC:P --start-offset N' aborts one",
+          "'kaas transactions abort --topic TOPIC:P --start-offset N' aborts one",
       );
     }
   });

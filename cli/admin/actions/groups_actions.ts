@@ -1,4 +1,4 @@
-/** Implements `kaas admin groups` except for `reset-offsets`. */
+/** Implements `kaas groups` except for `reset-offsets`. */
 
 import { type GroupReport, groupReport } from "../../../lib/admin/operations/group_report.ts";
 import { deleteGroup, groupTypes, isShareGroup, listGroups } from "../../../lib/admin/operations/groups.ts";

@@ -1,4 +1,4 @@
-/** Implements `kaas admin rebalance`: plans the moves, writes the policy, and waits until it is applied. */
+/** Implements `kaas rebalance`: plans the moves, writes the policy, and waits until it is applied. */
 
 import { systemClock, until } from "../../../lib/base/clock.ts";
 import { CommandFailure } from "../../../lib/base/command_errors.ts";
@@ -27,7 +27,7 @@ export async function rebalance(context: CommandContext, options: RebalanceOptio
     const left = dryRun ? null : await watch(context, placement, moves.length, options);
     if (left !== null) {
       throw new CommandFailure(
-        `${left}; the policy stays in effect and rebalancing continues. See kaas admin partitions`,
+        `${left}; the policy stays in effect and rebalancing continues. See kaas partitions`,
       );
     }
     printResult(

@@ -1,4 +1,4 @@
-/** Implements `kaas admin topics deleted`, `undelete`, `clone` and `restore`. */
+/** Implements `kaas topics deleted`, `undelete`, `clone` and `restore`. */
 
 import { restoreBackedUpTopic } from "../../../lib/admin/operations/backup.ts";
 import { cloneTopic, listDeletedTopics, undeleteTopic } from "../../../lib/admin/operations/snapshots.ts";
@@ -48,7 +48,7 @@ export async function undelete(
     );
     if (found.length === 0) {
       throw new CommandFailure(
-        `no deleted topic ${topic}${id ? " with that ID" : ""} is kept: see kaas admin topics deleted`,
+        `no deleted topic ${topic}${id ? " with that ID" : ""} is kept: see kaas topics deleted`,
       );
     }
     if (found.length > 1) {
@@ -75,7 +75,7 @@ export async function clone(
   newName: string,
   options: CloneOptions,
 ): Promise<void> {
-  if (topic === newName) throw new UsageError(["a clone needs a new name; kaas admin topics restore replaces a topic"]);
+  if (topic === newName) throw new UsageError(["a clone needs a new name; kaas topics restore replaces a topic"]);
   if (isFromBackup(options)) return await fromBackup(context, options, { topic, newName });
   const report = await run(context, options, { topic, newName });
   printResult(

@@ -1,5 +1,5 @@
 /**
- * Implements `kaas admin groups reset-offsets`: computes and prints the new offsets, and commits them with `--execute`.
+ * Implements `kaas groups reset-offsets`: computes and prints the new offsets, and commits them with `--execute`.
  * Groups with members are rejected, because the members would overwrite the offsets.
  */
 

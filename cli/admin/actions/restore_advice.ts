@@ -75,9 +75,9 @@ function loginAdvice({ kaas, dataFolder, settings, isSecure }: Restored, users: 
   const logIn = (user: string, flags: string) => [
     `Former passwords and client files work. If the password of ${user} is lost, set a new one, and authenticate ` +
     "with it:",
-    `  ${kaas} admin users ${users.includes(user) ? "set-password" : "create"} ${shellWord(user)} ` +
+    `  ${kaas} users ${users.includes(user) ? "set-password" : "create"} ${shellWord(user)} ` +
     `--data ${shellWord(dataFolder)}`,
-    `  ${kaas} admin topics list ${flags} --username ${shellWord(user)}`,
+    `  ${kaas} topics list ${flags} --username ${shellWord(user)}`,
   ];
   if (isSecure) return logIn(ADMINISTRATOR, `--command-config ${shellWord(clientFileIn(dataFolder))}`);
   const listener = settings?.listeners.find(({ protocol }) => protocol.startsWith("SASL"));

@@ -16,7 +16,7 @@ export function limitsText({ retention }: RestoredTopic): string {
 export function liftedRetentionLines(topics: readonly RestoredTopic[]): string[] {
   const commands = topics.flatMap(({ topic, retention }) => {
     const flags = retention.flatMap(({ name, liftedFrom }) => liftedFrom ? `--config ${name}=${liftedFrom}` : []);
-    return flags.length > 0 ? `  kaas admin topics alter ${topic} ${flags.join(" ")}` : [];
+    return flags.length > 0 ? `  kaas topics alter ${topic} ${flags.join(" ")}` : [];
   });
   return commands.length === 0 ? [] : [
     "Retention limits that would have deleted records immediately are now -1. Set them again once those records " +

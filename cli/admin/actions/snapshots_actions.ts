@@ -1,4 +1,4 @@
-/** Implements `kaas admin snapshots`. */
+/** Implements `kaas snapshots`. */
 
 import { backupStatus } from "../../../lib/admin/operations/backup.ts";
 import { alterConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
@@ -95,7 +95,7 @@ export async function warnOfRemainingCopies(
   const backup = await backupStatus(client).catch(() => null);
   if (topics.length === 0 || !backup?.url || backup.erasureMs < 0) return;
   const { url, intervalMs, erasureMs, neededUrls, formerUrls, pins } = backup;
-  const condition = intervalMs === 0 ? ", if you run kaas admin backup run now" : "";
+  const condition = intervalMs === 0 ? ", if you run kaas backup run now" : "";
   terminal.err(
     `The last backup copy will be deleted from ${url} by ` +
       `${timeText(Date.now() + intervalMs + erasureMs)}${condition}.` +

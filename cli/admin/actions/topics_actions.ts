@@ -1,4 +1,4 @@
-/** Implements `kaas admin topics`. */
+/** Implements `kaas topics`. */
 
 import { alterConfigs, describeConfigs, ResourceType } from "../../../lib/admin/operations/configs.ts";
 import { existingTopics, partitionsOf } from "../../../lib/admin/operations/partitions.ts";

@@ -1,4 +1,4 @@
-/** Implements `kaas admin transactions list|describe|abort`. */
+/** Implements `kaas transactions list|describe|abort`. */
 
 import { abortHanging } from "../../../lib/admin/operations/hanging_transactions.ts";
 import {

@@ -1,4 +1,4 @@
-/** Implements `kaas admin users`. */
+/** Implements `kaas users`. */
 
 import { servedAcls } from "../../../lib/admin/operations/acls.ts";
 import { clientProperties, type ClientSettings } from "../../../lib/admin/operations/security.ts";

@@ -90,7 +90,7 @@ export async function reachableAddress(
   if (external.length > 0) {
     throw new CommandFailure(`${where} cannot be reached from here, tried ${textOf(candidates)}${readiness(brokers)}`);
   }
-  const inside = `kubectl --namespace ${cluster.namespace} exec POD_OF_A_BROKER -- kaas admin …`;
+  const inside = `kubectl --namespace ${cluster.namespace} exec POD_OF_A_BROKER -- kaas …`;
   throw new CommandFailure(
     `${where} can only be reached from inside of the Kubernetes cluster, at ${textOf(internal)}${
       readiness(brokers)

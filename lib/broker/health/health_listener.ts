@@ -58,7 +58,7 @@ export class HealthListener implements Component {
   /** Lets users authenticate from now on. @throws {Error} if the volume cannot be used */
   async admit(authentication: Authentication, secret: ClusterSecret): Promise<void> {
     const isRestricted = authentication.isSecured || this.options.authorizer.mode !== "off";
-    // This creates the secret, which `kaas admin partitions --states` reads.
+    // This creates the secret, which `kaas partitions --states` reads.
     if (this.port !== null && isRestricted) await secret.derive("health");
     this.#logins = { authentication, secret };
   }

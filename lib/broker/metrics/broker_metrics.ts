@@ -97,7 +97,7 @@ export function createBrokerMetrics(
     );
     yield gauge("kaas_session_age_seconds", "Time since the session was renewed.", membership.sinceRenewalMs() / 1000);
     const lostCount = lostFiles.size + topics.lostConfigCount;
-    yield gauge("kaas_lost_files", "Damaged settings files and journals that need `kaas admin repair`.", lostCount);
+    yield gauge("kaas_lost_files", "Damaged settings files and journals that need `kaas repair`.", lostCount);
     yield* controllerMetrics(controller.isActive, assignment.latest, brokers);
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);

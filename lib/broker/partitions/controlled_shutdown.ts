@@ -51,13 +51,14 @@ export class ControlledShutdown {
    * snapshot to the next leader, so that leader must not exit before the partition has arrived.
    */
   async finishMoves(): Promise<void> {
-    const { clock, guardedDisk, membership, assignment } = this.options;
+    const { clock, logger, guardedDisk, membership, assignment } = this.options;
     if (!this.#expectsMoves()) return;
     void membership.drain(true);
     const deadline = clock.monotonicMs() + FINISH_MOVES_MS;
     while (this.#expectsMoves() && membership.isValid() && !guardedDisk?.hang && clock.monotonicMs() < deadline) {
       await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
     }
+    if (this.#expectsMoves()) logger.info("stopping before the controller has confirmed that all moves are finished");
   }
 
   #expectsMoves(): boolean {

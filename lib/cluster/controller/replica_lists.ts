@@ -2,7 +2,7 @@
  * Builds and repairs replica lists. A partition has one copy, so its list only names the brokers to lead it. Pure.
  *
  * A list keeps its length, and changes only when one of its brokers is permanently gone, when the balance needs another
- * first broker, or on `kaas admin rebalance --release`.
+ * first broker, or on `kaas rebalance --release`.
  * A partition with replication factor 1 has no list: its replica is its leader.
  */
 

@@ -64,7 +64,7 @@ export async function refuseForeignFolder(disk: ReadOnlyDisk, folder: string): P
   // Match files only: a topic may be named `meta.properties`.
   if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) return null;
   const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
-    `"kaas admin import-kafka ${folder} --data NEW", and start kaas on that`;
+    `"kaas import-kafka ${folder} --data NEW", and start kaas on that`;
   if (await stat(`${folder}/__cluster`) === null) throw new CommandFailure(problem);
   return problem;
 }

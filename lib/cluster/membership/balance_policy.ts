@@ -1,5 +1,5 @@
 /**
- * The balance policy in `DATA/__cluster/balance.json`, written by `kaas admin rebalance` and applied by the controller.
+ * The balance policy in `DATA/__cluster/balance.json`, written by `kaas rebalance` and applied by the controller.
  * Without the file, every broker gets the same number of partitions.
  */
 import * as z from "zod";

@@ -15,7 +15,7 @@ export function authorizationWarnings({ mode, policy: { superUsers, allowsWithou
   });
   if (mode === "trial") warnings.push("ACLs are in trial mode: requests that they would deny are logged and allowed");
   if (superUsers.length === 0) {
-    warnings.push("there is no super user: if the ACLs lock everybody out, use kaas admin acls with --data");
+    warnings.push("there is no super user: if the ACLs lock everybody out, use kaas acls with --data");
   }
   if (superUsers.includes(ANONYMOUS_PRINCIPAL.id)) {
     warnings.push(

@@ -1,7 +1,7 @@
 /**
  * A partition whose write-ahead log is damaged opens without the lost records, and *awaits* that WAL: a file in its folder
  * names the WAL and the segment, and holds the producer snapshot from before the loss. Each later takeover looks into the
- * WAL again, until the records have returned, have been deleted, or are given up by `kaas admin repair`.
+ * WAL again, until the records have returned, have been deleted, or are given up by `kaas repair`.
  *
  * The segment is sealed by then, and clones and snapshots may share its file. So a copy takes its place, in these steps:
  *

@@ -89,5 +89,5 @@ export class Ballast {
 /** Returns a suffix for the message of a failed start or session: the way out, if `error` is a lack of space. */
 export function adviceIfFull(error: unknown, dataFolder: string): string {
   if (!(error instanceof DiskError) || error.kind !== "no-space") return "";
-  return `; enlarge the volume, or run "kaas admin free-space --data ${shellWord(dataFolder)}"`;
+  return `; enlarge the volume, or run "kaas free-space --data ${shellWord(dataFolder)}"`;
 }

@@ -123,7 +123,7 @@ Deno.test("Kafka's folder is refused as a data folder, and its import reads the 
 
   const before = listing(source);
   assert.ok(before.some((line) => /\d\.checkpoint /.test(line)), "Kafka has written a metadata snapshot");
-  await assert.rejects(startBroker({ dataFolder: source }), /kaas admin import-kafka/);
+  await assert.rejects(startBroker({ dataFolder: source }), /kaas import-kafka/);
   const { code, out, err } = await importIt();
   assert.equal(code, 0, out + err);
   assert.match(out, /5 topics and the offsets of 2 groups[^]*paid-0 was aborted/);

@@ -189,7 +189,7 @@ clusterTest("All commands see a lost WAL, and its records return with it", { bro
   await broker.restart();
   const health = () =>
     run(["admin", "health", "--bootstrap", broker.bootstrap]).then((result) => JSON.stringify(result));
-  await until(async () => /partitions may have lost records.*kaas admin repair/.test(await health()), "a report");
+  await until(async () => /partitions may have lost records.*kaas repair/.test(await health()), "a report");
   await load.progress();
   assert.match(await verify(), /LOST: offsets \d+ to 21474836\d+/);
   assert.match(await complaintOf("repair", "--data", dataFolder), /orders\/15: offsets \d+ to 21474836\d+/);
@@ -239,7 +239,7 @@ clusterTest(
     await later.progress();
     await admin("topics delete orders --yes", "--bootstrap", broker.bootstrap);
     const undelete = ["topics undelete orders", "--bootstrap", broker.bootstrap] as const;
-    assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas admin repair/);
+    assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas repair/);
     assert.match(await admin("repair --yes", "--data", dataFolder), /gives them up permanently/);
     await admin(...undelete);
     await later.verify();

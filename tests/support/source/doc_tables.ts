@@ -36,9 +36,7 @@ export function withCurrentTables(path: string): string {
     const from = text.indexOf(begin);
     const to = text.indexOf(`<!-- end: ${name} -->`);
     if (from < 0 || to < from) throw new Error(`${path} has no markers for ${name}`);
-    // The docs write commands without their optional prefix.
-    const generated = table().replaceAll("kaas admin ", "kaas ");
-    text = `${text.slice(0, from)}${begin}${generated}${text.slice(to)}`;
+    text = `${text.slice(0, from)}${begin}${table()}${text.slice(to)}`;
   }
   return text;
 }

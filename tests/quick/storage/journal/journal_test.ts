@@ -175,7 +175,7 @@ for (const kind of ["snapshot", "copy"]) {
 for (const [kinds, rest] of [[["snapshot", "copy"], { b: "1" }], [["log"], { a: "1" }]] as const) {
   Deno.test(`With an emptied ${kinds.join(" and ")}, the rest is loaded only by consent`, async () => {
     const { disk, stem } = await emptied(kinds);
-    await assert.rejects(open(disk, 2), /is damaged: run kaas admin repair/);
+    await assert.rejects(open(disk, 2), /is damaged: run kaas repair/);
     await createMarker(disk, `${stem}.salvage`);
     assert.deepEqual(stateOf(await open(disk, 3)), rest);
     assert.equal((await disk.list(folder)).length, 3, "the consent is used up");
@@ -185,7 +185,7 @@ for (const [kinds, rest] of [[["snapshot", "copy"], { b: "1" }], [["log"], { a: 
 Deno.test("Without its log, a snapshot is loaded only by consent", async () => {
   const { disk, stem } = await emptied([]);
   await disk.remove(`${stem}.log`);
-  await assert.rejects(open(disk, 2), /is damaged: run kaas admin repair/);
+  await assert.rejects(open(disk, 2), /is damaged: run kaas repair/);
   await createMarker(disk, `${stem}.salvage`);
   assert.deepEqual(stateOf(await open(disk, 3)), { a: "1" });
 });
@@ -216,7 +216,7 @@ Deno.test("Damage anywhere in a write that was synced needs consent, and the lat
       assert.deepEqual(stateOf(await open(disk, 2)), { 0: "a", 1: "b", 2: "c" });
       continue;
     }
-    await assert.rejects(open(disk, 2), /\.log is damaged: run kaas admin repair/);
+    await assert.rejects(open(disk, 2), /\.log is damaged: run kaas repair/);
     await createMarker(disk, path.replace(".log", ".salvage"));
     assert.deepEqual(stateOf(await open(disk, 3)), { 0: "a", 2: "c" });
   }
@@ -272,7 +272,7 @@ for (const [what, [lose, rest]] of Object.entries(losses)) {
       await disk.settle();
     }
     await lose(disk, `${folder}/${(await disk.list(folder))[0].name.split(".")[0]}`);
-    await assert.rejects(open(2), /run kaas admin repair/);
+    await assert.rejects(open(2), /run kaas repair/);
     for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "/data" })) {
       await damage.repair!();
     }

@@ -187,7 +187,7 @@ Deno.test("Settings that are gone with their copies delete no records, before an
   const started = await start();
   assert.deepEqual([valuesOf(started), started.topics.lostConfigCount], [[-1, -1, undefined], 1]);
   assert.equal(started.topics.get("t")!.overrides.get("retention.ms"), -1);
-  assert.equal(errors.splice(0).filter((error) => /missing.*kaas admin repair/.test(error)).length, FILES.length);
+  assert.equal(errors.splice(0).filter((error) => /missing.*kaas repair/.test(error)).length, FILES.length);
   for (const damage of await findDamage({ disk, random: new SeededRandom(1), dataFolder: "data" })) {
     await damage.repair!();
   }

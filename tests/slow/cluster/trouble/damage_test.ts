@@ -1,4 +1,4 @@
-/** Control files that were emptied come back: by themselves, or by `kaas admin repair`. */
+/** Control files that were emptied come back: by themselves, or by `kaas repair`. */
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -59,13 +59,13 @@ troubleTest("Emptied control files are restored, and a person decides where some
     await broker.terminate();
     empty(cluster, /^cluster\.json$/);
     await Deno.remove(`${cluster.dataFolder}/__cluster/id`, { recursive: true });
-    await assert.rejects(broker.restart(), /cluster\.json is damaged.*kaas admin repair/);
+    await assert.rejects(broker.restart(), /cluster\.json is damaged.*kaas repair/);
     assert.equal((await repair("--cluster-id", before.clusterId!, "--yes")).code, 0);
 
     empty(cluster, /^groups\/.*\.log$/);
     await broker.restart();
     await until(
-      () => broker.logs().includes(`.log is damaged: run kaas admin repair --data ${broker.dataFolder}"`),
+      () => broker.logs().includes(`.log is damaged: run kaas repair --data ${broker.dataFolder}"`),
       "the complaint",
     );
     const refused = await repair();

@@ -144,7 +144,7 @@ troubleTest("A broker that finds no room for its session names a way out that wo
     await broker.kill();
     await Deno.truncate(`${dataFolder}/.ballast@0`);
     fillByOthers(`${volume.folder}/other`);
-    await assert.rejects(broker.restart(), /no-space.*kaas admin free-space --data/);
+    await assert.rejects(broker.restart(), /no-space.*kaas free-space --data/);
     assert.match((await freeSpace("--delete-topic", "large", "--yes")).out, /MiB are free.*kept/s);
     await broker.restart();
     await write(cluster, "kept", "after");

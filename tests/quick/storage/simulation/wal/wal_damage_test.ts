@@ -176,7 +176,7 @@ Deno.test("A file that cannot be read keeps only the partitions closed that need
     const predicted = await lossesIn(world, successor.disk);
     for (const index of world.all) {
       const leading = successor.lead([index]);
-      if (predicted[index]) await assert.rejects(leading, /cannot be read: put a good copy there, or run kaas admin/);
+      if (predicted[index]) await assert.rejects(leading, /cannot be read: put a good copy there, or run kaas repair/);
       else await leading.then(() => successor.check([index]));
     }
     assert.equal(predicted[QUIET], undefined);
