@@ -13,7 +13,7 @@ export function quotasCommand(context: CommandContext) {
   const operations = () => import("../../lib/admin/operations/configs.ts");
   const subcommand = (name: string, description: string) =>
     withClusterOptions(new Command(name).description(description))
-      .option("--user <NAME>", "a user, or * for the default of each user")
+      .option("--user <NAME>", "a name, User:NAME, or * for the default of each user", userNameOf)
       .option("--client-id <ID>", "a client id, or *")
       .option("--ip <ADDRESS>", "a client's address, or *");
   const show = async (client: ClusterClient, options: Parameters<typeof holderOf>[0] & { json?: true }) =>
@@ -57,6 +57,11 @@ QUOTA: producer_byte_rate, consumer_byte_rate, request_percentage, controller_mu
           });
         }),
     );
+}
+
+/** Health reports and logs name principals, whereas quotas belong to plain names. */
+function userNameOf(principal: string): string {
+  return principal.replace(/^User:/, "");
 }
 
 function holderOf(options: { user?: string; clientId?: string; ip?: string }): QuotaHolder {

@@ -24,7 +24,7 @@ Exit codes: 0 healthy; 1 degraded: clients are served, but something needs atten
 
 export function perfCommand(context: CommandContext) {
   return withClusterOptions(new Command("perf").description("Measure latency and throughput, with a temporary topic."))
-    .option("--duration <DURATION>", "duration of each write test", secondsFrom(0.001), 5)
+    .option("--duration <DURATION>", "duration of each write test, in seconds or with a unit", secondsFrom(0.001), 5)
     .option("--record-size <SIZE>", "size of each record", size, 1024)
     .option("--max-size <SIZE>", "approximate limit of the data to write", size, 2 ** 30)
     .option("--partitions <N>", "partitions of the topic", integerFrom(1), 6)

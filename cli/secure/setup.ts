@@ -11,6 +11,7 @@
 
 import { clientProperties } from "../../lib/admin/operations/security.ts";
 import { storedUsers, storePassword } from "../../lib/admin/operations/users.ts";
+import { runningBrokers } from "../../lib/admin/operations/volume.ts";
 import { formatAddress } from "../../lib/base/ip_address.ts";
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { parseProperties } from "../../lib/config/properties.ts";
@@ -21,7 +22,7 @@ import { randomText } from "../../lib/security/sasl/scram.ts";
 import { issueCertificate, type KeyPair } from "../../lib/security/tls/issuing.ts";
 import { identityIn } from "../../lib/security/tls/key_stores.ts";
 import { readIfExists, replaceFile } from "../../lib/volume/disk/atomic_replace.ts";
-import { ignoreDiskError } from "../../lib/volume/disk/disk.ts";
+import { ignoreDiskError, ignoreNotFound } from "../../lib/volume/disk/disk.ts";
 import { makeDurableFolder } from "../../lib/volume/disk/durable_folder.ts";
 import { exists } from "../../lib/volume/disk/exists.ts";
 import { type FileReplacer, unfenced } from "../../lib/volume/disk/json_file.ts";
@@ -70,6 +71,7 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
     return issuer;
   }
   await requireKnownFormat(disk, dataFolder);
+  await refuseBesideOpenBrokers(dataFolder);
   for (const path of [`${dataFolder}/__cluster`, folder]) await makeDurableFolder(disk, path);
   const users = await storedUsers(state);
   const { cert, key } = await issueCertificate({ commonName: "kaas CA", issuer: null, nowMs: Date.now(), days: DAYS });
@@ -86,4 +88,15 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
   const issuer = await ca();
   await replaceFile(disk, `${folder}/ca.crt`, new TextEncoder().encode(issuer.cert));
   return issuer;
+}
+
+/** The clients of an open broker could not reach the partitions that this broker would get. @throws {Error} */
+async function refuseBesideOpenBrokers(dataFolder: string): Promise<void> {
+  const running = await runningBrokers(dataFolder).catch(ignoreNotFound) ?? [];
+  const open = running.find(({ security }) => !security?.length);
+  if (open === undefined) return;
+  throw new Error(
+    `--secure: broker ${open.nodeId} serves ${dataFolder} without authentication; stop all brokers first, or see ` +
+      'the guide "Secure a running cluster"',
+  );
 }

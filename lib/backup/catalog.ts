@@ -26,7 +26,11 @@ export async function findBackups(stores: Stores, url: string, id?: string): Pro
   );
   const found = all.filter(({ ids }) => id === undefined ? ids.length > 0 : ids.includes(id));
   if (found.length === 1) return found[0].url;
-  if (found.length === 0) throw new CommandFailure(`${base} has no backup${id === undefined ? "" : ` ${id}`}`);
+  if (found.length === 0) {
+    throw new CommandFailure(
+      `${base} has no backup${id === undefined ? "" : ` ${id}`}; compare the URL with the brokers' backup.url`,
+    );
+  }
   const choices = await Array.fromAsync(
     found,
     async ({ url, ids }) => [`\n  ${url}`, ...await describe(stores, url, ids.toReversed())].join("\n    "),

@@ -199,7 +199,7 @@ export async function partitions(
   );
 }
 
-const PARTITION_TITLES = ["TOPIC", "#PARTITION", "#LEADER", "#EPOCH", "#MOVES TO", "#CHOSEN"];
+const PARTITION_TITLES = ["TOPIC", "#PARTITION", "#LEADER", "#EPOCH", "#MOVES TO", "#PREFERRED LEADER"];
 
 function partitionCells(one: PartitionRow) {
   return [one.topic, one.partition, one.leader, one.leaderEpoch, one.movesTo, one.chosen];

@@ -64,7 +64,9 @@ export function setPassword(
   return withUsers({ ...context, giveUp }, options, async (users, session) => {
     if (users.mechanisms.has(user) === isNew) {
       throw new CommandFailure(
-        isNew ? `user ${user} exists; set-password changes the password` : `there is no user ${user}`,
+        isNew
+          ? `user ${user} exists; change the password with kaas users set-password, or the permissions with kaas acls`
+          : `there is no user ${user}`,
       );
     }
     const password = await newPassword(user, options);

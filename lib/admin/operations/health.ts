@@ -88,7 +88,7 @@ function isAway(code: number): boolean {
  * @throws {BrokerRefusal | CommandFailure}
  */
 export async function clusterHealth(client: ClusterClient) {
-  const { topics, controllerId } = await client.metadata(null);
+  const { topics, controllerId, brokers: listed } = await client.metadata(null);
   const nodes = await servedBrokers(client);
   const up = nodes.filter(({ state }) => state === "up");
   const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(describeHealth(client, nodeId))));
@@ -103,9 +103,13 @@ export async function clusterHealth(client: ClusterClient) {
   if (offline > 0) {
     add("unavailable", "partitions", null, `${counted(offline, "partition")} without a leader that responds`);
   }
-  for (const { nodeId, state, coordinators } of nodes.filter(({ nodeId }) => !answering.has(nodeId))) {
+  for (const { nodeId, state, coordinators, addresses } of nodes.filter(({ nodeId }) => !answering.has(nodeId))) {
     if (state === "stopped") continue;
-    const what = state === "up" ? "does not respond" : "is down";
+    const isListed = listed.some((one) => one.nodeId === nodeId);
+    const unreachable = isListed
+      ? "does not respond"
+      : `is not advertised on this listener; it has ${addresses.join(", ")}`;
+    const what = state === "up" ? unreachable : "is down";
     add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
   }
   for (const { nodeId, problems } of told) {

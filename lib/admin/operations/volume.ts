@@ -32,6 +32,13 @@ export async function readVolume(dataFolder: string, { watch }: { readonly watch
   }), { watch });
 }
 
+/** Returns the records of the brokers that run, which may take a session timeout. @throws {DiskError | DamagedFileError} */
+export async function runningBrokers(dataFolder: string): Promise<BrokerRecord[]> {
+  const records = await brokerRecords(dataFolder);
+  const renewed = await watchRenewals(dataFolder, records);
+  return records.filter(({ nodeId }) => renewed.has(nodeId));
+}
+
 /** Watches the controller's lease until that is renewed, released or expired. @throws {DiskError} @throws {DamagedFileError} */
 export async function isControllerRunning(dataFolder: string): Promise<boolean> {
   const first = await readLease(dataFolder);

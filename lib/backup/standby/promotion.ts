@@ -136,7 +136,10 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
     if (!(error instanceof Question)) throw error;
     // A person may think for longer than an attempt lasts.
     if (!options.confirm(`${error.message} Go on?`)) {
-      throw new CommandFailure(`${error.message} Nothing was changed: confirm at the prompt or use --yes`);
+      const alternative = error.stopsSite ? ". For a second cluster beside it, use kaas restore --drill" : "";
+      throw new CommandFailure(
+        `${error.message} Nothing was changed: confirm at the prompt or use --yes${alternative}`,
+      );
     }
     return await promote({ ...options, confirmed: error.stopsSite ? "all" : "all but stopping a site" }, first);
   }

@@ -6,9 +6,13 @@ import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
 export class BrokerRefusal extends KafkaError {
   constructor(what: string, errorCode: number, message: string | null = null) {
     const why = message ?? sentences[errorCode] ?? errorName(errorCode);
-    super(errorCode as ErrorCode, why.startsWith(`${what} `) ? why : `${what}: ${why}`);
+    const text = why.startsWith(`${what} `) ? why : `${what}: ${why}`;
+    const isDenial = errorName(errorCode).endsWith("_AUTHORIZATION_FAILED");
+    super(errorCode as ErrorCode, isDenial ? `${text.replace(/\.$/, "")}; ${DENIAL_ADVICE}` : text);
   }
 }
+
+const DENIAL_ADVICE = "find the missing permission in the broker's log, and grant it with kaas acls allow";
 
 const sentences: Readonly<Record<number, string>> = {
   [ErrorCode.UNKNOWN_TOPIC_OR_PARTITION]: "there is no such topic or partition",

@@ -171,7 +171,9 @@ export class ClusterClient {
   async #connectionTo(nodeId: number): Promise<Connection> {
     const { brokers } = this.#metadata ?? await this.metadata([]);
     const broker = brokers.find((one) => one.nodeId === nodeId);
-    if (broker === undefined) throw new CommandFailure(`there is no live broker ${nodeId}`);
+    if (broker === undefined) {
+      throw new CommandFailure(`broker ${nodeId} is down, or is not advertised on this listener; see kaas brokers`);
+    }
     try {
       return await this.#connect(broker);
     } catch (error) {

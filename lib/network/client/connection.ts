@@ -212,7 +212,7 @@ export class Connection {
     for (;; this.#responseCount++) {
       const length = new DataView((await this.#read(4)).buffer).getInt32(0);
       if (length < 4 || length > MAX_RESPONSE_BYTES) {
-        throw new ConnectionFailure(`${this.address} is not a Kafka broker${this.#hint()}`);
+        throw new ConnectionFailure(`${this.address} did not answer in the Kafka protocol${this.#hint()}`);
       }
       const frame = await this.#read(length);
       const correlationId = new DataView(frame.buffer).getInt32(0);
@@ -246,7 +246,9 @@ export class Connection {
   #hint(): string {
     const { hasTls, logIn } = this.#transport!;
     if (this.#responseCount > 0) return this.#responseCount === 1 && !logIn ? "; does it need --username?" : "";
-    return hasTls ? "; does it use TLS, and accept this client certificate?" : "; does it need --tls?";
+    return hasTls
+      ? "; does it use TLS, and accept this client certificate?"
+      : "; a secured broker needs --command-config, --profile or --tls";
   }
 }
 

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { until } from "../../support/processes/broker_process.ts";
 import { brokerCommand, start } from "../../support/processes/broker_task.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
@@ -43,7 +44,7 @@ securityTest("One command secures a broker, and one more adds a user", async (pk
       "orders",
     );
     for (const line of ["admin topics create other", "admin users list", "consume orders --group alice2"]) {
-      assert.match((await as(alice, line)).err, /authoriz/i, line);
+      assert.match((await as(alice, line)).err, /authoriz.*kaas acls allow/is, line);
     }
     assert.match((await as(admin, `admin users create bob --client-file ${alice}`)).err, /cannot create/);
     assert.ok(!await getsIn(RawClient.connectTls({ port, caCerts: [pki.read("data/__cluster/secure/ca.crt")] })));
@@ -58,6 +59,28 @@ securityTest("One command secures a broker, and one more adds a user", async (pk
     "a deleted administrator stays deleted",
   );
 }, "kafka-tools");
+
+securityTest(
+  "A broker that the clients of the others cannot reach is refused, or is named as the cause",
+  async (pki) => {
+    const address = `localhost:${freePort()}`;
+    const other = `localhost:${freePort()}`;
+    const data = ["--data", pki.path("data")];
+    await using _open = await started([...data, "--listen", address]);
+    await assert.rejects(
+      started([...data, "--listen", other, "--secure"]),
+      /broker 0 serves .* without authentication/,
+    );
+    // This start also shows that the refusal has left the data folder open.
+    await using _apart = await started([
+      ...data,
+      `--set=listeners=OTHER://${other}`,
+      "--set=listener.security.protocol.map=OTHER:PLAINTEXT",
+    ]);
+    const cause = `broker 1 is not advertised on this listener; it has OTHER://${other}`;
+    await until(async () => (await run(["health", "-b", address])).out.includes(cause), cause);
+  },
+);
 
 securityTest("A secured compose file for Bitnami's image gives a secured broker", async (pki) => {
   const port = freePort();

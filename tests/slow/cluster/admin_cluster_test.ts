@@ -36,7 +36,7 @@ clusterTest(
       /NODE +STATE +EPOCH +PARTITIONS +COORDINATORS +HOST +ADDRESSES\n +0 +up +1 +2 /,
     );
     assert.equal((await json("partitions", "orders", "--broker", "1")).length, 2);
-    assert.match(await says("partitions"), /TOPIC +PARTITION +LEADER +EPOCH +MOVES TO +CHOSEN\norders +0 /);
+    assert.match(await says("partitions"), /TOPIC +PARTITION +LEADER +EPOCH +MOVES TO +PREFERRED LEADER\norders +0 /);
     assert.match((await admin("partitions", "nowhere")).err, /there is no topic nowhere/);
 
     assert.match(await says("drain", "1"), /^broker 1 is drained: 2 partitions and \d+ coordinators moved\n$/);

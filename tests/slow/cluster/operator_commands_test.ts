@@ -57,6 +57,8 @@ clusterTest("A cluster is run by its profile, through a drain and the loss of it
     /\n\* +a +- +producer_byte_rate +1000000\n/,
   );
   await says("quotas alter --user * --client-id a --delete producer_byte_rate");
+  assert.match(await says("quotas alter --user User:alice --set producer_byte_rate=1"), /^alice /m);
+  await says("quotas alter --user alice --delete producer_byte_rate");
   assert.equal(await says("quotas list --json"), "[]\n");
 
   const { tests: [single, batches, read], syncs } = JSON.parse(
