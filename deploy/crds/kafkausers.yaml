@@ -203,7 +203,8 @@ spec:
                     reason: NoController
                     message: >-
                       no controller has seen this resource; its label kaas.dev/cluster must match the cluster of
-                      a running controller in this namespace; if it does, see /healthz of that controller
+                      a running controller in this namespace; if it does, check that the controller's pods
+                      run (kubectl get pods), and see their /healthz
                     lastTransitionTime: "1970-01-01T00:00:00Z"
               properties:
                 username:

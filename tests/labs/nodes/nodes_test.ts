@@ -5,6 +5,7 @@ import { clientCommand } from "../../support/clients/toolchain.ts";
 import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
+import { readSource } from "../../support/source/source_files.ts";
 import { chosenCases } from "../cases.ts";
 import { BOOTSTRAP, canRunLab, KubeLab, TIMEOUT_MS } from "./lab/kube_lab.ts";
 
@@ -241,12 +242,49 @@ async function restores(lab: KubeLab): Promise<void> {
   assert.equal(await lab.kubectl("get", "all,poddisruptionbudgets,kafkaclusters", "--output=name"), "");
 }
 
+async function importsWithJob(lab: KubeLab): Promise<void> {
+  await lab.install({ broker, secure: true });
+  const source = {
+    name: "source",
+    image: "kaas:lab",
+    args: ["broker", "--data=/data", "--listen=0.0.0.0:9092", "--set=advertised.listeners=PLAINTEXT://$(POD_IP):9092"],
+    env: [{ name: "POD_IP", valueFrom: { fieldRef: { fieldPath: "status.podIP" } } }],
+    volumeMounts: [{ name: "data", mountPath: "/data" }],
+    readinessProbe: { tcpSocket: { port: 9092 }, periodSeconds: 1 },
+  };
+  const spec = { enableServiceLinks: false, containers: [source], volumes: [{ name: "data", emptyDir: {} }] };
+  await lab.apply({ apiVersion: "v1", kind: "Pod", metadata: { name: "source" }, spec });
+  await lab.kubectl("wait", "--for=condition=Ready", "pod/source", `--timeout=${TIMEOUT_MS}ms`);
+  await lab.kubectl("exec", "source", "--", "kaas", "topics", "create", "orders", `--partitions=${PARTITIONS}`);
+  const bootstrap = `${await lab.kubectl("get", "pod/source", "--output=jsonpath={.status.podIP}")}:9092`;
+  await underLoad(lab, (progress) => progress(), { bootstrap });
+
+  const job = readSource("deploy/import-job.yaml").replace(/image: .*/, "image: kaas:lab").replace(
+    "kafka:9092",
+    bootstrap,
+  );
+  const steps = [["- --dry-run", "Would import 1 topic"], ["- --follow", "up to date"], ["", "kaas serves the topics"]];
+  for (const [flag, expected] of steps) {
+    Deno.writeTextFileSync(`${lab.folder}/job.yaml`, job.replace("- --dry-run", flag));
+    await lab.kubectl("replace", "--force", "--cascade=foreground", "-f", `${lab.folder}/job.yaml`);
+    const log = () => lab.kubectl("logs", "job/kaas-import").catch(String);
+    await until(async () => (await log()).includes(expected), expected, TIMEOUT_MS);
+  }
+  await lab.kubectl("wait", "--for=condition=Complete", "job/kaas-import", `--timeout=${TIMEOUT_MS}ms`);
+  const original = await lab.kubectl("exec", "source", "--", "kaas", "consume", "orders", "--json");
+  const copy = await lab.kaas("consume orders --json");
+  assert.match(copy, /"offset":0/);
+  assert.deepEqual(copy.split("\n").sort(), original.split("\n").sort());
+  assert.doesNotMatch(await lab.kubectl("logs", CONTROLLER, "--tail=-1"), /cannot authenticate/);
+}
+
 const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
   "helm --wait names a wrong setting, and otherwise waits for the brokers": tellsHelm,
   "a topic stays spread and served through a rolling restart, and while a node is cut off": survivesRestartAndCut,
   "a killed container and a dead node are replaced before their sessions expire": survivesKillAndDeadNode,
   "one upgrade turns on secure and an external listener, and loses no acknowledged record": securesAtOnce,
   "two upgrades do so without cutting a client off": securesInSteps,
+  "a Job imports topics into a secure cluster": importsWithJob,
   "one value restores a lost volume, and an uninstallation leaves no brokers": restores,
 };
 

@@ -1,6 +1,7 @@
 /** `kaas import-kafka --from`, with another kaas as the source. */
 
 import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
 import { cpSync, existsSync } from "node:fs";
 import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { leaderEpoch, producerId } from "../../../lib/protocol/records/batch.ts";
@@ -110,7 +111,10 @@ importTest("Topics arrive beside those of a running cluster, with offsets, setti
   assert.deepEqual(await valuesOf(target, "own"), ["o"]);
   assert.equal(await target.append("emptied", batchOf(["c"])), 2);
   assert.deepEqual(copyFiles(target.folder, /^(?!.*published-)/), []);
-  assert.match(await imported(ends), /Imported 0 topics[^]*Published before: emptied, empty, paid, plain/);
+  assert.match(
+    await imported(ends),
+    /Imported 0 topics[^]*Published before: emptied, empty, paid, plain.\nThe source has no records/,
+  );
   await target.restart(async () => {
     for (const key of ["plain/0", "plain/1", "paid/0"]) {
       const { code, out } = await run(["inspect-partition", key, "--verify", "--data", target.folder]);
@@ -519,6 +523,21 @@ importTest("The rate limit holds, and the status tells the lag and the time left
   await imported(ends);
   await assertSame("t");
 });
+
+importTest(
+  "A dry run finds that the volume cannot be written",
+  { ignore: !await mayMount() },
+  async ({ source, cleanup }) => {
+    const volume = cleanup.use((await mountImage(128 << 20))!);
+    const ends = { port: source.port, folder: `${volume.folder}/data` };
+    await source.createTopic("t");
+    const before = [...Deno.readDirSync(volume.folder)];
+    await imported(ends, "--dry-run");
+    assert.deepEqual([...Deno.readDirSync(volume.folder)], before);
+    execFileSync("mount", ["-o", "remount,ro", "--target", volume.folder]);
+    await assertImportFails(/Problem: cannot write to /, ends, "--dry-run");
+  },
+);
 
 importTest("A volume that fills up stops the import before the brokers' reserve, and the copy goes on later", {
   ignore: !await mayMount(),

@@ -116,7 +116,7 @@ spec:
 {{- end }}
 {{- end }}
 
-{{/* The rule for DNS and the store of backups. */}}
+{{/* The rule for DNS and the object store. */}}
 {{- define "kaas.storeEgress" -}}
 - ports:
     - port: 53

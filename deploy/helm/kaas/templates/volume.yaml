@@ -53,7 +53,7 @@ spec:
     name: {{ $cluster }}-data
   nfs:
     server: {{ quote $nfs.server }}
-    path: {{ required "volume.nfs.path: which folder the server exports" $nfs.path | quote }}
+    path: {{ required "volume.nfs.path is required: the folder that the server exports" $nfs.path | quote }}
   mountOptions:
     {{- toYaml $nfs.mountOptions | nindent 4 }}
 {{- end }}

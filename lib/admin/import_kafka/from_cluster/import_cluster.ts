@@ -16,7 +16,10 @@ import { IMPORT_FOLDER, PUBLISHER_ROLE, refuseForeignFolder } from "../../../clu
 import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
+import { folderOf } from "../../../volume/disk/atomic_replace.ts";
+import { DiskError } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
+import { exists } from "../../../volume/disk/exists.ts";
 import { Fence } from "../../../volume/fence.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
 import { addAcls, addQuotas, readAccess } from "./access.ts";
@@ -82,14 +85,15 @@ export async function dryRun(options: ClusterImportOptions): Promise<DryRun> {
   await refuseForeignFolder(options.disk, options.dataFolder);
   const { topics, roomBytes, access, ...plan } = await planImport(options);
   const problems = [...plan.problems, ...options.isForced ? [] : plan.risks];
+  problems.push(...await writeProblems(options, options.dataFolder));
   const notes = [...plan.notes, ...options.isForced ? plan.risks.map(warning) : []];
   let groups = 0;
   try {
-    (await connectToTarget(options))?.close();
     const seen = await observe(options.source, options.clock, (name) => !plan.published.has(name));
     groups = seen.groups.filter(({ offsets }) => offsets.length > 0).length;
     problems.push(...options.isForced ? [] : deniedGroupsOf(seen));
     notes.push(...connectedGroupsOf(seen), ...notImported(seen, access.scramUsers));
+    (await connectToTarget(options))?.close();
   } catch (error) {
     if (!(error instanceof ImportError || isSourceFailure(error))) throw error;
     problems.push(error.message);
@@ -143,6 +147,7 @@ export async function cutOver(options: ClusterImportOptions): Promise<CutOverRep
     recordsLeftBehind(options, published),
     removeCopies(options, (name) => published.has(name)),
   ]);
+  const isRecheckClean = plan.published.size > 0 && !isForced && leftBehind.length === 0;
   return {
     topics: copies.map(({ name, partitions }) => ({
       topic: name,
@@ -156,6 +161,7 @@ export async function cutOver(options: ClusterImportOptions): Promise<CutOverRep
     missing: [...unserved, ...leftBehind],
     notes: [
       ...plan.published.size > 0 ? [`Published before: ${[...plan.published.keys()].join(", ")}.`] : [],
+      ...isRecheckClean ? ["The source has no records that were written after their cut-over."] : [],
       ...aborted,
       ...isForced ? [] : connectedGroupsOf(seen),
       ...plan.notes,
@@ -171,6 +177,21 @@ export async function discard(volume: Volume, selection: Selection): Promise<str
   await mapLimited(names, FILES_AT_ONCE, (name) => removeCopy(volume, name));
   await Fence.revoke(volume.disk, `${volume.dataFolder}/${IMPORT_FOLDER}`, PUBLISHER_ROLE);
   return names;
+}
+
+/** Creates and removes an empty folder in `folder`, or in its nearest parent that exists. Returns why that failed. */
+async function writeProblems(options: ClusterImportOptions, folder: string): Promise<string[]> {
+  const { disk, random } = options;
+  const probe = `${folder}/${IMPORT_FOLDER}-${random.uuid()}`;
+  try {
+    if (!await exists(disk, folder)) return await writeProblems(options, folderOf(folder));
+    await disk.makeFolder(probe, { parents: false });
+    await disk.remove(probe);
+    return [];
+  } catch (error) {
+    if (!(error instanceof DiskError)) throw error;
+    return [`cannot write to ${folder} (${error.kind}); check --data, and run the import as the brokers' user`];
+  }
 }
 
 async function startCopier(options: ClusterImportOptions, { clusterId, sizes }: Plan): Promise<Copier> {
@@ -304,7 +325,8 @@ async function removeCopies(options: ClusterImportOptions, isPublished: (topic: 
 
 function refuseUnlessForced({ isForced, note }: ClusterImportOptions, reasons: readonly string[]): void {
   if (reasons.length === 0) return;
-  if (!isForced) throw ImportError.listing("nothing was published (--force publishes in spite of this)", reasons);
+  const advice = "remove these causes and run the command again; with --force, kaas may lack records or offsets";
+  if (!isForced) throw ImportError.listing(`nothing was published (${advice})`, reasons);
   for (const reason of reasons) note(warning(reason));
 }
 
