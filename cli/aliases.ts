@@ -64,7 +64,10 @@ const FLAGS: Readonly<Record<string, readonly string[]>> = {
   "--data={}": ["--data-dir"],
 };
 
-/** For flags that have no exact counterpart: those flags, a flag that the command must have, and the answer. */
+/**
+ * Advice for other tools' flags that have no exact counterpart. Each entry has a pattern for those flags, a kaas flag
+ * that the command must support for the advice to apply, and the advice.
+ */
 const ADVICE: readonly [RegExp, string, string][] = [
   [
     /^--(\w+-)?property$|^--formatter$/,

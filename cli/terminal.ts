@@ -30,7 +30,7 @@ export function printable(text: string, kept = ""): string {
   );
 }
 
-/** Returns a terminal on which no name or message from a broker, a client or a file can act. */
+/** Wraps a terminal to escape control characters, so that untrusted text cannot inject escape sequences. */
 export function escapingTerminal(terminal: Terminal): Terminal {
   return {
     ...terminal,

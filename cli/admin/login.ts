@@ -72,7 +72,7 @@ export async function clientFileOf({ environment }: CommandContext, options: Log
       readTextFile: readInputText,
     });
     for (const [name, { value }] of all) {
-      // Without providers, any text is a password: a wrong one opens nothing.
+      // Without `config.providers`, values that look like placeholders are literal. At worst, authentication fails.
       settings[name] = all.has("config.providers")
         ? await providers.fill(value, /password|secret|jaas/.test(name))
         : value;

@@ -26,7 +26,8 @@ export function standbyCommand(context: CommandContext) {
     )
     .option("--once", "catch up, and exit")
     .option(ACCEPT_DATA_LOSS, "discard the records and schemas that only this folder has")
-    // For the chart: stays up, unready, if that flag is needed, so that kaas diverged can run in the same container.
+    // For the Helm chart: if the start would need --accept-data-loss, stay up but unready instead of exiting, so that
+    // `kaas diverged` can be run in the same container.
     .addOption(new Option("--hold").hideHelp())
     .action(async (url, options) => await (await actions()).standby(context, url, options));
 }

@@ -6,7 +6,7 @@ import { counted } from "../../lib/base/counted.ts";
 import { CLEAR_LINE, type Terminal } from "../terminal.ts";
 import { sizeText } from "../text_table.ts";
 
-/** A {@link CopyProgress}, and what follows from the last few. */
+/** A {@link CopyProgress}, with the speed and the remaining time as estimated from recent samples. */
 export interface CopyStatus extends CopyProgress {
   readonly bytesPerSecond: number;
   /** Null while the lag does not shrink. */
@@ -15,9 +15,9 @@ export interface CopyStatus extends CopyProgress {
 
 const TICK_MS = 1000;
 const TICKS_PER_LINE = 10;
-/** The speed is that of so many ticks. */
+/** The speed is averaged over this many ticks. */
 const WINDOW_TICKS = 30;
-/** A copy without lag counts as up to date if the source has confirmed that so recently. */
+/** A copy without lag counts as up to date if the source has confirmed its end offsets within this time. */
 const RECENT_MS = 5000;
 const MAX_SHOWN_PROBLEMS = 10;
 

@@ -33,7 +33,7 @@ async function userSettings(sources: ProviderSources): Promise<GivenSetting[]> {
     const found = await Promise.all(pair.map((name) => variable(`KAFKA_${name}`, sources)));
     const isList = pair[0].endsWith("S");
     const [users, passwords] = found.map((one) => !one ? [] : isList ? one.value.split(/[,;\s]+/) : [one.value]);
-    // Brokers need no user, but theirs often serves as the administrator.
+    // kaas needs no inter-broker user, but accepts it, because deployments often use it as their administrator.
     if (
       !isList && (users.length !== passwords.length || (options.length === 0 && !protocolsOf(sources).includes("SASL")))
     ) continue;

@@ -7,8 +7,9 @@ const SECRETS = "/etc/kafka/secrets";
 const NO_USERS = "PlainLoginModule required;";
 
 /**
- * Returns the settings that the image's variables for secrets stand for. A file that is unreadable is left out, and so
- * is reported. That of a password is also one of the `tlsProblems`, which matter only if a listener has TLS.
+ * Translates the image's variables for secrets into settings. A variable whose file is unreadable yields no setting,
+ * and is therefore reported as unused. An unreadable password file is also listed in `tlsProblems`, which matter only
+ * if a listener has TLS.
  */
 export async function imageSecrets(
   { environment, readTextFile }: Pick<CommandContext, "environment" | "readTextFile">,

@@ -19,7 +19,7 @@ const IMAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
 
 type Machine = Pick<CommandContext, "deviceOf">;
 
-/** @throws {UsageError} if the records in the folder that a setting names would lie beside a volume that stays empty */
+/** @throws {UsageError} if a data volume is mounted, but `folder` is on the container's own file system */
 export async function requireVolumeUsed(machine: Machine, folder: string): Promise<void> {
   const [volume] = await mountedFolders(machine);
   if (volume === undefined || await deviceAbove(machine, folder) !== await machine.deviceOf("/")) return;

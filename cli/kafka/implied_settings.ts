@@ -36,7 +36,7 @@ export function givenListeners(given: GivenValues["given"]): ListenerSecurity[] 
   );
 }
 
-/** Returns whether the manifests have started this broker. */
+/** Returns whether this broker runs in a pod from kaas's Kubernetes manifests, which set `POD_NAME`. */
 export function isInPod(environment: GivenValues["environment"]): boolean {
   return Boolean(environment.KUBERNETES_SERVICE_HOST && environment.POD_NAME);
 }
@@ -68,7 +68,7 @@ export function impliedSettings(
     for (const successor of setting ? successors : []) imply(successor, setting!.values[0]);
   }
   if (isForBitnami(environment)) {
-    // That image asks for certificates by default. A SASL_SSL listener does so only if the variable is set.
+    // Bitnami's image requires client certificates by default; on SASL_SSL only if KAFKA_TLS_CLIENT_AUTH says so.
     const asked = old("tls.client.auth");
     for (const { name, hasTls, hasSasl } of givenListeners(given)) {
       if (!hasTls || (asked === undefined && (hasSasl || given.has("ssl.client.auth")))) continue;

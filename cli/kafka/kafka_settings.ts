@@ -110,7 +110,10 @@ const pluggedIn =
   /^(listener\.name\..+\.)?(ssl|sasl|security|principal)\.(.+\.)?(class|providers?|trustmanager\.algorithm)$/;
 const MAX_TYPING_ERRORS = 2;
 
-/** The settings of kaas whose loss by a typing error would open the cluster, or lose records, and when that is so. */
+/**
+ * The settings for which ignoring a misspelled name could leave the cluster unprotected, or lose records. Each pattern
+ * comes with the condition under which that risk exists.
+ */
 const guarded: readonly (readonly [RegExp, (listeners: readonly ListenerSecurity[], value: string) => boolean])[] = [
   [/^(authorizer\.|log\.(dirs|retention\.\w+|cleanup\.policy)$|offsets\.retention\.minutes)/, () => true],
   [/^(delete\.topic|auto\.create\.topics)\.enable|^listener\.security/, () => true],
@@ -131,7 +134,8 @@ export function mayRestrictAccess(
   if (value === "" || standard.test(value) || harmless.some(([names]) => names.test(name))) return false;
   if (unusedSettingOf(name)) return false;
   if (name === "opts") return value.includes("java.security.auth.login.config") && listeners.some(lacksJaas);
-  // Brokers have no such settings of topics, and their own defaults would delete the records.
+  // Topic-level names such as retention.ms are not broker settings. If they were ignored, the default retention could
+  // delete records that the user meant to keep.
   if (/^(log\.)?retention\.\w+$|^cleanup\.policy$/.test(name) || alwaysProtective.test(name)) return true;
   if (pluggedIn.test(name)) return !listeners.every(isOpen);
   const [, prefix = "", plain] = /^(listener\.name\.[^.]+\.)?(.*)$/s.exec(name)!;

@@ -31,7 +31,7 @@ export function profilesCommand(context: CommandContext) {
             /\.(location|url)$/.test(key) && isDescriptor(value?.replace("file://", "") ?? "")
           );
           if (piped) throw new UsageError([`a profile keeps the path of ${piped[0]}, so that cannot be a pipe`]);
-          // The placeholders are filled in already, and a password must not be taken for one.
+          // Drop the config providers: placeholders are already resolved, and a password might look like a placeholder.
           const settings = given.filter(([key]) => !isProviderSetting(key))
             .map(([key, value]) => [key, value && key.endsWith(".location") ? resolve(value) : value]);
           await done(profiles.create(name, propertiesText(Object.fromEntries(settings))), `profile ${name} created`);

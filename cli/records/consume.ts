@@ -34,7 +34,10 @@ export interface ConsumeOptions extends ConnectedOptions {
 
 const UNASSIGNED_PAUSE_MS = 200;
 const WRITE_BYTES = 64 * 1024;
-/** Behind a slow reader, printing pauses this often for a commit. After a signal, it gets twice as long. */
+/**
+ * If the output is read slowly, printing pauses at this interval to commit offsets. After a stop signal, blocked output
+ * gets twice this time to finish.
+ */
 const PRINT_MS = 1000;
 const WAIT_STEP_MS = 50;
 
@@ -69,7 +72,7 @@ export async function consume(context: CommandContext, names: readonly string[],
     if (member === null) await reader.assign(await topicsAndPartitions(client, names, "TOPIC"), from, until);
     const bar = new ProgressBar(terminal, clock, member === null ? Math.min(reader.remaining, count) : Infinity);
     const assignedByMs = follows ? Infinity : clock.monotonicMs() + client.timeoutMs;
-    /** Keeps the session alive meanwhile. Returns false if a signal came and the output stays blocked. */
+    /** Waits for `printing`, and keeps sending heartbeats. Returns false if the output stays blocked after a signal. */
     const finishes = async (printing: Promise<unknown>) => {
       for (let stoppingMs = 0; !await finishesWithin(clock, WAIT_STEP_MS, printing);) {
         if (signal !== null && (stoppingMs += WAIT_STEP_MS) > 2 * PRINT_MS) return false;
@@ -137,7 +140,7 @@ class Output {
 
   constructor(private readonly streams: Streams, private readonly printer: Printer, readonly limit: number) {}
 
-  /** Returns false if nobody reads the output any longer. It leaves the rest to the next poll after `limitMs`. */
+  /** Prints records for about `limitMs`, and leaves the rest to the next poll. Returns false if stdout is closed. */
   async print(records: Iterable<ReadRecord>, limitMs = PRINT_MS): Promise<boolean> {
     const pieces: Uint8Array[] = [];
     const endMs = performance.now() + limitMs;

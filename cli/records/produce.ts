@@ -163,7 +163,7 @@ async function* split(input: Input, terminator: Uint8Array | null): AsyncGenerat
   else if (heldBytes > 0) yield [withoutClosing(Buffer.concat(held), terminator)];
 }
 
-/** A last line may lack its newline, and still have the text that the format puts before that. */
+/** Strips the terminator from a last line that lacks only the newline: the `;` if the format ends in `;\n`. */
 function withoutClosing(line: Buffer, terminator: Uint8Array): Buffer {
   const closing = Buffer.from(`${Buffer.from(terminator)}`.replace(/\r?\n$/, ""));
   const end = line.length - closing.length;

@@ -90,7 +90,11 @@ async function setUpCluster(state: StateOptions, bootstrap: string, isIssuer: bo
   return issuer;
 }
 
-/** The clients of an open broker could not reach the partitions that this broker would get. @throws {Error} */
+/**
+ * Refuses to start while a broker without authentication is running. That broker's clients have no credentials, and
+ * would lose access to the partitions that move here.
+ * @throws {Error}
+ */
 async function refuseBesideOpenBrokers(dataFolder: string): Promise<void> {
   const running = await runningBrokers(dataFolder).catch(ignoreNotFound) ?? [];
   const open = running.find(({ security }) => !security?.length);

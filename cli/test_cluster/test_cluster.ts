@@ -20,7 +20,7 @@ const DEFAULTS: Settings = {
   "listeners": "PLAINTEXT://127.0.0.1:0",
   "registry.listen": "127.0.0.1:0",
   "group.initial.rebalance.delay.ms": 0,
-  // The brokers of one process cannot outlive each other, but a busy machine can hold them all up.
+  // Brokers in one process cannot crash separately, and a busy machine must not make their sessions expire.
   "broker.session.timeout.ms": 60_000,
   "log.dir.ballast.bytes": 0,
   "log.dir.reserve.bytes": 0,
@@ -142,7 +142,7 @@ export class TestCluster {
   }
 }
 
-/** Returns the options, unless one has another name: a test would silently run without it. */
+/** Returns the options. Throws for an unknown option, which a test would otherwise silently run without. */
 function only<Options extends object>(options: Options, ...names: (keyof Options & string)[]): Options {
   const expected = `expected { ${names.join(", ")} }`;
   if (typeof options !== "object") throw new Error(expected);

@@ -84,7 +84,7 @@ async function useFile(file: FileHandle, method: string, args: unknown[]): Promi
 }
 
 /**
- * Returns the peer's view of the folder. Disposal ends the peer. Its disk creates no parents, and removes no content.
+ * Returns the peer's view of the folder. Disposal stops the peer. The disk neither creates nor removes recursively.
  * @throws {CommandFailure} if the peer does not answer; so does each call of the disk
  */
 export async function connectToPeer(address: HostAndPort): Promise<{ disk: Disk; folder: string } & AsyncDisposable> {

@@ -29,7 +29,11 @@ export async function usedDataFolderOf(...args: Parameters<typeof dataFolderOf>)
   return folder;
 }
 
-/** Refuses a data folder of an unknown format. What the command writes later keeps the owner. @throws {CommandFailure} */
+/**
+ * Refuses a data folder of an unknown format. Also makes the files that this command creates from now on belong to the
+ * brokers' user.
+ * @throws {CommandFailure}
+ */
 export async function checkFormat(dataFolder: string): Promise<void> {
   try {
     await requireKnownFormat(realDisk, dataFolder);

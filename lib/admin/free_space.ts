@@ -31,7 +31,7 @@ export class FullVolume {
     );
   }
 
-  /** Frees what gives way on a full volume: ballasts, deleted topics, and the snapshots that nobody has asked for. */
+  /** Frees expendable space: ballast files, deleted topics, and all snapshots except manual ones. */
   async freeSpare(): Promise<void> {
     const next = () => Ballast.any(this.state.disk, this.state.dataFolder);
     for (let ballast = await next(); ballast !== undefined; ballast = await next()) await ballast.release();

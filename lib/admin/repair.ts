@@ -93,7 +93,7 @@ async function lostTopicConfigs({ disk, dataFolder }: Search): Promise<Damage[]>
   return damages;
 }
 
-/** Returns the damage of a file that has existed, unless it can be read. */
+/** For a settings file that is known to have existed: reports damage if the file is now missing or damaged. */
 async function lostSettings<T>(disk: Disk, file: JsonFile<T>, substitute: T): Promise<Damage[]> {
   const isLost = async () => (await file.read()).kind !== "present";
   if (!await isLost()) return [];
@@ -147,7 +147,7 @@ async function damagedJournal(
   }];
 }
 
-/** Finds the partitions whose folder, location share state or newest records are lost. */
+/** Finds the partitions whose folder, location record, share state or newest records are lost. */
 async function lostPartitions({ disk, dataFolder: home }: Search): Promise<Damage[]> {
   const folders = await DataFolders.known(disk, home, silentLogger).catch((error) => {
     // A broker restores these files when it starts.

@@ -1,4 +1,4 @@
-/** Finds for `kaas repair` what takeovers would miss in the write-ahead logs, and what those keep in vain. */
+/** For `kaas repair`: finds records lost from write-ahead logs, and records kept there for topics that are gone. */
 
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
@@ -22,7 +22,7 @@ import type { Damage } from "./damage.ts";
 
 const PUT_BACK = "If you have a good copy, put it back and restart the partitions' brokers: the records then return.";
 
-/** A loss, and whose it is. */
+/** A loss of WAL records, and the partition that it affects. */
 interface PartitionLoss extends WalLoss {
   /** Such as `orders/3`. */
   readonly partition: string;
@@ -78,7 +78,7 @@ function isAwaited(pointer: WalLoss["pointer"]): pointer is AwaitedWal {
   return "baseOffset" in pointer;
 }
 
-/** @param losses those that have the same cause, and have all met a takeover or none */
+/** @param losses losses with the same cause. Either a takeover has already recorded each of them, or none of them */
 function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   const [{ pointer, paths, readError }] = losses;
   const files = paths.length > 0 ? paths : [`${WAL_FOLDER}/${pointer.nodeId}`];
@@ -106,7 +106,7 @@ function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   };
 }
 
-/** Only a takeover changes the segments. */
+/** Marks the lost records as given up. The next takeover acts on the mark, since only a takeover changes segments. */
 async function giveUp(disk: Disk, losses: readonly PartitionLoss[]): Promise<void> {
   for (const { folder, pointer } of losses) {
     if (!isAwaited(pointer)) continue;

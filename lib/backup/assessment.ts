@@ -81,11 +81,11 @@ export async function assess(
   progress: SharedProgress,
 ): Promise<Assessment> {
   for (;;) {
-    // The heartbeats come first, so that the listings have all that those name.
+    // Read the heartbeats before listing, so that the listings include every backup that a heartbeat names.
     const { timelines } = await readHistory(repository);
     const ids = await repository.ids();
     const found = await new Search(repository, query, timelines, progress).run(ids);
-    // A running cluster may just have made a backup, and let the former expire.
+    // Retry if a running cluster has made a new base backup meanwhile: what seems lost may only have expired.
     if (found.losses.length === 0 || (await repository.ids()).at(-1) === ids.at(-1)) return found;
   }
 }
@@ -271,7 +271,10 @@ function omissionsOf({ gaps, losses }: Verification): Omissions {
   return { gaps, lostJournals: [...new Set(journals)] };
 }
 
-/** Measures what the object store has lost, and another backup may have. A journal outweighs any number of records. */
+/**
+ * Scores the losses of a recovery point, to compare it with others. Counts only losses that another base backup may not
+ * have. A lost journal outweighs any number of records.
+ */
 function lostAmount({ gaps, lostJournals }: Omissions): number {
   const lost = gaps.filter(({ cause }) => cause === "lost" || cause === "unreadable");
   const records = lost.reduce(

@@ -61,7 +61,10 @@ import type { Stores } from "./store_work.ts";
 
 /** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
 const HEALING_ROUNDS = 2;
-/** Without the right to delete, older backups are forgotten, and stay in the object store. */
+/**
+ * Limits the list of backups that await deletion, which grows if the credentials do not allow deleting. Older entries
+ * are dropped, and their backups stay in the object store.
+ */
 const MAX_DISCARDED = 100;
 
 /** What a backup's snapshot need not repeat. */
@@ -119,7 +122,7 @@ export interface BackupParams {
   readonly acceptsLosses?: boolean;
 }
 
-/** One of the backups that an order leads to. */
+/** The parameters of one base backup. A single request can lead to several, with healing in between. */
 interface Round extends BackupParams {
   readonly followsHealing?: boolean;
 }
@@ -202,7 +205,7 @@ export class BackupLeader {
       }
       const needsOthers = neededRepositories(held.state, url).length > 0;
       if (needsOthers) await this.#moveStubs(url, progress);
-      // The next garbage collection reports a failure of these two.
+      // Failures of the audit and of the expiry are ignored here, because the next garbage collection reports them.
       if (needsOthers || held.state.stubs.unreadable.length > 0) await this.#auditStubs(held).catch(ignoreDiskError);
       await this.#expire(held, url).catch(ignoreDiskError);
       await this.#ownership.announceMove(held).catch(ignoreDiskError);
@@ -254,7 +257,8 @@ export class BackupLeader {
   }
 
   /**
-   * Deletes the incremental backups that have expired, and in time the base backups that a restore has not continued.
+   * Deletes the incremental backups that have expired. Once `backup.retention.ms` has passed after a restore, also
+   * deletes the backups of earlier timelines that this cluster does not build on.
    */
   async #expireIncrements(url: string): Promise<void> {
     const { stores, config } = this.options;
@@ -366,7 +370,8 @@ export class BackupLeader {
     progress: SharedProgress,
   ): Promise<UploadResult> {
     const { disk, stores, topicStore, dataFolders, snapshots: { store } } = this.options;
-    // The file keeps the tombstones of its topics, also of those that are deleted during a long upload.
+    // A topic's tombstone is kept while this file lists the topic. List new topics before the upload, since they may be
+    // deleted while it runs.
     const offsetsFile = backedUpOffsetsFile(disk, dataFolders[0]);
     const known = (await offsetsFile.read()).value?.topics ?? {};
     const added = snapshot.topics.filter(({ topicId }) => !known[topicId]).map(({ topicId }) => [topicId, []]);
@@ -438,7 +443,8 @@ export class BackupLeader {
       lost: upload.lost,
       gaps: upload.gaps,
     });
-    // Comes first, since the offsets let compaction remove tombstones that the chain might not have yet.
+    // Let the incremental backups catch up before publishing the backed-up offsets. Those offsets allow compaction to
+    // remove tombstones, which the incremental backups might not have yet.
     await chain?.backedUp({ keepsOlder: ![...before.gaps, ...upload.gaps].every(isHole) });
     await backedUpOffsetsFile(disk, dataFolders[0]).write(held.fence, { topics: upload.offsets });
     const reported = new Set(before.gaps.map(gapText));
@@ -501,7 +507,10 @@ export class BackupLeader {
     return this.options.dataFolders.slice(1).map((folder) => `${folder}/${topicId}`);
   }
 
-  /** Runs a search for stubs. An empty mount point has none, and their objects would seem unused. */
+  /**
+   * Runs a search for stubs, and fails unless all data folders are usable before and after. An unmounted folder shows
+   * no stubs, so the objects that its stubs refer to would seem unused.
+   */
   async #withAllFolders<T>(search: () => Promise<T>): Promise<T> {
     const { folders, dataFolders } = this.options;
     const requireAll = async () => {
@@ -515,12 +524,15 @@ export class BackupLeader {
     return found;
   }
 
-  /** Objects that went into an empty mount point would be hidden by the next mount, and tiered records with them. */
+  /**
+   * Fails if the folder of a `file:` repository is gone, unless `beginsAnew`. Objects written to an empty mount point,
+   * including tiered records, would be hidden once the volume is mounted again.
+   */
   async #requireMounted(state: BackupState, beginsAnew = false): Promise<void> {
     const { disk, config } = this.options;
     const url = repositoryUrl(config, state);
     if (url !== state.url || !url.startsWith("file:")) return;
-    // The object store's thread finds out first whether the volume hangs.
+    // List on the object store's thread first, so that a hung mount blocks only that thread.
     if ((await this.options.stores.names(url)).length > 0 || await exists(disk, fileURLToPath(url))) return;
     if (beginsAnew) return await makeDurableFolder(disk, fileURLToPath(url));
     const advice = `mount its volume, or start over with "kaas backup run ${ACCEPT_DATA_LOSS}"`;

@@ -81,7 +81,7 @@ async function describe(stores: Stores, url: string, ids: readonly string[]): Pr
   const times = [oldest!, latest].map(({ takenMs }) => new Date(takenMs).toISOString());
   const { heartbeat } = (await stores.history(url)).timelines.at(-1)!;
   return [
-    // Without the present time, the last report stands.
+    // With 0 as the current time, the last heartbeat is reported as it is, and never counts as overdue.
     ownerState(heartbeat, 0).text,
     `${Math.ceil(latest.bytes / 2 ** 20)} MiB in ${counted(topics.length, "topic")}${
       names.length > 0 ? `: ${names.join(", ")}` : ""

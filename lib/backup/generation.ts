@@ -39,12 +39,15 @@ import type { Stores } from "./store_work.ts";
 
 /** How often a partition may change its leader in a generation, on top of once per {@link MS_PER_EPOCH}. */
 const EPOCHS_PER_GENERATION = 2 ** 16;
-/** The same for a topic that comes back. Its files lack the epochs of leaders that never opened the log. */
+/** The same allowance for a restored topic, whose files lack the epochs of leaders that never opened the log. */
 const EPOCHS_PER_TOPIC = 2 ** 10;
 const MS_PER_EPOCH = 2000;
 /** The start of 2026. */
 const CLOCK_START_MS = 1_767_225_600_000;
-/** 68 years. No clock, however wrong, takes the other half of the int32 range, which lasts for 16,000 restores. */
+/**
+ * Caps the epochs that are derived from the clock, at 68 years' worth. However wrong the clock is, half of the int32
+ * range remains, which is enough for 16,000 restores.
+ */
 const MAX_CLOCK_EPOCHS = 2 ** 30;
 const MAX_FIRST_EPOCH = 2 ** 31 - 2 ** 24;
 
@@ -118,7 +121,8 @@ async function nextGeneration(
   parent: Generation,
   repository: string,
 ): Promise<Generation> {
-  // A repository that was copied to another name may be a whole bucket, with no place beside it.
+  // Generations are recorded in the repository's parent folder. A renamed repository may be the root of a bucket, and
+  // have no parent, so its generations are recorded inside it.
   const clusterId = /[^/]\/([\w-]+)\.[0-9a-f]{12}$/.exec(repository)?.[1];
   const store = clusterId === undefined ? repository : folderOf(repository);
   const origin = parent.origin ?? clusterId ?? "unknown";

@@ -26,7 +26,10 @@ const DAY_MS = 24 * HOUR_MS;
 /** This many of the newest base backups are kept, however close together they are. */
 const NEWEST_KEPT = 10;
 
-/** What the latest backup has of a log, and the next must have too. Methods return offsets that would be given up. */
+/**
+ * The offsets of a log that the latest backup has, and that the next backup must have too. Methods return the offsets
+ * that would be lost if the log were backed up as it is on the volume.
+ */
 export class GoodCopy {
   readonly #offsets: readonly OffsetRange[];
 
@@ -36,12 +39,12 @@ export class GoodCopy {
    */
   constructor(private readonly stored: StoredLog, private readonly image: LogImage, followsHealing: boolean) {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
-    // What is beyond repair has no good copy: the leader has tried to read that copy.
+    // Offsets that the leader has just failed to heal from this backup are unreadable there too, so need no protection.
     const beyondRepair = followsHealing ? image.beyondRepair ?? [] : [];
     this.#offsets = difference([offsetsOf(stored.image)], [deleted, ...gapsOfLog(stored), ...beyondRepair]);
   }
 
-  /** Judges by the log's ends, and by the names of its segments. */
+  /** Finds losses by comparing only the log's start offset, end offset and segment names with the backup's. */
   lostByLog(): OffsetRange[] {
     const { image } = this;
     const before = boundedSegments(this.stored.image);
@@ -56,7 +59,7 @@ export class GoodCopy {
   /** @param found undefined if the segment has no readable file */
   lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
     const gaps = gapsOfSegment(segment, found?.records);
-    // No CRC covers a batch's leader epoch.
+    // A segment that has changed without compaction is damaged even if its CRCs match: they omit the leader epoch.
     const isAltered = found?.differs && gaps.length === 0 && this.image.cleaner === null;
     return this.#among(isAltered ? [rangeOf(segment)] : gaps);
   }

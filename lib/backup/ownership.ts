@@ -58,7 +58,7 @@ interface OwnershipOptions extends Platform {
 export class RepositoryOwnership {
   /** Why objects that the cluster needs are not protected, as of the last {@link protect}. */
   pinProblems: readonly string[] = [];
-  /** When the heartbeat was written that this process has first seen in a repository that it has left. */
+  /** The time of the first heartbeat that this process saw in its former repository. A change shows a live writer. */
   #leftHeartbeatMs: number | undefined;
 
   constructor(private readonly options: OwnershipOptions) {}
@@ -184,11 +184,15 @@ export class RepositoryOwnership {
     return true;
   }
 
-  /** Begins a new repository. New pins keep what the stubs need; the pins so far are the other folder's to release. */
+  /**
+   * Begins a new repository, and creates new pins for the objects that the stubs need. The existing pins belong to the
+   * data folder that this one was copied from, so they are not released here.
+   */
   async #leave(held: FencedBackupState, inode: string | undefined): Promise<void> {
     const { logger, clusterId } = this.options;
     const { state } = held;
-    // A deposed backup leader would take its successor's backup for another cluster's.
+    // This empty write checks the fence. A deposed backup leader would otherwise mistake its successor's backup for
+    // another cluster's.
     await held.save({});
     const own = state.url === undefined ? [] : [state.url];
     const urls = [...new Set([...own, ...state.pins.map(({ url }) => url), ...state.stubs.urls])];
@@ -222,8 +226,8 @@ export class RepositoryOwnership {
   }
 
   /**
-   * Says in the heartbeat of a repository that was left where the cluster is now, unless another folder continues
-   * there.
+   * Writes the URL of the cluster's new repository into the heartbeat of its former repository, unless another data
+   * folder still makes backups there.
    */
   async announceMove(held: FencedBackupState): Promise<void> {
     const { stores, clock } = this.options;
@@ -247,7 +251,8 @@ export class RepositoryOwnership {
   }
 
   /**
-   * Stops the old site of a promotion without the object store, after which this site has continued in another store.
+   * Records this site's promotion in its former repository, which stops the old site. Needed if that object store was
+   * unavailable during the promotion, and this site has since moved its backups to another one.
    */
   async #recordFormerPromotion(held: FencedBackupState): Promise<void> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
@@ -264,7 +269,7 @@ export class RepositoryOwnership {
     await held.save({ uninformedUrl: undefined, leftUrl: url });
   }
 
-  /** The old site polls only for the request. */
+  /** Tells the old site to stop. A decision alone is not enough, because the old site polls only for requests. */
   async #requestStop(url: string, { id, timeline }: Promotion): Promise<void> {
     const request: SwitchRequest = { id, step: "stop", lost: [], renewals: null };
     await this.options.stores.createJson(url, promotionKey(timeline, "request"), request);

@@ -12,7 +12,10 @@ import type { Stores } from "./store_work.ts";
 
 /** How often a running cluster renews its pins. */
 export const PIN_RENEWAL_MS = 10 * 60_000;
-/** Of the owner's running time, so that no wrong clock ends a pin. */
+/**
+ * A pin expires after this long without renewal. Measured in the uptime of the repository's owner, so that a wrong wall
+ * clock cannot expire a pin.
+ */
 const PIN_LAPSE_MS = 7 * 86_400_000;
 
 /** Durably writes pins. Resolves to a text for each that could not be written. */

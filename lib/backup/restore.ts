@@ -136,7 +136,8 @@ async function writeBackupState(
 ) {
   const { disk, dataFolder } = options;
   const { url, id, ancestors = [] } = source.point.backup;
-  // The next base backup would take the topics that the incremental backups have deleted for lost topics.
+  // Record tombstones for the topics that were deleted after the base backup. The next base backup would otherwise
+  // treat them as lost.
   const deletedIds = new Set(Object.keys(source.offsets)).difference(
     new Set(source.point.topics.map(({ topicId }) => topicId)),
   );
@@ -191,7 +192,7 @@ export async function requireEmpty(
 /** Marks the folder as this attempt's, and removes the files and pins of earlier attempts. */
 async function begin(options: RestoreOptions, url: string, marker: string, attempt: string): Promise<void> {
   const { disk, stores, dataFolder } = options;
-  // Asking the object store has taken a while.
+  // Check again, since the folder may have changed during the requests to the object store.
   await requireEmpty(options);
   for (const folder of [dataFolder, marker]) await makeDurableFolder(disk, folder);
   await createMarker(disk, `${marker}/${attempt}`);

@@ -32,7 +32,7 @@ import type { Backup, Repository, TreeNode } from "./repository/repository.ts";
 import type { ExaminedSegment, Upload } from "./repository/upload.ts";
 import type { SnapshotPartition } from "./snapshots/snapshot_store.ts";
 
-/** These two hide the latency of a network volume. */
+/** Partitions and segments are read concurrently, to hide the latency of a network volume. */
 const PARTITIONS_AT_ONCE = 6;
 const SEGMENTS_AT_ONCE = 2;
 /**
@@ -103,7 +103,7 @@ interface Place {
   readonly index: number;
   readonly path: string;
   readonly former: StoredLog | undefined;
-  /** The same, if the new backup can share its nodes. */
+  /** Equal to `former` if the new backup can reuse its tree nodes; otherwise undefined. */
   readonly shared: StoredLog | undefined;
 }
 
@@ -279,7 +279,7 @@ export class SnapshotUpload {
     return backup && await this.#fromPrevious(async (repository) => {
       const node = (await readLog(repository, backup, partitionPath(sourceId, index)))?.files.get(name);
       const extents = node ? [...node.extents, ...(await repository.stub(node)).extents] : [];
-      // Nobody keeps track of what only earlier backups have lost.
+      // Check that the objects still exist, because lost objects are tracked only for the latest backup.
       const listed = await (this.#listed ??= repository.objects());
       return extents.every(({ key }) => listed.has(key)) ? node : undefined;
     });
@@ -372,7 +372,10 @@ export class SnapshotUpload {
     });
   }
 
-  /** Finds nothing that is lost. Another repository that is away must not stop the backups into this repository. */
+  /**
+   * Reads from the previous backup. Resolves to undefined if an object is lost, or if that backup is in another
+   * repository that is unavailable, which must not stop the backups into this repository.
+   */
   async #fromPrevious<T>(read: (repository: Repository, backup: Backup) => Promise<T>): Promise<T | undefined> {
     const previous = this.#previous;
     try {

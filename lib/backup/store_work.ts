@@ -102,8 +102,8 @@ export class StoreWork {
   readonly #stores = new Map<string, Promise<ObjectStore>>();
   readonly #repositories = new Map<string, Promise<Repository>>();
   /**
-   * What failed uploads have stored in one repository since one garbage collection. Later garbage collections may
-   * delete those objects.
+   * The extents that failed uploads have stored, for reuse. Valid only for one repository and until the next garbage
+   * collection, after which those objects may be deleted.
    */
   #unfinished = { period: "", extents: new Map<string, Extent[]>() };
   /** The keys of objects that could not be read back. */
@@ -173,7 +173,10 @@ export class StoreWork {
     return this.create(url, key, compactJson(value));
   }
 
-  /** Durably writes or replaces a small object. Never the first object, which would hide an empty mount point. */
+  /**
+   * Durably writes or replaces a small object. Refuses an empty `file:` store: it may be an unmounted mount point,
+   * which would look mounted once it had a file.
+   */
   async putJson(url: string, key: string, value: object): Promise<void> {
     const store = await this.#store(url);
     if (url.startsWith("file:") && (await store.list("")).length === 0) {
@@ -195,7 +198,7 @@ export class StoreWork {
   /** Durably decides an attempt at a switch, unless it is decided. Resolves to the decision that stands, if readable. */
   async decide(url: string, decision: Decision): Promise<Decision | undefined> {
     const { timeline } = decision;
-    // The first look is for stores without conditional writes.
+    // Read first, since an object store without conditional writes would overwrite an existing decision.
     const standing = await this.switchObject(url, timeline, "done");
     if (standing !== undefined) return standing;
     await this.createJson(url, promotionKey(timeline, "done"), decision);
@@ -414,7 +417,7 @@ export class StoreWork {
   }
 }
 
-/** Each object that passes leaves a buffer behind. Collects those of earlier work now, and further ones until disposed. */
+/** Limits the dead buffers that transfers leave in memory: runs V8's garbage collector as needed, until disposed. */
 export function limitStoreGarbage(clock: Clock, { sizes: { maxGarbageBytes } }: StoreAccess): Disposable {
   if (maxGarbageBytes < Infinity) collectGarbageIfGrown(maxGarbageBytes);
   const limit = limitGarbage(clock, maxGarbageBytes);

@@ -14,5 +14,5 @@ export function repairAdviceAt(path: string): string {
   return repairAdvice(path.replace(/\/__cluster\/.*|\/[^/]+\/\d+(\/\.[^/]*)?$/, ""));
 }
 
-/** The one flag with which a person gives records up. */
+/** The flag with which an operator accepts data loss. It is the same for all commands. */
 export const ACCEPT_DATA_LOSS = "--accept-data-loss";

@@ -29,9 +29,9 @@ const parts = {
 };
 /** The part of a pool that a client may hold while it is alone. */
 const CLIENT_FRACTION = 7 / 8;
-/** An item leaves three times its size to smaller items, but no more than this part of the pool. */
+/** An allocation must leave three times its size free for smaller ones, but at most this fraction of the pool. */
 const LARGEST_MARGIN = 1 / 32;
-/** A wait for more than this part of a pool ends when this much is available. The wait would otherwise never end. */
+/** A waiter that needs more than this fraction of a pool proceeds once this much is free, or it could wait forever. */
 const LARGEST_WAIT = 0.4;
 /** A client that holds up to this part of a pool never loses idle state to others. */
 const MODEST = 1 / 4;

@@ -21,8 +21,9 @@ export function clientMemoryBudget(config: BrokerConfig, reportLimit: ReportLimi
 }
 
 /**
- * Returns the limit of elements for a request. A handler works through its request in one step, so users may name what
- * exists, and a fixed amount beyond that. Whoever may list all groups may also ask for their offsets in any partition.
+ * Returns a function that gives the maximum number of elements in a request, which bounds how long its handler blocks
+ * the event loop. The limit is `max.request.elements` plus an allowance for the existing topics, partitions, groups and
+ * transactional IDs. A user who may list all groups gets the highest limit, to fetch their offsets in any partition.
  */
 export function elementLimit(
   { config, topics, groups, transactions, authorizer }: Pick<

@@ -26,7 +26,7 @@ export function connectionTable(connect: () => InterBrokerConnections) {
     shares: connect(),
     /** For measuring consumer lag. */
     metrics: connect(),
-    /** The steps of a snapshot must not wait for a marker that the snapshot holds. */
+    /** The steps of a snapshot must not queue behind a transaction marker that the snapshot itself is delaying. */
     snapshots: connect(),
     /** The steps of incremental backups continue while a snapshot is saved. */
     increments: connect(),

@@ -156,7 +156,10 @@ export async function remove(
   context.terminal.out(`${url} was deleted\n`);
 }
 
-/** Begins with the verdict, and what is lacking. @param verdict a sentence that the time completes */
+/**
+ * Formats the report of a restore, starting with the verdict and any missing data.
+ * @param verdict the start of a sentence, to which "as of TIME" is appended
+ */
 export function reportText(
   verdict: string,
   { topics, id, takenMs, lacks, unreadBytes, pinProblem, generationProblem }: RestoreReport,

@@ -25,7 +25,7 @@ export function liftedRetentionLines(topics: readonly RestoredTopic[]): string[]
   ];
 }
 
-/** Returns both for one topic. */
+/** Formats one topic's retention limits, followed by the lines about lifted limits. */
 export function retentionText(topic: RestoredTopic): string {
   return [`Retention: ${limitsText(topic)}`, ...liftedRetentionLines([topic]), ""].join("\n");
 }

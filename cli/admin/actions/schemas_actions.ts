@@ -156,7 +156,7 @@ export async function importRegistry(context: CommandContext, source: string, op
   );
 }
 
-/** The schemas are the first line of an export, and its records may be many. */
+/** Reads the schemas from the first line of an export. Stops there, since many records may follow. */
 async function readExported({ streams }: CommandContext, file: string): Promise<RegisteredSchema[]> {
   const read: Uint8Array[] = [];
   for await (const chunk of (await streams.input(file)).chunks) {
@@ -195,7 +195,7 @@ async function submit<T>(context: CommandContext, options: FileOptions, path: st
   );
 }
 
-/** Other users have written these texts. */
+/** Joins lines for output. Escapes control characters, because the texts come from other users. */
 function lines(texts: readonly string[]): string {
   return texts.map((text) => `${text.split("\t").map((piece) => printable(piece)).join("\t")}\n`).join("");
 }

@@ -41,7 +41,7 @@ const platform = { disk: realDisk, clock: systemClock, random: systemRandom, log
 /** A promotion in the standby's container must end before the standby does. */
 const PROMOTED_MS = 2000;
 const STANDARD_OUTPUT = 1;
-/** By what became of the old site. The time completes each sentence. */
+/** The first sentence of the report, by what became of the old site. "as of TIME" is appended. */
 const VERDICTS = {
   stopped: "The old site has stopped. This folder has its records",
   silent: "Took over from an old site that did not answer. This folder has its records",

@@ -5,7 +5,10 @@ import type { CheckResult } from "./check.ts";
 
 interface Advice {
   readonly on: readonly FileSystem[];
-  /** The advice applies if a check with such a name warns or fails. Without `after`, no check can show the need. */
+  /**
+   * The advice applies if a check with a matching name warns or fails. Without `after`, it always applies, because no
+   * check can detect the problem.
+   */
   readonly after?: RegExp;
   readonly text: string;
 }

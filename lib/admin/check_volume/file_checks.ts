@@ -94,7 +94,7 @@ function joined(a: Uint8Array, b: Uint8Array): Uint8Array<ArrayBuffer> {
   return whole;
 }
 
-/** Checks that a file can have a second name, which outlasts the first. */
+/** Checks that a hard link can be created, and survives the removal of the original name. */
 export const linksCheck: Check = {
   name: "hard-links",
   meaning: "Snapshots, clones and backups would fail, and undeleting a topic would copy it.",

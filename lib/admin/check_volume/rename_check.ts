@@ -21,7 +21,7 @@ import {
 } from "./check.ts";
 import { contentOf, versionOf } from "./content.ts";
 
-/** Renames, and reads of each reader. */
+/** The minimum number of renames, and of reads by each reader. */
 const LEAST_ROUNDS = 100;
 const READERS = 2;
 

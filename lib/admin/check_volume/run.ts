@@ -34,7 +34,7 @@ import { waitsCheck } from "./waits_check.ts";
 
 /** Half the default session timeout. kaas does not tolerate longer visibility delays. */
 export const DEFAULT_BOUND_MS = 5000;
-/** A check may take this long for its least amount of work, whatever its fraction of the budget. */
+/** A check may take this long to complete its minimum number of rounds, even if that exceeds its time budget. */
 const LEAST_WORK_MS = 1500;
 /** No check begins after this many times the budget, or after {@link MIN_DEADLINE_MS} if that is later. */
 const DEADLINE_BUDGETS = 4;
@@ -212,7 +212,7 @@ async function contextOf(
     hasRound(done, least) {
       signal.throwIfAborted();
       const elapsedMs = clock.monotonicMs() - startMs;
-      // Some checks alternate between two cases.
+      // Always run two rounds, because some checks alternate between two cases.
       return done < 2 || elapsedMs < budgetMs * timeFraction || (done < least && elapsedMs < LEAST_WORK_MS);
     },
   };

@@ -124,7 +124,7 @@ export const removedFolderCheck: Check = {
       await disk.makeFolder(owner, { parents: false });
       await disk.list(owner);
       await own.disk.remove(`${own.folder}/owner-${rounds}`);
-      // One use for each folder, since a failed use may correct the cache.
+      // Try only one operation on each removed folder, since a failed operation may refresh the client's cache.
       const lists = rounds % 2 === 0;
       try {
         await (lists ? disk.list(owner) : disk.rename(`${folder}/file`, `${owner}/file`));

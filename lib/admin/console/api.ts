@@ -170,7 +170,7 @@ export interface RebalanceParams {
 
 export interface RebalancePlan {
   moves: readonly { partition: string; from: number; to: number }[];
-  /** The pairs are before and after. */
+  /** The load of each broker. Each array has two values: before and after the rebalance. */
   shares: readonly { broker: number; partitions: readonly number[]; bytesPerSecond: readonly number[] }[];
 }
 
@@ -180,7 +180,7 @@ export interface Folder {
   freeBytes: number | null;
   brokers: {
     nodeId: number;
-    /** Of the folder; of the broker if that has not answered. */
+    /** The folder's state, or the broker's state if the broker has not answered. */
     state: "healthy" | "slow" | "nearly full" | "full" | "hung" | "stopped" | "down" | "unknown";
     unwrittenBytes: number | null;
     syncMedianMs: number | null;

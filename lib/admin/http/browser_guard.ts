@@ -25,7 +25,7 @@ export function crossOriginProblem(request: HttpRequest, names: readonly string[
   // Other sites may link to the console. Opening it changes nothing.
   if (method === "GET" && path === "/" && headers.get("sec-fetch-dest") === "document") return null;
   if (isFromOtherSite(request)) return "requests from other sites are refused";
-  // No page can send this type to another origin without asking first.
+  // A page cannot send this content type to another origin without a CORS preflight request.
   const isCall = method === "POST" && headers.get("content-type") === "application/json";
   return isCall || method === "GET" ? null : "expected GET, or POST with application/json";
 }

@@ -10,7 +10,7 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { listenerSecurities, type ListenerSecurity } from "../../config/listener_security.ts";
 import type { HttpAddress } from "./address.ts";
 
-/** A browser opens up to six. Beyond the limit, idle connections give way. */
+/** The default connection limit; a browser opens up to six. At the limit, idle connections are closed to make room. */
 export const FEW_CONNECTIONS = 256;
 /** Longer than a large registry takes to load, and shorter than clients wait for a response. */
 const MAX_WAIT_MS = 5000;
@@ -44,7 +44,7 @@ export interface RunningEndpoint {
 /** Returns null if the endpoint cannot run. */
 export function startEndpoint(options: EndpointOptions): RunningEndpoint | null {
   const { name, broker, config, logger, address } = options;
-  // A password must not open the endpoint where it would not open a listener.
+  // A password alone must not grant access here if the Kafka listener also requires a client certificate.
   const loginListeners = listenerSecurities(config)
     .filter(({ hasSasl, clientAuth }) => !broker.authentication.isSecured || (hasSasl && clientAuth !== "required"));
   try {
@@ -80,7 +80,7 @@ function listen(options: EndpointOptions, loginListeners: readonly ListenerSecur
     if (address !== null) throw error;
     server = serve(0);
   }
-  // By default, an endpoint is no more open than the listeners, of which the start line warns.
+  // The default address needs no warning: it is no more exposed than the listeners, which the startup log warns about.
   if (address !== null && !isLocal && !broker.authentication.isSecured) {
     logger.warn(`anyone on the network can use ${name} without authentication`);
   }

@@ -55,7 +55,7 @@ const segmentSchema = z.object({
   /** The offset after the last batch that is not a transaction marker; 0 without one. */
   dataEndOffset: count,
   bytes: count,
-  /** The time of the file when it was last known to be intact. With any other time, its batches are checked. */
+  /** The file's mtime when it was last known to be intact. If the mtime has changed, its batches are verified. */
   modifiedMs: z.number(),
   lastCrc: count,
   hasIndexes: z.boolean(),
@@ -354,7 +354,8 @@ class SegmentWriter {
     this.indexes = SegmentIndexes.empty({ baseOffset: segment.baseOffset, indexPath, timeIndexPath });
     const config = options.config();
     this.#maxBytes = Math.min(config.segmentBytes, MAX_SEGMENT_BYTES);
-    // Retention deletes whole segments. A compacted log has few records for its age.
+    // Roll by age, because retention deletes only whole segments. Compacted logs are exempt: few of their old records
+    // remain, so their segments would be tiny.
     this.#maxAgeMs = config.compacts ? Infinity : config.segmentMs;
   }
 

@@ -15,7 +15,7 @@ import { type RegistryClient, restPath } from "./client.ts";
 const SUBJECTS_AT_ONCE = 4;
 
 interface CopyOptions {
-  /** A list must also have the versions that it refers to. */
+  /** The source: a registry, or a list of versions that includes every version that they reference. */
   readonly from: RegistryClient | RegisteredSchema[];
   readonly to: RegistryClient;
   /** Receives the source's default context. */
@@ -56,9 +56,9 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
     to.call("PUT", restPath`/mode/${targetOf(scope)}?force=true`, { mode });
   const problems: string[] = [];
 
-  // An earlier run has copied the modes, and they would refuse this one.
+  // An earlier run may have copied read-only modes, which would reject this run's writes.
   for (const { scope, mode } of settings) if (mode?.startsWith("READONLY")) await setMode(scope, "READWRITE");
-  // It has also copied the aliases, and they would direct a subject's own versions to another.
+  // An earlier run may also have copied aliases, which would redirect a subject's versions to the alias's target.
   for (const { scope, config } of settings) {
     if (config.alias && subjects.has(scope)) {
       await to.call("PUT", restPath`/config/${targetOf(scope)}`, { alias: null });
@@ -66,8 +66,8 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
   }
   for (const [scope, own] of Map.groupBy(versions, ({ subject }) => referencedSubject("", subject))) {
     const id = await highestId(source, own);
-    // A producer that knows no contexts continues registering in the default one, where a new ID would hide an imported
-    // one.
+    // Reserve the IDs in both the original and the target context. A producer that is unaware of contexts keeps
+    // registering in the default context, where a new ID could shadow an imported ID.
     for (const one of new Set([scope, targetOf(scope)])) {
       await to.call("PUT", restPath`/contexts/${splitSubject(one).context}/kaas/highest-id/${id}`);
     }
@@ -97,7 +97,10 @@ export async function copyRegistry({ from, to, context = "" }: CopyOptions): Pro
   return { subjects: subjects.size, versions: versions.length, notes };
 }
 
-/** Returns whether a consumer that knows no contexts gets another schema than this one, which is in a context now. */
+/**
+ * Returns whether a schema that was imported into a context is shadowed: a consumer that is unaware of contexts gets a
+ * different schema for its ID.
+ */
 async function isHidden(registry: RegistryClient, { id, subject, schema }: RegisteredSchema): Promise<boolean> {
   const path = restPath`/schemas/ids/${id}?subject=${subject}`;
   const found = await registry.call<RegisteredSchema>("GET", path).catch(ignoreUnsupported);
@@ -109,7 +112,7 @@ function ignoreUnsupported(error: unknown): undefined {
   if (!(error instanceof RegistryError && error.status < 500)) throw error;
 }
 
-/** Old records may also name schemas that the source has deleted permanently. */
+/** Returns the highest ID that the source has assigned. Old records may use the IDs of permanently deleted schemas. */
 async function highestId(source: RegistryClient | null, versions: readonly RegisteredSchema[]): Promise<number> {
   const { id, subject } = versions.reduce((highest, one) => one.id > highest.id ? one : highest);
   const path = restPath`/schemas/ids/${id}?subject=${subject}&fetchMaxId=true`;
@@ -143,7 +146,7 @@ async function allSettings(
       source.call<T>("GET", `/${kind}${scope && restPath`/${scope}`}`).catch(ignoreMissing);
     const config = await read<object>("config") ?? {};
     const { mode } = await read<{ mode?: string }>("mode") ?? {};
-    // These report a mode even if nobody has set one.
+    // The top-level and global scopes report READWRITE even if nobody has set a mode.
     const isDefault = mode === "READWRITE" && ["", GLOBAL_SCOPE].includes(scope);
     return { scope, config, mode: isDefault ? undefined : mode };
   });
@@ -159,7 +162,7 @@ async function guessedScopes(source: RegistryClient): Promise<string[]> {
   return [...contexts.map((one) => qualifiedSubject("", one)), ...latest.flatMap(({ aliases }) => aliases ?? [])];
 }
 
-/** Resolves to the problems. Each field goes alone, so that one which kaas lacks keeps no other out. */
+/** Sets each field in a separate request, so that an unsupported field does not fail the rest. Returns the errors. */
 async function importConfig(registry: RegistryClient, scope: string, config: object): Promise<string[]> {
   const problems: string[] = [];
   for (const [field, value] of Object.entries(config).filter(([, value]) => value !== null)) {
@@ -204,8 +207,8 @@ function afterTheirReferences(versions: readonly RegisteredSchema[]): Registered
 }
 
 /**
- * Resolves to why the schema is refused, if it is. The subject is in import mode only meanwhile. That mode is not put
- * back: an interrupted run has left it.
+ * Registers a version, with its subject temporarily in IMPORT mode. Resolves to the reason if the schema is refused.
+ * The former mode is restored, unless it was IMPORT too, which counts as a leftover of an interrupted run.
  */
 async function importVersion(registry: RegistryClient, version: RegisteredSchema): Promise<string[]> {
   const modePath = restPath`/mode/${version.subject}?force=true`;

@@ -1,4 +1,4 @@
-/** The schema registry over HTTP: finds out who is asking, keeps web pages away, and charges for bodies. */
+/** The schema registry over HTTP: authenticates, refuses cross-site requests, and accounts for the memory of bodies. */
 
 import { clientOf, limitReached, runAsClient } from "../../base/client.ts";
 import { isForeignHost } from "../../base/ip_address.ts";
@@ -14,10 +14,10 @@ import { isFromOtherSite } from "../http/browser_guard.ts";
 import { bodyOf } from "../http/request_body.ts";
 import type { RegistrySettings } from "./settings.ts";
 
-/** With these, no browser takes a schema for a page or a script. */
+/** These headers keep browsers from interpreting a schema as HTML or as a script. */
 const HEADERS = { "content-type": CONTENT_TYPE, "x-content-type-options": "nosniff" };
 const CHALLENGE = { ...HEADERS, "www-authenticate": 'Basic realm="kaas"' };
-/** No page can send these types to another origin without asking first. */
+/** A page cannot send these content types to another origin without a CORS preflight request. */
 const BODY_TYPE = /^application\/((vnd\.schemaregistry(\.v1)?\+)?json|octet-stream) *(;[^,]*)?$/i;
 /** The names of containers and Services. Public DNS has none of them, so no foreign page can be served under them. */
 const PRIVATE_NAME = /^[^.]+$|\.(svc|local|internal|localhost)\.?$/;
@@ -51,7 +51,7 @@ export class RegistryGateway {
     const pathStart = url.indexOf("/", "https://".length);
     try {
       if (isFromOtherSite(request)) refuseCall("FOREIGN_ORIGIN", "requests from other sites are refused");
-      // A page that has pointed its own name at this address still lacks credentials.
+      // The host check prevents DNS rebinding. With authentication it is unnecessary: the attacker has no credentials.
       if (!isSecured) this.#requireOwnHost(url.slice(0, pathStart));
       const proof = isSecured ? await this.#logIn(request, clientHost) : ANONYMOUS;
       const caller = { principal: proof.principal, clientHost };

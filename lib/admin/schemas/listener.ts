@@ -6,7 +6,10 @@ import { REGISTRY_PORT, RegistryCode } from "../../registry/api.ts";
 import { FEW_CONNECTIONS, type RunningEndpoint, startEndpoint } from "../http/endpoint.ts";
 import type { RegistrySettings } from "./settings.ts";
 
-/** All tasks of a job start at once, each with a serializer that connects. Half of the common limit of 4,096 open files. */
+/**
+ * High, because all tasks of a stream processing job start at once, and the serializer of each one connects. This is
+ * half of the common limit of 4,096 open files.
+ */
 const MAX_CONNECTIONS = 2048;
 /** A connection takes several times the memory of one to a Kafka listener. */
 const PART_OF_MAX_CONNECTIONS = 1 / 4;

@@ -12,7 +12,7 @@ const attemptsSchema = z.object({
   /** The last incremental backup that is known to be in the object store. */
   number: z.int(),
   id: z.string().nullable(),
-  /** The last attempt of each writer at the next; see {@link isAmongAttempts}. */
+  /** The ID of each writer's last attempt to write the next incremental backup; see {@link isAmongAttempts}. */
   nextIds: z.array(z.string()),
 });
 export type Attempts = z.infer<typeof attemptsSchema>;
@@ -22,7 +22,8 @@ export function attemptsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<A
 }
 
 /**
- * Returns whether this volume has made an incremental backup that the caller has read. A damaged file proves nothing.
+ * Returns whether an incremental backup from the object store was made from this volume. If `attempts.json` is damaged,
+ * the answer is true, since nothing shows otherwise.
  * @throws {DiskError}
  */
 export async function isOwnIncrement(

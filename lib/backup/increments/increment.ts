@@ -53,7 +53,7 @@ const incrementSchema = z.object({
   deletedIds: z.array(z.string()),
   /** The partitions that stay as they were, by {@link logKey}. Their changes and entries are void. */
   gaps: z.record(z.string(), gapSchema.shape.cause),
-  /** The last has the incremental backup's own key, and ends that object. */
+  /** The last part is stored at the end of the incremental backup's own object, and has that object's key. */
   parts: z.array(partSchema),
 });
 export type Increment = z.infer<typeof incrementSchema>;

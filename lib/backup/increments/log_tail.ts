@@ -131,7 +131,10 @@ export class LogTail {
     };
   }
 
-  /** Each leader epoch begins a segment, since consumers find a truncation by those names. */
+  /**
+   * Starts a new segment for each leader epoch, because truncation detection (KIP-320) takes the start of each epoch
+   * from the segment names.
+   */
   #segmentFor(batch: Uint8Array): TailSegment {
     const epoch = this.#segmentEpoch = Math.max(this.#segmentEpoch, leaderEpoch(batch));
     const last = this.#segments.at(-1);

@@ -149,7 +149,10 @@ class LogEnds {
   }
 }
 
-/** A topic that was recreated without a deletion has vanished from the volume. */
+/**
+ * Applies the topic changes of an incremental backup. If a topic was recreated without a recorded deletion, the old
+ * topic has vanished from the volume, and is kept under another name.
+ */
 function topicsAfter(before: TopicDefinition[], { topics, deletedIds }: Increment): TopicDefinition[] {
   if (topics.length + deletedIds.length === 0) return before;
   const replaced = new Set([...deletedIds, ...topics.map(({ topicId }) => topicId)]);

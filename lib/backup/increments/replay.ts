@@ -25,7 +25,7 @@ import { continues } from "./chain_end.ts";
 import { type Changes, EntryKind, forEachEntry, type LogChange, logKey } from "./increment.ts";
 import { LogTail, type TailImage } from "./log_tail.ts";
 
-/** Records wait in memory, so that a partition gets few and large writes: so many for each object that is read at once. */
+/** Records are buffered, so that partitions get few, large writes. The limit is this times `objectsAtOnce`. */
 const UNWRITTEN_BYTES = 8 << 20;
 
 export interface ReplayOrder {

@@ -62,7 +62,7 @@ export class Mirror {
     return await copyFile(this.#disk, from, path, { end }).then(() => true, ignoreGone) ?? false;
   }
 
-  /** Gives a file or segment of this name the further name `path`. Resolves to false if the mirror lacks it. */
+  /** Hard-links or copies the mirror's file `name` to `path`. Resolves to false if the mirror lacks the file. */
   async link(name: string, path: string): Promise<boolean> {
     return await linkOrCopy(this.#disk, `${this.folder}/${name}`, path).then(() => true, ignoreGone) ?? false;
   }

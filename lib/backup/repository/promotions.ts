@@ -80,8 +80,8 @@ const requestSchema = z.object({
   /** The keys of the objects that the new site has found missing or damaged. */
   lost: z.array(z.string()),
   /**
-   * The old site cancels an attempt whose request is no longer renewed. Null if the object store cannot decide between
-   * the two.
+   * Counts the renewals of the request. The old site cancels the attempt when the count stops rising. Null disables
+   * that: without conditional writes in the object store, a cancellation and a promotion could both succeed.
    */
   renewals: z.int().nullable(),
 });
@@ -110,7 +110,7 @@ const heartbeatSchema = z.object({
   currentMs: z.number(),
 });
 
-/** By the end of the key. */
+/** The schemas of the objects in `promotions/`, by the suffix of their key. */
 export const switchSchemas = {
   request: requestSchema,
   answer: answerSchema,

@@ -40,7 +40,7 @@ export interface UploadOptions {
   readonly progress: SharedProgress;
   /** The keys of objects that are missing or damaged. What the volume still has of them is uploaded again. */
   readonly lost: ReadonlySet<string>;
-  /** What earlier uploads have stored of segments in vain, by the path of the stub in the tree. */
+  /** The extents that failed uploads have already stored, for reuse. By the path of the segment's stub in the tree. */
   readonly unfinished: Map<string, Extent[]>;
 }
 
@@ -98,7 +98,7 @@ export class Upload {
     return await this.content({ name, isTree: true }, gzipSync(JSON.stringify(sorted)), previous);
   }
 
-  /** Stores a file that is a link, and so keeps its time while it is unchanged. */
+  /** Stores a hard-linked file. A link keeps the original's mtime, so size and mtime show whether it has changed. */
   async linkedFile(name: string, path: string, previous?: TreeNode): Promise<TreeNode> {
     const { disk } = this.options;
     const { size, modifiedMs } = await disk.stat(path);
@@ -145,8 +145,8 @@ export class Upload {
       const identity = await file.identity();
       const stored = former?.extents ?? [];
       const storedBytes = lengthOf(stored);
-      // Compaction gives another file the same name. A file itself only grows, so there it is enough to compare the
-      // end, and the blocks that are uploaded again.
+      // Compaction replaces a file under the same name, so in general all blocks are compared. If it is still the same
+      // file, it was only appended to, and comparing the last stored block and those to be uploaded again is enough.
       const hasGrown = identity === previous?.source?.identity && size > storedBytes;
       const comparedFrom = hasGrown ? lengthOf(withoutSmallEnd(stored, size)) : 0;
       const compared = blocksOf(stored).filter(({ key, start, length }) =>
@@ -220,7 +220,10 @@ export class Upload {
     return node !== undefined && !node.extents.some(({ key }) => this.options.lost.has(key));
   }
 
-  /** No other repository can stop a backup. If that repository was moved here, the extent is here under its old key. */
+  /**
+   * Reads an extent from another repository, or else under the same key from this one, in case the objects were moved
+   * here. Resolves to undefined if neither has it, since another repository's failure must not fail the backup.
+   */
   async #readForeign(url: string, extent: Extent): Promise<Uint8Array | undefined> {
     const { extentSource, repository } = this.options;
     try {

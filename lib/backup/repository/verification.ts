@@ -45,9 +45,9 @@ export interface Verification {
 }
 
 export interface VerificationScope {
-  /** So many bytes of objects are read. Beyond that, an object that the object store lists counts as intact. */
+  /** How many bytes of objects to read. Beyond that, an object that the object store lists counts as intact. */
   readonly readBytes: number;
-  /** So many further bytes are read of the segments that a restored cluster would download: not tiered, and not mirrored. */
+  /** An additional read budget for the segments that a restored cluster would download: neither tiered nor mirrored. */
   readonly readDownloadBytes?: number | undefined;
   /** The keys of objects that are read in any case, since somebody has found them damaged. */
   readonly suspects?: readonly string[] | undefined;

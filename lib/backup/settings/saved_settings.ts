@@ -108,7 +108,8 @@ export function withOwnDynamicSettings(saved: SavedSettings, config: BrokerConfi
 
 /** Returns the saved values that are neither given nor waived. */
 export function inheritedValues({ values }: SavedSettings, given: GivenTexts): [name: string, text: string][] {
-  // A new log.retention.hours replaces the saved log.retention.ms. An unchanged one had no effect before either.
+  // A changed synonym overrides a saved setting: a new log.retention.hours replaces the saved log.retention.ms. An
+  // unchanged log.retention.hours does not, since log.retention.ms took precedence in the lost cluster too.
   const isChanged = (name: string) => given.has(name) && given.get(name) !== values[name];
   return Object.entries(values)
     .filter(([name]) => !given.has(name) && !isWaived(name, given) && !synonymsOf(name).some(isChanged));

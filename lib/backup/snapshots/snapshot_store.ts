@@ -149,8 +149,8 @@ export class SnapshotStore {
   }
 
   /**
-   * Removes a backup's links in a data folder that alone hold the space of a segment, because retention, compaction or a
-   * deletion has removed that segment. The upload then skips those partitions. Resolves to the number of links.
+   * Frees space in a data folder by removing a backup snapshot's hard links to segments that retention, compaction or a
+   * deletion has since removed. The upload then skips those partitions. Resolves to the number of removed links.
    */
   async releaseRemovedSegments({ id, nodeIds, topics }: Snapshot, dataFolder: string): Promise<number> {
     const { disk } = this.options;

@@ -123,7 +123,7 @@ export class OldSite {
     return found.filter(({ records }) => records > 0);
   }
 
-  /** Records that only this site has may be unreadable without these. */
+  /** Returns the schemas that the new site lacks. They may be needed to decode the records that only this site has. */
   async divergedSchemas(): Promise<DivergedSchemas> {
     const { disk, dataFolder } = this.volume;
     const { schemaIds } = this.kept;
@@ -140,7 +140,10 @@ interface Kept {
   logOf(key: string): LogEnd;
 }
 
-/** What the object store cannot restore counts as this site's alone, though the new site may have it on its volume. */
+/**
+ * Determines which of this site's data the new site has kept. Data that the object store cannot restore counts as not
+ * kept, even though the new site may have it on its volume.
+ */
 async function findKept(
   { disk, dataFolder }: StandbyVolume,
   stores: Stores,
@@ -161,7 +164,7 @@ async function findKept(
 
   const topicIds = new Map(best.topics.map(({ name, topicId }) => [name, topicId]));
   const gaps = Map.groupBy(best.lacks.gaps, ({ topic, partition }) => logKey(topicIds.get(topic)!, partition));
-  // Whatever else the folder has then was never acknowledged.
+  // After a lossless switch, any further records in this folder were never acknowledged.
   const hasHandedOver = first.isLossless && await exists(disk, demotionMark(dataFolder, first.timeline));
   const hasSchemas = !best.lacks.lostJournals.some((path) => path.includes("schemas"));
   return {
@@ -185,7 +188,10 @@ export function repositoryIn(store: string, name: string): string {
   return url.endsWith(`/${name}`) ? url : `${url}/${name}`;
 }
 
-/** A transaction that the new site has aborted may have been committed here, with its records from before the end. */
+/**
+ * Visits the batches that only this site has. Some lie below `kept.endOffset`: a transaction that the new site has
+ * aborted may have been committed here.
+ */
 async function forEachDiverged(
   log: PartitionLog,
   kept: LogEnd,

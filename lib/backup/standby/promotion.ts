@@ -134,7 +134,7 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
     if (finished) return finished;
     if (error instanceof LateAnswer) return await promote({ ...options, waitMs: STEP_MS }, first);
     if (!(error instanceof Question)) throw error;
-    // A person may think for longer than an attempt lasts.
+    // Ask only after the attempt has been cancelled, since it could expire while the prompt waits for an answer.
     if (!options.confirm(`${error.message} Go on?`)) {
       const alternative = error.stopsSite ? ". For a second cluster beside it, use kaas restore --drill" : "";
       throw new CommandFailure(
@@ -206,7 +206,8 @@ class Sources {
 
   async assess(given: Partial<AssessmentQuery> = {}): Promise<Assessment> {
     const { options: { id, timeMs, acceptsLosses, verifies, progress }, state: { url, lost }, outage } = this;
-    // Consumers pass only the holes that are known, and a standby has read all but the tiered records.
+    // Accepting losses requires reading everything, because consumers can skip only the gaps that the restore knows of.
+    // A standby is exempt: it has already read all but the tiered records.
     const readBytes = verifies || (acceptsLosses && lost === undefined) ? Infinity : SAMPLE_BYTES;
     const scope = {
       readBytes,
@@ -305,7 +306,10 @@ class PromotedFolder {
     await volume.disk.remove(fence.folder, { recursive: true }).catch(ignoreDiskError);
   }
 
-  /** The links would keep the space of every segment that the standby drops later. */
+  /**
+   * Removes the files that an attempt has restored. Their hard links would keep the space of segments allocated after
+   * the standby drops them.
+   */
   async #removeRestored(): Promise<void> {
     const { disk, dataFolder } = this.volume;
     // A report must never outlive the files that it describes.
@@ -345,7 +349,7 @@ class Promoter {
       attempt = await SwitchAttempt.begin({ clock, stores, url, number, id });
     } catch (error) {
       if (error instanceof StoreError) return await this.#withoutStore(error, mirror);
-      // The number is another promotion's, which must not be cancelled in turn.
+      // Another promotion has taken this attempt number. Forget it, so that the cleanup does not cancel that promotion.
       if (error instanceof CommandFailure) await folder.save({ id });
       throw error;
     }
@@ -380,7 +384,7 @@ class Promoter {
       }
     }
     if (isAlive) {
-      // While the old site serves, time costs nothing, and that site can replace what is damaged.
+      // Verify all downloads now: while the old site serves, that adds no downtime, and it can replace damaged objects.
       if (typeof found.best !== "string" && found.best.unreadBytes > 0) {
         found = await sources.assess({ readDownloadBytes: Infinity });
       }

@@ -22,7 +22,7 @@ import { standbyStateFile } from "./standby_state.ts";
 type DataFolder = Pick<PromotionOptions, "disk" | "clock" | "dataFolder">;
 
 const POLL = { intervalMs: 500 };
-/** A controller that had just looked for the marker shows itself within this time. */
+/** A controller that checked for the restore marker just before its creation shows up on the volume in this time. */
 const CONTROLLER_START_MS = 2000;
 /** Assumed for a controller whose lease cannot be read. */
 const SESSION_MS = 10_000;
@@ -36,15 +36,16 @@ export async function restoreAtStart(
   { url, nodeId, isDrill }: { readonly url: string; readonly nodeId: number; readonly isDrill: boolean },
 ): Promise<PromotionReport | null> {
   const { disk, clock, id, dataFolder } = options;
-  // Nobody can be asked, and a second installation must never stop the first.
+  // There is no prompt here, so confirm everything except stopping a live site: a second installation must never stop
+  // the first.
   const run = () =>
     isDrill ? drill(options, dataFolder, url) : restore({ confirmed: "all but stopping a site", ...options }, url);
   if (nodeId !== 0) await until(clock, async () => await stateOf(options) === "used", POLL);
   if (await stateOf(options) === "used") return null;
   if (await isInterrupted(options)) return await run();
-  // A wrong URL must not drive the controllers away.
+  // Check the URL before creating the marker, which makes the controllers exit.
   await findBackups(new StoreWork(options, options.access), url, id);
-  // Asking the object store has taken a while, and the marker allows the removal of everything beside it.
+  // Check again, since a broker may have started meanwhile. Once the marker exists, all other files may be removed.
   if (await stateOf(options) === "used") return null;
   await makeDurableFolder(disk, `${dataFolder}/${UNFINISHED_RESTORE}`);
   await sleep(clock, CONTROLLER_START_MS);

@@ -31,7 +31,8 @@ import {
 } from "./standby_state.ts";
 
 /**
- * If nothing changes, assessments are this far apart, and take at most this part of the time. Both bound their cost.
+ * While nothing changes, assessments are at least this far apart, and take at most {@link ASSESSED_FRACTION} of the
+ * time. Both limits bound their cost.
  */
 const MIN_ASSESSMENT_MS = 120_000;
 const ASSESSED_FRACTION = 1 / 200;
@@ -217,7 +218,10 @@ export class Standby {
     }
   }
 
-  /** The copy tells a promotion without the object store which timeline the mirror has, and up to when. */
+  /**
+   * Copies the heartbeat into the mirror. If the object store is unavailable, a promotion learns from this copy which
+   * timeline the mirror has, and how recent it is.
+   */
   async #keepHeartbeat(heartbeat: Heartbeat | undefined): Promise<void> {
     if (heartbeat === undefined) return;
     this.#heartbeat = heartbeat;

@@ -70,7 +70,7 @@ async function laterState(options: StandbyFolderOptions, stored: StandbyState): 
   );
 }
 
-/** Segments and files are named after their content, and may serve another repository too. */
+/** Removes the mirror's repository metadata. Segments and files stay: they are content-addressed, and so reusable. */
 async function forgetRepository(volume: StandbyVolume): Promise<void> {
   for (const folder of ["backups", "increments", "promotions"]) {
     await volume.disk.remove(`${mirrorFolder(volume)}/${folder}`, { recursive: true }).catch(ignoreGone);
@@ -128,7 +128,7 @@ async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): P
     for (const { name } of own) await disk.remove(`${folder}/${name}`, { recursive: true });
     if (own.length > 0) await disk.syncFolder(folder);
   }
-  /** A clone shares files with its source, and the mirror writes into its files. */
+  /** Each inode is adopted only once: a cloned topic shares files with its source, and the mirror writes in place. */
   const inMirror = (await disk.list(mirrorFolder(volume))).filter(({ isFile }) => isFile);
   const adopted = new Set(
     await Array.fromAsync(inMirror, ({ name }) => identityOf(disk, `${mirrorFolder(volume)}/${name}`)),

@@ -11,7 +11,10 @@ export class Barrier {
 
   constructor(private readonly clock: Clock) {}
 
-  /** Runs `approach`, and resolves with its result when no other is running. A failure is passed on at once. */
+  /**
+   * Runs `approach`, then waits up to {@link MAX_WAIT_MS} for the concurrent callers to finish theirs, and resolves
+   * with the result. A failure rejects at once.
+   */
   async after<T>(approach: () => Promise<T>): Promise<T> {
     const group = this.#group;
     group.expected++;

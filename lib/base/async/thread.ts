@@ -5,7 +5,10 @@
 
 import { nextTurn } from "../clock.ts";
 
-/** Deno aborts the process if a thread that starts gets no descriptor. This allows for the opens in flight. */
+/**
+ * The free file descriptors required to start a thread, with a margin for concurrent opens. Deno aborts the process if
+ * a starting thread cannot get a descriptor.
+ */
 const START_DESCRIPTORS = 48;
 
 /** The kinds of helper thread; see `thread_entry.ts`. */

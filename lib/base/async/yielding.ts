@@ -26,7 +26,7 @@ export class Yielder {
   /** The client whose turn is next comes first. */
   readonly #waiting = new Map<string, Set<() => void>>();
   readonly #resting = new Set<string>();
-  /** Pauses follow one another, so that the long steps of several clients do not. */
+  /** The queue of pauses. They run one at a time, so that the long steps of several clients cannot run back to back. */
   #rests = Promise.resolve();
   #isServing = false;
 

@@ -24,9 +24,9 @@ type Kind = keyof typeof kinds;
 const WINDOW_MS = 10_000;
 /** Once a window has the lines of this many busy clients, each further client gets one line. */
 const BUSY_CLIENTS = 10;
-/** Further clients of a window count as one. */
+/** The number of clients that are counted separately in a time window. The rest are counted together as "others". */
 const MAX_CLIENTS = 1000;
-/** Clients choose most of the texts. */
+/** Longer fields are truncated, because clients control most of their content. */
 const MAX_FIELD_LENGTH = 1000;
 
 /** Who did something. A request's context implements this interface. */
@@ -73,7 +73,7 @@ export class Audit {
     this.#record("denial", message, actor, fields, rule);
   }
 
-  /** Counts a denial without looking at it. */
+  /** Counts a repeated denial as omitted, without writing a line. */
   deniedAgain(actor: Actor): void {
     const window = this.#windowFor("denial", actor);
     if (window !== null) countsOf(window, actor).omitted++;

@@ -8,7 +8,7 @@ import { type Clock, repeat } from "../clock.ts";
 import type { Component } from "../lifecycle.ts";
 
 const MAX_GROWTH_BYTES = 64 << 20;
-/** About the most that a thread allocates. */
+/** The approximate peak allocation rate of a thread, which determines how often its memory is checked. */
 const BYTES_PER_MS = 2 << 20;
 
 let leastBytes = 0;
@@ -18,7 +18,7 @@ export function collectGarbageIfGrown(maxGrowthBytes = MAX_GROWTH_BYTES): void {
   const bytes = usedBytes();
   leastBytes = Math.min(leastBytes, bytes);
   if (bytes < leastBytes + maxGrowthBytes) return;
-  // Buffers are freed in the background, until the next collection waits for that.
+  // V8 frees buffers in the background after a collection. The second, minor collection waits for that to finish.
   for (const type of ["major", "minor"]) Reflect.get(globalThis, "gc")?.({ type });
   leastBytes = usedBytes();
 }

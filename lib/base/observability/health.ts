@@ -109,7 +109,7 @@ export interface FolderHealth {
 
 const SLOW_SYNC_MS = 250;
 const LOW_FREE_FRACTION = 0.05;
-/** Sessions that expire time and again must not look healthy in between. */
+/** How long a session expiry is reported, so that a broker with recurring expiries does not look healthy in between. */
 const EXPIRY_COUNTS_MS = 10 * 60_000;
 
 export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, syncP99Ms }: FolderHealth) {

@@ -66,9 +66,9 @@ class LimitedServer implements HttpServer {
   readonly #clients = new Set<Client>();
   /** The addresses whose connections end with their next response. */
   #crowd = { hosts: new Set<string>(), untilMs: 0 };
-  /** The server's own connection in the backlog. Only by queuing up itself can the server tell how long the wait is. */
+  /** A connection that the server makes to itself, as the only way to measure the wait in the listen backlog. */
   #marker: { readonly sinceMs: number; address?: Deno.NetAddr } | null = null;
-  /** When a connection that was not idle last had to go. */
+  /** When the server last evicted a connection that was not idle. */
   #evictedMs = -Infinity;
   #onRoom = () => {};
   readonly #accepting: Promise<void>;
@@ -137,7 +137,7 @@ class LimitedServer implements HttpServer {
     try {
       using socket = await Deno.connect({ hostname, port });
       this.#marker.address = socket.localAddr;
-      // This ends the marker also if it was accepted before its address was known.
+      // Half-close, so that the server closes the marker even if it has accepted it as an ordinary client.
       await socket.closeWrite();
       await socket.read(new Uint8Array(1));
     } catch {
@@ -155,7 +155,8 @@ class LimitedServer implements HttpServer {
     const byHost = Map.groupBy(all, hostOf);
     const crowd = all.filter(({ host }) => byHost.get(host)!.length >= Math.floor(all.length / byHost.size));
     const silent = crowd.filter(({ hasAsked }) => !hasAsked);
-    // Where silent sockets take the room, the working clients at their address keep their connections.
+    // If most of these connections have never sent a request, evict only those, and spare the active clients at the
+    // same addresses.
     if (silent.length > crowd.length / 2) return silent.find(isIdle);
     this.#crowd = { hosts: new Set(crowd.map(hostOf)), untilMs: nowMs + IDLE_MS };
     return crowd.find(isIdle);

@@ -46,7 +46,7 @@ export interface BackupServicesOptions {
   readonly coordinators: JournalOwners;
   readonly stores: Stores;
   readonly remote: RemoteReader;
-  /** `stop` closes those of snapshots and incremental backups. */
+  /** `stop` closes the `snapshots` and `increments` connections. */
   readonly connections: Record<"requests" | "snapshots" | "increments", InterBrokerConnections>;
   readonly exported: MetricExport;
 }

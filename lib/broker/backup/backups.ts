@@ -119,7 +119,7 @@ export class Backups {
   readonly #backupLeader: BackupLeader;
   readonly #archiver: Archiver;
   readonly #increments: IncrementSchedule;
-  /** With what each is doing. */
+  /** The running operations, each with a description of its work. */
   readonly #running = new Map<SharedProgress, string>();
   /** Keeps a garbage collection from deleting what is being verified or restored. */
   readonly #reading = new Mutex();
@@ -275,7 +275,7 @@ export class Backups {
     // A time in the future comes from a clock that was wrong.
     const hasPassed = (ms: number, sinceMs: number) => Math.abs(clock.wallMs() - sinceMs) >= ms;
     const postpone = () => this.#retryAtMs = clock.monotonicMs() + Math.min(intervalMs || Infinity, RETRY_MS);
-    // Incremental backups wait for the state, so no failure postpones the next try.
+    // Incremental backups cannot start until the state is loaded, so loading is retried without a backoff.
     await this.#load().catch(() => {});
     if (!this.#isLoaded || clock.monotonicMs() < this.#retryAtMs || this.options.changes.barrier.isFrozen) return;
     if (clock.monotonicMs() >= this.#ownershipCheckMs) await this.#checkOwnership();
@@ -289,7 +289,7 @@ export class Backups {
     if (this.#url !== null || pins.length > 0) this.#reading.run(() => this.#collectGarbage()).catch(postpone);
   }
 
-  /** The next backup or garbage collection reports a failure. */
+  /** Checks who owns the repository. Failures are left for the next backup or garbage collection to report. */
   async #checkOwnership(): Promise<void> {
     const hasSucceeded = await this.#backupLeader.checkOwnership().then(() => true, () => false);
     const { replacedTimeline, leftUrl, uninformedUrl } = this.#backupLeader.state!;
@@ -345,7 +345,7 @@ export class Backups {
     return repositoryUrl(this.options.config, this.#backupLeader.state!);
   }
 
-  /** Another broker is the controller, and may change the state and the object store. */
+  /** Marks the loaded state as stale, because another broker is the controller and may change it. */
   #unload(): void {
     this.#isLoaded = false;
     this.#ownershipCheckMs = -Infinity;
@@ -456,7 +456,7 @@ export class Backups {
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),
       });
-      // The backups have kept a vanished topic only for this.
+      // Backups keep a vanished topic so that it can be restored. That is done, so record the old topic as deleted.
       if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
       return report(retention, pinProblem);
     });
@@ -542,7 +542,7 @@ export class Backups {
     return Math.max(0, this.options.clock.wallMs() - this.#backupLeader.state!.currentMs);
   }
 
-  /** No record that the object store lacks is older. */
+  /** The current RPO: an upper bound on the age of the records that are not in the object store yet. */
   get #lagMs(): number {
     return Math.min(this.#ageMs, Math.max(0, this.options.clock.wallMs() - this.#archiver.currentMs));
   }

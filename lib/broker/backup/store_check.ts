@@ -6,7 +6,7 @@ import { errorText } from "../../base/observability/logger.ts";
 
 /** A request is answered after this time, while the assessment of a large repository continues. */
 const WAIT_MS = 5000;
-/** The outcome of an assessment that took longer is shown for so many times its duration. */
+/** The result of a slow assessment is reused for this multiple of the time that it took. */
 const KEPT_DURATIONS = 20;
 
 export interface Outcome {

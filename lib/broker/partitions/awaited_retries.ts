@@ -78,7 +78,10 @@ export class AwaitedRetries {
   }
 }
 
-/** The awaited batch may be in the log after all, for example through another leader. */
+/**
+ * Returns whether appending `batch` might skip sequence numbers. The log's producer state decides, because the rejected
+ * batch may have been appended after all, for example by another leader.
+ */
 function mayLeaveGap(batch: BatchOrigin, known: Readonly<ProducerEntry> | undefined): boolean {
   if (known === undefined) return true;
   const expected = { ...batch, baseSequence: expectedSequence(batch, known) };

@@ -154,7 +154,7 @@ export class ClusterView implements Cluster {
 
   get controllerId(): number {
     const { controllerId } = this.assignment;
-    // A broker that is cut off passes over itself too: the result also says who runs the backups.
+    // A broker that is cut off must not choose itself either, because the result also decides who runs the backups.
     const isEligible = (nodeId: number) => this.isAlive(nodeId) && !this.assignment.isCutOff(nodeId);
     if (controllerId >= 0 && isEligible(controllerId)) return controllerId;
     return this.nodeIds().find(isEligible) ?? this.nodeId;

@@ -1,11 +1,11 @@
 /**
- * Most file operations of a takeover only shorten the next takeover. Clients should not wait for those operations,
- * so they are put off. They then run one at a time, and use half of the time.
+ * Defers the checkpoint after a takeover. It only speeds up the next takeover, so clients should not wait for it.
+ * Deferred checkpoints run one at a time, each followed by a pause as long as it took.
  */
 
 import { type Clock, sleep } from "../../base/clock.ts";
 
-/** The rush is over when no checkpoint has been deferred for this long. */
+/** A burst of takeovers is over when no checkpoint has been deferred for this long. */
 const CALM_MS = 1000;
 
 export class DeferredCheckpoints {
@@ -22,7 +22,7 @@ export class DeferredCheckpoints {
   async #run(): Promise<void> {
     const { clock } = this;
     for (const write of this.#queue) {
-      // Even an endless rush lets a checkpoint through each second.
+      // Wait only once, so that even an endless burst of takeovers lets one checkpoint through each second.
       if (clock.monotonicMs() - this.#addedAtMs < CALM_MS) await sleep(clock, CALM_MS);
       const sinceMs = clock.monotonicMs();
       await write().catch(reportError);

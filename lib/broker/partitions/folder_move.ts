@@ -150,7 +150,8 @@ async function replayIntoCopy(
 ): Promise<void> {
   const { state } = await readPartitionFolder(fence.disk, fence.folder);
   const { loss } = await replayWal({ fence, clock, walReader: new WalReader(), state, origin });
-  // Only a takeover keeps the offsets of lost records from being used again, and those can return only beside their WAL.
+  // A log that has lost WAL records must not move. Only a takeover keeps their offsets from being reused, and the
+  // records can be recovered only while the partition is in the same data folder as the WAL.
   if (loss !== null || state.awaitedWals.length > 0) {
     throw new MoveAbandoned(`its write-ahead log is damaged: ${repairAdviceAt(homeDirectory)}`);
   }
@@ -161,7 +162,7 @@ async function assertLeading({ mayLead }: FolderMoveOptions): Promise<void> {
   if (!await mayLead()) throw new MoveAbandoned("this broker no longer leads it");
 }
 
-/** The fences that a move holds. Acquiring that of the log's own directory would depose the open log. */
+/** The fences that a move holds. Acquiring the fence of the log's own directory would fence off the log while open. */
 class Fences implements AsyncDisposable {
   readonly #held = new Map<string, Fence>();
 
@@ -169,7 +170,7 @@ class Fences implements AsyncDisposable {
 
   async of(directory: string): Promise<Fence> {
     const { disk, leaderEpoch: epoch, topicId, isPresent } = this.options;
-    // The session stands in for the epoch in the files, which an unused directory lacks.
+    // An unused directory has no files whose leader epoch could reveal a successor, so check the session instead.
     const verify = () => assertLeading(this.options).then(isPresent);
     const fence = this.#held.get(directory) ??
       await Fence.acquire(disk, directory, { role: LEADER_ROLE, epoch, topicId, verify });

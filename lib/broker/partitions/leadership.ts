@@ -32,7 +32,7 @@ import type { TopicPropagation } from "./topic_propagation.ts";
 
 /** Limit of concurrent takeovers of partitions that no client has requested yet. */
 const TAKEN_OVER_AT_ONCE = 8;
-/** The controller learns of the handovers that wait here in steps of this size. */
+/** The number of incoming handovers that are pending here is reported to the controller in steps of this size. */
 const REPORTED_TAKEOVERS = 8;
 /** Pause before an assignment is applied again after an error. */
 const RETRY_MS = 500;

@@ -16,18 +16,21 @@ export class PartitionChanges<Partition extends PartitionId> {
   /** The sum of {@link checksumOf} over the led partitions. */
   checksum = 0;
   readonly #led = new Set<Partition>();
-  /** With the monotonic time of the first change: since the last cut, and before that cut. */
+  /**
+   * The changed partitions, each with the monotonic time of its first change. `#changed` has the changes since the last
+   * cut, and `#unconfirmed` the earlier changes whose upload is not confirmed yet.
+   */
   readonly #changed = new Map<Partition, number>();
   readonly #unconfirmed = new Map<Partition, number>();
   /**
-   * No change is older, except in partitions that an incremental backup has left out. Unknown before the first
-   * incremental backup.
+   * A lower bound on the time of the oldest change that is not uploaded, ignoring the partitions that an incremental
+   * backup has left out. Unknown before the first incremental backup.
    */
   #oldestMs = -Infinity;
 
   constructor(private readonly clock: Clock, readonly barrier: CommitBarrier) {}
 
-  /** The previous leader may have left changes. */
+  /** Counts a newly led partition as changed, since its previous leader may not have uploaded everything. */
   lead(partition: Partition): void {
     this.barrier.cutIfDue();
     this.#led.add(partition);
@@ -71,7 +74,10 @@ export class PartitionChanges<Partition extends PartitionId> {
   }
 }
 
-/** The brokers' sums add up to that of the topics if each partition has exactly one leader. */
+/**
+ * Hashes a partition's identity. Each broker sums the hashes of the partitions that it leads. If every partition has
+ * exactly one leader, those sums add up to the sum over all partitions.
+ */
 export function checksumOf({ topicId, index }: PartitionId): number {
   return hash(`${index} ${topicId}`);
 }

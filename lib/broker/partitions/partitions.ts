@@ -50,10 +50,10 @@ const OPEN_TIMEOUT_MS = 400;
 const FIRST_OPEN_TIMEOUT_MS = 5000;
 /** Minimum time between takeover attempts, after a failure or a stall. */
 const RETRY_AFTER_MS = 2000;
-/** So many first uses, none later than {@link BURST_GAP_MS} after the last, show that clients want many partitions. */
+/** A burst is this many partitions opened by requests, each within {@link BURST_GAP_MS} of the previous one. */
 const BURST_OPENS = 8;
 const BURST_GAP_MS = 1000;
-/** How many indexes are opened ahead, and the number of opens in progress at which that stops. */
+/** How many following partitions are opened ahead. Opening ahead also stops at this many opens in progress. */
 const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 16;
 

@@ -1,4 +1,4 @@
-/** Decides which entries in left WAL files a partition still needs, and replays those that this broker can. */
+/** Decides which entries in leftover WAL files a partition still needs, and replays those that this broker can. */
 
 import { directoryBelow } from "../../cluster/topics/data_folders.ts";
 import type { FolderTopicStore, TopicIdentity } from "../../cluster/topics/topic_store.ts";

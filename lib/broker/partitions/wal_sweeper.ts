@@ -43,7 +43,8 @@ export class WalSweeper {
     this.#timers = dataFolders.map((dataFolder) => {
       let downBefore: readonly number[] = [];
       return onTicks(clock, SWEEP_INTERVAL_MS, () => {
-        // The successors of a node get an interval's head start, and may leave nothing to keep.
+        // Sweep a node's WAL only after it has been down for a whole interval. By then, the new leaders of its
+        // partitions may have replayed all entries.
         const down = this.#nodesToSweep();
         const due = down.filter(({ nodeId }) => downBefore.includes(nodeId));
         downBefore = down.map(({ nodeId }) => nodeId);
@@ -112,7 +113,7 @@ export class WalSweeper {
     if (allFilesOf(await readWalFolder(disk, path)).length > 0) {
       if (own) await own.sweep(walNeeds(options, dataFolder));
       else {
-        // With the ended session's epoch, this fence yields to the node as soon as that returns.
+        // Fence with the epoch of the node's ended session, so that its next session takes precedence over this sweep.
         await using folder = await WalFolder.acquire(options, path, epoch);
         if (await folder.sweep(() => true, walNeeds(options, dataFolder))) return;
       }

@@ -1,9 +1,8 @@
 /**
- * The owner's replies to lookups by ID or GUID, which a broker repeats by itself. A failed lookup is never kept, so a new
- * ID resolves everywhere at once.
- *
- * The owner has all brokers forget before it answers a change that concerns such a reply. A broker that misses this, or
- * whose owner is replaced, finds out by asking for the revision. Meanwhile it continues, since an ID means one schema.
+ * Caches the replies of the registry's owner to lookups by ID or GUID. A failed lookup is never cached, so a new ID
+ * resolves everywhere at once. The owner invalidates the caches of all brokers before it acknowledges a change that
+ * affects such a reply. A broker that misses this, or whose owner is replaced, finds out by polling the revision. Until
+ * then it serves cached replies, which is safe because an ID always means the same schema.
  */
 
 import type { Clock, Timer } from "../../base/clock.ts";
@@ -30,7 +29,7 @@ export class KnownLookups {
   >();
   #bytes = 0;
   #revision = "";
-  /** How often all was forgotten. */
+  /** How often the cache has been invalidated. */
   #generation = 0;
   #confirmation: Timer | undefined;
 
@@ -42,7 +41,7 @@ export class KnownLookups {
     return entry?.topics.every((topic) => access.holds("Describe", "topic", topic)) ? entry.reply : undefined;
   }
 
-  /** Asks the owner, and keeps the reply if it lasts. */
+  /** Asks the owner, and caches the reply if the owner has marked it as cacheable. */
   async learn(key: string, ask: () => Promise<RegistryReply>): Promise<RegistryReply> {
     const generation = this.#generation;
     const { lasts, ...reply } = await ask();

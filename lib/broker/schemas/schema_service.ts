@@ -89,7 +89,7 @@ export class SchemaService {
   /** Answers a call, and waits for a failover if necessary. A change is durable when it is answered. */
   async call(call: RegistryCall, caller: Caller): Promise<RegistryReply> {
     if (call.method !== "GET" || this.#isStopped) return await this.#askOwner(call, caller);
-    // Of the subjects of an ID, a reply names one that its caller sees.
+    // Cache by principal: an ID can belong to several subjects, and the reply names one that the caller may see.
     const key = `${call.path}\n${caller.principal.id}`;
     return this.#known.get(key, this.options.authorizer.accessOf(caller, API)) ??
       await this.#known.learn(key, () => this.#askOwner(call, caller));
@@ -257,7 +257,7 @@ function isSlow({ method, path }: RegistryCall): boolean {
   return method !== "GET" || (path.includes("?") && new URLSearchParams(path.slice(path.indexOf("?"))).has("format"));
 }
 
-/** A second deletion of the version `latest` would take another version. */
+/** Returns whether a call is safe to retry. Deleting the version `latest` twice would delete two versions. */
 function isRepeatable({ method }: RegistryCall): boolean {
   return method !== "DELETE";
 }

@@ -140,7 +140,8 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       const folder = this.options.folderOf(shard);
       this.options.logger.error("failed to save coordinator state", { folder, error: errorText(error) });
     });
-    // An entry of a frozen broker waits forever, and the last incremental backup needs an owner for each shard.
+    // Do not wait while the broker is frozen for another site's promotion: pending journal entries are never
+    // acknowledged then, and the last incremental backup needs an owner for each shard.
     const isStuck = () => this.isHung(shard) || this.options.barrier?.isFrozen === true;
     const ending = unlessHung(this.options.clock, isStuck, Promise.all([before, stopped])).then(
       (isStopped) => {

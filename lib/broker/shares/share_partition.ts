@@ -215,7 +215,7 @@ export class SharePartition {
     this.#changed();
   }
 
-  /** Wakes a waiter if there are records, and all waiters after the end. */
+  /** Wakes one waiting fetch if there are records, or all of them once this instance is closed. */
   wake(): void {
     if (this.waiters.size === 0 || (!this.isClosed && this.#ready(1) === null)) return;
     for (const waiter of this.waiters) if (waiter.offer() && !this.isClosed) return;

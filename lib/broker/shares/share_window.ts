@@ -70,7 +70,10 @@ export interface Acknowledgement extends OffsetSpan {
   readonly type: number;
 }
 
-/** No fetch finishes a batch beyond this many records. Their acknowledgements could make a run of each. */
+/**
+ * A fetch acquires at most this many records, even if that splits a batch. This bounds memory, since acknowledgements
+ * could turn each record into a separate run.
+ */
 const MAX_ACQUIRED = 20_000;
 
 const NOT_ACQUIRED = refuse(ErrorCode.INVALID_RECORD_STATE, "The member does not hold the lock of these records.");
@@ -206,7 +209,10 @@ export class ShareWindow {
     this.#change(spans, (run) => unlocked(run, "done"));
   }
 
-  /** As in Kafka, the limit is on the window's length. With delays, one failing record would then halt all others. */
+  /**
+   * Returns how many more offsets fit into the window. As in Kafka, the limit applies to the window's whole length.
+   * With a redelivery backoff, finished offsets do not count, or one failing record would block all later records.
+   */
   #room({ maxLocks, backoffMs }: DeliveryRules): number {
     return maxLocks - (this.endOffset - this.#startOffset) + (backoffMs > 0 ? this.count("done") : 0);
   }

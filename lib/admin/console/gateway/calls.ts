@@ -8,7 +8,7 @@ export interface HostBroker {
   readonly registryUrl: string | null;
   /** This broker's listener for other brokers. */
   readonly listener: { readonly bound: HostAndPort; readonly advertised: HostAndPort; readonly hasTls: boolean };
-  /** The key with which brokers log in. Null if they do not care who is asking. */
+  /** The key for inter-broker authentication. Null if the brokers use no authentication, authorizer or TLS. */
   readonly brokersKey: Uint8Array | null;
   /** Who may have issued the certificates of other brokers, in PEM. */
   readonly caCerts: readonly string[];

@@ -28,7 +28,7 @@ const BOUND = "the bound on console requests";
 const MAX_AT_ONCE = 64;
 /** A stream is cancelled if the browser takes nothing for this long. */
 const UNREAD_MS = 60_000;
-/** What a search is charged, and the room that opening a message needs. */
+/** The memory that a search reserves, which must also be available before a message is opened. */
 const READING_BYTES = 3 << 20;
 /** A parsed body takes several times its size. A small body is not counted. */
 const BODY_FACTOR = 8;
@@ -43,7 +43,7 @@ export class Gateway {
     requireDescriptors,
     errorOf: (text) => new Error(text),
   });
-  /** The operations of each user and the logins of each address, so that nobody crowds out another. */
+  /** Counts running operations by user, and running logins by address, so that no client can starve the others. */
   readonly #running = new Map<string, number>();
   /** A small batch can hold a huge message, so a client opens one message at a time. */
   readonly #opening = new KeyedMutex();
@@ -155,7 +155,7 @@ export class Gateway {
     return await (name === "message" ? this.#opening.run(client, run) : run());
   }
 
-  /** Runs an operation, and charges for its response. A message is not even read unless there is room. */
+  /** Runs an operation, and reserves memory for a streamed response. A message is read only if memory is available. */
   async #withinBudget(task: Task & { kind: "operation" }, client: string): Promise<Reply> {
     const pool = this.broker.memory.console;
     if (task.name === "message" && !pool.admitsBriefly(client, READING_BYTES)) return NO_ROOM;

@@ -12,7 +12,7 @@ let loading: Promise<WebFiles> | undefined;
 async function load(): Promise<WebFiles> {
   const isBundle = !import.meta.url.endsWith(".ts");
   if (isBundle) return JSON.parse(await Deno.readTextFile(new URL(BUNDLED_FILES, import.meta.url)));
-  // A computed address keeps the compiler out of bundles.
+  // The bundler cannot follow a computed import URL, which keeps `build.ts` and its compiler out of bundles.
   return (await import(new URL("../build.ts", import.meta.url).href)).buildWebFiles();
 }
 

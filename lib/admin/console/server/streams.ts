@@ -12,7 +12,7 @@ type Pieces = AsyncGenerator<Reply["body"], void> | Generator<Reply["body"], voi
 
 function* piecesOf(bytes: Uint8Array): Generator<Reply["body"], void> {
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) yield bytes.slice(at, at + PIECE_BYTES);
-  // The budget counts the bytes as free from now on.
+  // Free the buffer without waiting for garbage collection, because the memory budget stops counting it now.
   (bytes.buffer as ArrayBuffer).transfer(0);
 }
 

@@ -112,7 +112,7 @@ export async function addQuotas(state: StateOptions, quotas: readonly Quota[]) {
   return outcome;
 }
 
-/** Resolves to null if this user lacks the right, and to nothing if the source lacks the feature. */
+/** Resolves to null if this user is not authorized, and to an empty list if the source lacks the feature. */
 async function unlessDenied<T>(
   client: ClusterClient,
   request: Message<unknown, unknown>,

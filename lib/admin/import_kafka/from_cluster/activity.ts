@@ -1,4 +1,4 @@
-/** Finds out who still uses the topics at the source, by comparing two looks at their ends and their groups. */
+/** Finds the clients that still use the source's topics, by comparing two observations of end offsets and groups. */
 
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { retry } from "../../../base/async/retry.ts";
@@ -33,10 +33,10 @@ export interface ObservedGroup {
 }
 
 export interface Observation {
-  /** When the look was complete, in monotonic ms. */
+  /** When the observation was complete, in monotonic ms. */
   readonly endedMs: number;
   readonly topics: readonly SourceTopic[];
-  /** By {@link partitionKey}. Read after the groups, so no group that has kept up is past these. */
+  /** By {@link partitionKey}. Read after the groups, so a caught-up group's offsets never exceed these end offsets. */
   readonly endOffsets: ReadonlyMap<string, number>;
   readonly groups: readonly ObservedGroup[];
   readonly shareGroups: readonly string[];
@@ -77,7 +77,7 @@ export async function endOffsetsOf(source: Source, topics: readonly SourceTopic[
   return endOffsets;
 }
 
-/** Returns whether two looks have found the same records and the same committed offsets. */
+/** Returns whether two observations have found the same records and the same committed offsets. */
 export function isUnchanged(before: Observation, after: Observation): boolean {
   return grownTopics(before, after).length + committingGroups(before, after).length === 0;
 }
@@ -131,7 +131,7 @@ function openProducersOf({ partitions, producerIds }: TopicCopy): number[] {
   return [...new Set(partitions.flatMap(({ log }) => log.openProducerIds))].map((id) => producerIds.atSource(id));
 }
 
-/** Leaves out what the source does not tell: brokers before Kafka 3.0 lack the API. */
+/** Lists the transactions of these producers. Empty before Kafka 3.0, which introduced ListTransactions. */
 async function transactionsOf(client: ClusterClient, ids: readonly number[]): Promise<ListedTransaction[]> {
   const producerIds = [...new Set(ids)].filter((id) => id >= 0);
   if (producerIds.length === 0 || !await client.serves((await client.nodeIds())[0], listTransactionsRequest)) return [];

@@ -65,7 +65,7 @@ export class Copier implements AsyncDisposable {
   #writing = Promise.resolve();
   #round = 0;
   #fetchedBytes = 0;
-  /** A follower gives way to commands that are started later. */
+  /** Set while following the source continuously. An import command that starts later may then take the topics over. */
   #yields = false;
   // All in monotonic ms.
   #discoveryDueMs = 0;
@@ -181,7 +181,7 @@ export class Copier implements AsyncDisposable {
     if (hasAdvanced || source.throttleMs > 0) this.#advancedMs = this.#clock.monotonicMs();
   }
 
-  /** Finds out where each copy goes on. */
+  /** Determines the offset at which the copy of each partition starts or resumes. */
   async #locate(partitions: readonly PartitionCopy[]): Promise<void> {
     if (partitions.length === 0) return;
     const { source } = this.options;
@@ -199,7 +199,7 @@ export class Copier implements AsyncDisposable {
         for (const partition of own) partition.beginAt(starts.get(partition)!.offset);
         continue;
       }
-      // The end comes first, so that no record that arrives in between is left out.
+      // Ask for the end offsets before searching by time, so that a record that arrives in between is not skipped.
       const latest = this.#answered(await source.offsetsAt(own, LATEST));
       for (const [partition, { offset }] of this.#answered(await source.offsetsAt([...latest.keys()], sinceMs))) {
         partition.beginAt(offset >= 0 ? offset : latest.get(partition)!.offset);

@@ -204,7 +204,9 @@ async function startCopier(options: ClusterImportOptions, { clusterId, sizes }: 
   return copier;
 }
 
-/** Returns a look at the source that the copies have reached, and before which the source has been quiet. */
+/**
+ * Copies until the source is idle. Returns the last observation of the source, with which the copies have caught up.
+ */
 async function copyUntilQuiet(
   options: ClusterImportOptions,
   copier: Copier,
@@ -265,7 +267,8 @@ async function prepare(options: ClusterImportOptions, copies: readonly TopicCopy
     if (found instanceof SourceProblem) throw new ImportError(found.text);
     const own = byTopic.get(copy.name)?.filter(({ partition }) => partition < copy.partitions.length) ?? [];
     const offsets = own.map(({ groupId, partition, offset, metadata }): GroupOffset => {
-      // A group that is before the start of a sample would otherwise follow `auto.offset.reset`, and skip the sample.
+      // A copy from `sinceMs` on may start after a group's offset. Move that offset to the copy's start, or the group
+      // would follow `auto.offset.reset` and could skip the copied records.
       const first = copy.sinceMs === null ? 0 : copy.partitions[partition].log.startOffset;
       return { groupId, partition, offset: offset < first ? first : offset, metadata };
     });

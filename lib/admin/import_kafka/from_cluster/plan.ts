@@ -125,7 +125,7 @@ async function unreadableTopics(source: Source, topics: readonly SourceTopic[]):
   );
 }
 
-/** Returns true also for brokers before Kafka 2.8, which do not tell. */
+/** Returns whether the user has Describe on the source cluster. Assumed before Kafka 2.8, which cannot be asked. */
 async function mayDescribeCluster({ client }: Source): Promise<boolean> {
   if (!await client.serves((await client.nodeIds())[0], describeClusterRequest)) return true;
   const request = { includeClusterAuthorizedOperations: true };

@@ -8,7 +8,7 @@
 
 import { HALF_BAND_IDS } from "../../../coordinator/transactions/producer_id_space.ts";
 
-/** The source's own imports may have IDs from here on, so those move too. */
+/** IDs from here on are remapped. That includes the IDs that a kaas source has remapped in imports of its own. */
 const FIRST_MOVED_ID = HALF_BAND_IDS / 2;
 const BLOCK_IDS = 1024;
 

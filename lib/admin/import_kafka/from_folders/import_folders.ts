@@ -108,7 +108,7 @@ class Import {
     const marker = `${dataFolder}/${UNFINISHED_IMPORT}`;
     await makeDurableFolder(disk, dataFolder);
     if (!await createMarker(disk, marker)) throw new ImportError(`another import writes to ${dataFolder}`);
-    // Reading takes long, and only now do brokers refuse the folder.
+    // Check again: reading Kafka's folders took a while, and a broker could start here until the marker existed.
     await assertEmpty(this.options, UNFINISHED_IMPORT).catch(async (error) => {
       await disk.remove(marker);
       throw error;

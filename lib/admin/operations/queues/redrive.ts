@@ -20,7 +20,10 @@ export interface RedriveReport {
   readonly deadLetterTopic: string;
   /** Records by topic. */
   readonly sent: Readonly<Record<string, number>>;
-  /** Letters without a record to send: it is gone and was not copied, or the group does not read its partition. */
+  /**
+   * The number of dead letters that were not sent back: either the original record is gone and the dead letter has no
+   * copy of it, or the group does not read the record's partition.
+   */
   readonly skipped: number;
 }
 
@@ -60,7 +63,7 @@ export async function redrive(
   const writers = new Map<string, RecordWriter>();
   const sent = new Map<string, number>();
   let skipped = 0;
-  // The first call finds missing rights before anything is sent.
+  // Progress is also saved before the first poll, so that a missing permission fails before anything is sent.
   for (await remember(); !reader.isDone; await remember()) {
     const letters = Iterator.from(await reader.poll()).take(LETTERS_AT_ONCE).map(letterOf).filter((one) =>
       one.groupId === groupId

@@ -122,7 +122,7 @@ export function withAttributes(metricsData: Uint8Array, attributes: Attributes):
       `${schemaUrl} ${resource?.attributes.map(({ key, value }) => `${key}=${new Uint8Array(value).toBase64()}`)}`,
   );
   if (byResource.size > MAX_RESOURCES) return null;
-  // With these, a client's series could pass for the broker's.
+  // Drop the attributes with which a client could make its series look like the broker's.
   const isReserved = (key: string) => Object.hasOwn(attributes, key) || /^(service|kaas)[._]/.test(key);
   const origins = Array.from(byResource.values(), (same): Origin => {
     const own = same[0].resource?.attributes.filter(({ key }) => !isReserved(key)) ?? [];

@@ -38,8 +38,8 @@ import { type MetadataChange, MetadataChanges, noteBackup } from "./metadata_cha
 import { PartWriter } from "./part_writer.ts";
 
 /**
- * A restore or promotion replays the incremental backups after the latest base backup. So many bytes call for the next
- * base backup.
+ * A new base backup is due when the incremental backups since the last one exceed this size, because a restore or
+ * promotion has to replay them all.
  */
 const MAX_REPLAYED_BYTES = 512 << 20;
 const MAX_NOTED_WRITERS = 64;
@@ -108,7 +108,10 @@ export class Archiver implements BackupChain, IncrementOrder {
       (this.#chain?.end.bytes ?? 0) > MAX_REPLAYED_BYTES;
   }
 
-  /** The records of a topic that no backup has seen expire only behind a later backup. */
+  /**
+   * Whether a base backup is needed even if the cluster looks unchanged. A topic that was created and deleted since the
+   * last base backup has records in incremental backups, and those expire only after a later base backup.
+   */
   get needsBackup(): boolean {
     return this.isBackupUrgent || this.#lastDeletion > (this.options.state().backups.at(-1)?.after ?? 0);
   }

@@ -47,7 +47,10 @@ const READ_BYTES = 1 << 20;
 const AT_ONCE = 8;
 /** Clients get a turn after so many partitions, and after each read of a long log. */
 const LOGS_PER_TURN = 64;
-/** More records of a topic that was cloned or restored are left to a base backup, which refers to their source. */
+/**
+ * A cloned or restored partition that starts with more data than this is left to the next base backup, which can refer
+ * to the source topic's objects instead of uploading the records again.
+ */
 const MAX_INHERITED_BYTES = 16 << 20;
 
 export interface IncrementParticipantOptions {
@@ -258,7 +261,7 @@ async function saveLog(writer: PartWriter, visible: VisibleLog, wanted: WantedLo
     if (room) await room;
     if (offset < endOffset) await yieldToEventLoop();
   }
-  // A value from before the cut may have given way to a value from after the cut.
+  // Compaction may have removed a record from before the cut in favor of a newer one, which this backup lacks.
   if (log.mayHaveCompacted(fromOffset, visible.segmentChanges)) throw unavailable(`${partition.folder} was compacted`);
   if (!wanted.savesShares) return startOffset;
   const shares = await (visible.shares ?? []);

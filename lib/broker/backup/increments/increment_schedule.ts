@@ -10,7 +10,7 @@ import { isSettling } from "../snapshots/failures.ts";
 import { Archiver } from "./archiver.ts";
 
 const IDLE_MS = 250;
-/** A move is over in a moment. A failing object store should not be flooded. */
+/** Retries start fast, since a partition move ends quickly, and slow down to spare a failing object store. */
 const BACKOFF = { minMs: 20, maxMs: 4000 };
 const MAX_MOVE_RETRY_MS = 500;
 /** Longer than a failover. As in the alert `KaasBackupBehind`. */
@@ -32,8 +32,8 @@ export function baseIntervalMs(config: BrokerConfig): number {
 }
 
 /**
- * Returns whether there are incremental backups. They add nothing to base backups of the same interval, except to
- * enforce a bound.
+ * Returns whether incremental backups are enabled. If base backups are just as frequent, incremental backups are needed
+ * only to enforce `backup.max.lag.ms`.
  */
 export function isContinuous(config: BrokerConfig): boolean {
   const intervalMs = config.get("backup.interval.ms");

@@ -106,8 +106,8 @@ export class MetadataChanges {
 }
 
 /**
- * The next incremental backup must be right on top of a new base backup too. So it repeats whatever that base backup
- * has seen differently, even if the thing has been changed back by then.
+ * Marks the topics and files in which a new base backup differs from the end of the chain. The next incremental backup
+ * then includes them even if they have changed back, because it must also be correct when applied to that base backup.
  */
 export function noteBackup(end: ChainEnd, { topics, files }: ClusterMetadata): void {
   forgetDifferences(end.topics, new Map(topics.map((topic) => [topic.topicId, exactJson(topic)])));

@@ -16,7 +16,7 @@ const DRIFT = 0.001;
 /** A timer is no more exact than this, so a narrower window would not shorten the pause. */
 const GOOD_WINDOW_MS = 2;
 const MAX_READINGS = 4;
-/** Leaves the request time to arrive. Nobody is held meanwhile. */
+/** A window starts at least this far ahead, so that the request arrives in time. Clients are not delayed meanwhile. */
 const MIN_LEAD_MS = 50;
 
 /** Another broker's clock minus this broker's, at this broker's time `atMs`. */

@@ -81,8 +81,8 @@ export class TopicHistory {
   }
 
   /**
-   * Looks for records of a moment that retention or a deletion had taken before `past` was read. Returns the ID of the last
-   * snapshot before the moment if it has such records, and otherwise null.
+   * Checks whether records that existed at `timeMs` are missing from `past`, because of retention or a deletion.
+   * Returns the ID of the last snapshot before that time if it still has such records, and otherwise null.
    * @throws {KafkaError} OFFSET_OUT_OF_RANGE if no record of the moment is left in `past`
    */
   async checkDeletions(past: PastTopic, { topic, timeMs }: Moment): Promise<string | null> {

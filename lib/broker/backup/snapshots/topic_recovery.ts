@@ -104,7 +104,9 @@ interface CloneSources {
 
 /** Less than the time after which an unfinished topic is removed. */
 const INSTALL_MS = 45 * 60_000;
-/** How long transactions stay out of a topic whose replacement fails halfway. */
+/**
+ * Transactions are blocked from a topic while it is replaced. If that fails halfway, the block ends after this time.
+ */
 const REPLACE_PAUSE_MS = 30_000;
 const AT_ONCE = 4;
 const IMPORTED_AT_ONCE = 32;
@@ -159,7 +161,7 @@ export class TopicRecovery {
     }
     const { newName: name, configs } = params;
     const replaces = params.replaces ? topics.get(name) : undefined;
-    // An order that is refused must abort nothing.
+    // Validate first, so that an invalid request aborts no transactions.
     this.#plan(name, replaces);
     this.#settingsOf({ topic, configs });
     await coordinatorCalls.abortTransactionsIn(topic.name, { sparedTopicId: topics.get(topic.name)?.topicId });
@@ -170,7 +172,8 @@ export class TopicRecovery {
       AT_ONCE,
       async (directory) => await folders?.locate(directory, topic.topicId) ?? { folder: null, directory },
     );
-    // A coordinator saves offsets before it drops them, and one that was away at the time still has them.
+    // Coordinators save a deleted topic's offsets with that topic. A coordinator that was down during the deletion has
+    // not done so, and still has them in its journal.
     const remaining = (await readCoordinators(disk, dataFolder, topic)).offsets;
     const undeleted = await this.install({
       name,
@@ -184,7 +187,7 @@ export class TopicRecovery {
       write: async (index, target, ending) => {
         const { directory } = locations[index];
         const image = await withUnservedLog(this.options, directory, async (log) => {
-          // The topic gets a new ID, to which the records could not return.
+          // The undeleted topic gets a new ID, so the missing records could not be recovered from the WAL afterwards.
           if (log.awaitsWal) {
             const problem = `partition ${index} lacks records of a damaged write-ahead log`;
             throw new KafkaError(ErrorCode.CORRUPT_MESSAGE, `${problem}: ${repairAdvice(dataFolder)}`);
@@ -237,7 +240,7 @@ export class TopicRecovery {
     const past = await history.read(source, params, progress);
     const olderRecordsIn = isToTime ? await history.checkDeletions(past, params) : null;
     const present = replaced ? await snapshotStore.partitionsOf(replaced.snapshot) : [];
-    // A restore takes back records, not settings or added partitions.
+    // A restore rolls back only the records. The current settings and any added partitions stay.
     const partitions = [...past.partitions, ...present.slice(past.partitions.length)];
     const definition = replaced ? definitionOf(replaced.topic) : past.definition;
 
@@ -357,7 +360,7 @@ export class TopicRecovery {
     if (replaces) {
       // Until now, the offsets under this name were those of the replaced topic.
       await coordinatorCalls.restoreOffsets(created, offsets, shareGroups);
-      // This ends the pause, which a coordinator that has moved meanwhile has not kept.
+      // Unblock transactions, and abort once more: a coordinator that has moved meanwhile has forgotten the block.
       await coordinatorCalls.abortTransactionsIn(name, { sparedTopicId: created.topicId });
     }
     return { ...created, retention: settings.retention };
@@ -406,7 +409,7 @@ function isMeant({ topic, topicId }: Pick<UndeleteOrder, "topic" | "topicId">, d
   return deleted.name === topic && (topicId === ZERO_UUID || topicId === deleted.topicId);
 }
 
-/** Consumers that ran on would commit their old positions for the new topic. */
+/** Refuses active groups, whose consumers would commit their old positions for the new topic. */
 function refuseIfActive(groups: readonly string[]): void {
   if (groups.length > 0) {
     throw new KafkaError(ErrorCode.NON_EMPTY_GROUP, `stop these groups first: ${groups.join(", ")}`);

@@ -44,7 +44,10 @@ export function unregisterBrokerHandler(
   };
 }
 
-/** The mark comes last, so that an interrupted request can be repeated. @throws {LeaseHeldError | DiskError} */
+/**
+ * Cleans up first and marks the broker as unregistered last, so that an interrupted request can be repeated.
+ * @throws {LeaseHeldError | DiskError}
+ */
 async function unregister(
   { clock, cluster, dataFolders, disk, random }: Dependencies,
   brokerId: number,

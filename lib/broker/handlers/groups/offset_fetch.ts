@@ -38,7 +38,10 @@ interface Terms {
 /** A group's offsets. They are unpacked once, however often a request names the group. */
 interface Source {
   readonly offsets: CommittedOffsets | undefined;
-  /** The named offsets that have metadata. A repeated name finds the same object, and so counts as a repeat. */
+  /**
+   * Caches the requested offsets that have metadata. A partition that is requested again gets the same object, and so
+   * counts towards the size limit on repeated answers.
+   */
   annotated?: OffsetTable;
 }
 

@@ -52,7 +52,7 @@ export function streamsGroupHeartbeatHandler(
       }
       requireDescribe(access, topics);
       const coordinator = broker.groups.of(request.groupId);
-      // A member with an older topology is told about the topics of the group's.
+      // Authorize the topics of the group's topology too: the response reveals them to a member with an older one.
       const group = request.topology && coordinator.find("streams", request.groupId);
       if (group && "topology" in group) requireDescribe(access, topicsOfTopology(group.topology));
       const given = coordinator.streamsHeartbeat({

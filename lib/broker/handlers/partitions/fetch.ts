@@ -91,7 +91,7 @@ class FetchOperation {
   readonly #requested: readonly FetchPartition[];
   /** See {@link FetchSession.active}. */
   readonly #conditions: string;
-  /** The session's count at the last read. */
+  /** The fetch session's count of partition activations, as of the last read. */
   #activations = 0;
 
   constructor(

@@ -25,7 +25,7 @@ const ZSTD_SINCE = 10;
 /** First Fetch version that names topics by id (KIP-516). */
 export const TOPIC_IDS_SINCE = 13;
 
-/** The first blocks of this many partitions take half of the cache of remote blocks. */
+/** How many partitions are prefetched from the object store. One block for each fills half of the block cache. */
 const PREFETCHED_PARTITIONS = 32;
 /** Conversion takes no further batch once it has grown the records by this much. */
 const MAX_GROWTH_BYTES = 16 << 20;
@@ -282,7 +282,7 @@ async function convert(
     const startMs = clock.monotonicMs();
     const outcome = batchThread.run("downConvert", [batches.subarray(at, end), magic, fromOffset], isWanted);
     yielder.worked(clock.monotonicMs() - startMs);
-    // Old consumers retry after few errors.
+    // A full queue is reported as NOT_LEADER_OR_FOLLOWER, one of the few errors that old consumers retry.
     const set = await unlessQueueFull(
       Promise.resolve(outcome),
       ({ message }) => new RecordsFault(ErrorCode.NOT_LEADER_OR_FOLLOWER, message),

@@ -155,7 +155,7 @@ class Production {
 
   #resume(): void {
     this.#hasSession = this.broker.session.isValid();
-    // After a quiet time, the session's check runs beside the sync, and not after it.
+    // After an idle period, the session must be verified on the volume. Start now, so that this overlaps with the sync.
     void this.broker.session.verify();
     this.#nowMs = this.broker.clock.wallMs();
   }
@@ -233,7 +233,10 @@ class Production {
     }) ?? null;
   }
 
-  /** If so, the request waits for no move. Its other records would wait too, and so would the requests behind it. */
+  /**
+   * Returns whether this broker serves any partition of the request. If so, the request does not wait for handovers,
+   * which would delay the records for the served partitions, and later requests on the connection.
+   */
   #hasServingLog(): boolean {
     return this.#isPartlyServed ??= this.#writes.some(({ partition }) => partition?.servingLog);
   }

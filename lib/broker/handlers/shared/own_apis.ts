@@ -1,4 +1,4 @@
-/** What the APIs that Kafka does not have share. */
+/** Helpers for kaas's own APIs, which are not part of Kafka's protocol. */
 
 import { isRefusal } from "../../../base/errors.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";

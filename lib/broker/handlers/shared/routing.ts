@@ -37,7 +37,10 @@ export function routing(broker: Broker, handler: GuardedHandler): GuardedHandler
   };
 }
 
-/** After the loss of a session: a request that waits for the volume would hold up its connection for as long. */
+/**
+ * After the session is lost, closes the client connections if the volume hangs or the session does not return in time.
+ * A request that waits for the volume would otherwise block its connection, and keep its client from moving on.
+ */
 export async function closeIfVolumeHangs(
   broker: Broker,
   disk: GuardedDisk,

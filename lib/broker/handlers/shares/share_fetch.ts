@@ -150,8 +150,9 @@ class ShareFetchOperation {
   }
 
   /**
-   * A member that fetches ahead, as franz-go does, cannot acknowledge while its fetch waits, and its locks would keep the
-   * window full for everybody. So it waits only as long as it has held them, which doubles with each request.
+   * Returns the long-poll timeout. A member that prefetches, as franz-go does, cannot acknowledge while its fetch
+   * waits, and its locks would keep the window full for all members. So the wait is capped at the age of the member's
+   * oldest lock, which doubles with each request.
    */
   #waitMs(): number {
     const { memberId, partitions } = this.session;

@@ -39,7 +39,7 @@ export function describeShareGroupOffsetsHandler(
       const groups = [];
       const whole = new Map<string, Awaited<ReturnType<typeof describe>>>();
       for (const asked of request.groups) {
-        // Local partitions answer without a pause, however large their windows are.
+        // Yield between groups, because describing local partitions never yields, however large their windows are.
         if (groups.length > 0 && broker.groups.of(asked.groupId).shareTopics.of(asked.groupId)) {
           await yieldToEventLoop();
         }

@@ -21,7 +21,7 @@ jsep.addBinaryOp("contains", 7);
 
 const fields = ["key", "value", "headers", "partition", "offset", "timestamp"] as const;
 
-/** V8 finds a longer text in quadratic time, and cannot be interrupted meanwhile. */
+/** The maximum length of a search text. V8's search for a longer text can take quadratic time, uninterruptibly. */
 const MAX_SOUGHT = 250;
 
 function sought(text: string): string {
@@ -29,7 +29,7 @@ function sought(text: string): string {
   return text;
 }
 
-/** An expression may name the same large object many times. */
+/** Caches the text of objects, since an expression may refer to the same large object many times. */
 const texts = new WeakMap<object, string>();
 
 function textOf(value: unknown): string {

@@ -53,8 +53,8 @@ function readerOf({ leaders }: Source, topic: string, ranges: readonly OffsetRan
 }
 
 /**
- * Stops when the turn is over, since one response can decompress to gigabytes. The rest comes with the next poll, so a
- * search that waits holds no batch. The turn starts after the first batch is decompressed.
+ * Yields records for one time slice, since one response can decompress to gigabytes. The next poll returns the rest, so
+ * a waiting search keeps no batch in memory. The time slice starts after the first batch is decompressed.
  */
 function* forOneTurn(records: Iterable<ReadRecord>, clock: Clock): Iterable<ReadRecord> {
   let endMs;

@@ -17,7 +17,7 @@ import { byName, change, describeCluster, index, query } from "./operation.ts";
 
 const params = { by: z.enum(["count", "load"]).optional(), release: z.boolean() };
 
-/** Includes the brokers that do not run. Empty if the user may not know of those. */
+/** Returns all brokers, including stopped ones. Empty unless the user has DescribeConfigs on the cluster. */
 async function reportedBrokers(client: ClusterClient, consoleUser: ConsoleUser) {
   const { rights } = await describeCluster(client, consoleUser);
   return brokerRows(rights.includes("DescribeConfigs") ? await servedBrokers(client) : []);

@@ -32,7 +32,10 @@ export const index = z.int32().nonnegative();
 export const offset = z.int().nonnegative();
 export const topicPartition = { topic: text, partition: index };
 
-/** An array that fails at its first invalid item. Zod would describe them all, in a thousand times their size. */
+/**
+ * An array schema that stops at the first invalid item. Zod's own reports every invalid item, and those errors can take
+ * a thousand times the memory of the input.
+ */
 export function list<T>(item: z.ZodType<T>) {
   return z.unknown().array().transform((all, context) => {
     const items: T[] = [];

@@ -12,7 +12,10 @@ import { bytes, count, counted, dateTime, localTime } from "../words.ts";
 
 const MAX_ROWS = 1000;
 const MAX_LIVE_ROWS = 200;
-/** A search opens every partition. For a topic with more, the initial view reads only the first partition. */
+/**
+ * For a topic with more partitions than this, the initial view reads only the first partition, because a search makes
+ * the brokers open every partition that it reads.
+ */
 const MAX_DEFAULT_PARTITIONS = 500;
 const starts = { newest: "Newest", live: "Live", oldest: "Oldest", offset: "An offset", time: "A time" };
 const scopes = { anywhere: "Anywhere", key: "Key", value: "Value", header: "Header", expression: "Expression" };
@@ -82,7 +85,7 @@ export function Messages({ topic, partitionCount }: { topic: string; partitionCo
     history.replaceState(null, "", `${link("topics", topic)}?${new URLSearchParams(given)}`);
     setWanted(addressed());
   };
-  // Another address for the same topic starts over, also in the form.
+  // Navigating to another URL of the same topic restarts the search, and resets the form.
   const [visits, setVisits] = useState(0);
   useEffect(() => {
     const visit = () => {
