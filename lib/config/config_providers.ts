@@ -8,10 +8,10 @@ import { join, resolve, sep } from "node:path";
 import { parseProperties } from "./properties.ts";
 
 const PLACEHOLDER = /\$\{[^}]*\}/g;
-/** Strimzi had its own class for variables before Kafka did. */
+/** The supported provider classes. Strimzi had its own class for environment variables before Kafka did. */
 const CLASS =
   /^(?:org\.apache\.kafka\.common\.config\.provider\.|io\.strimzi\.kafka\.)?(EnvVar|File|Directory)ConfigProvider$/;
-/** What guides and operators call their providers. */
+/** The provider names that are common in guides and Kubernetes operators. */
 const USUAL_NAME = /^(env|file|dir|directory|vault|secrets?|securepass|strimzi(env|file|dir))$/;
 
 /** Returns whether a setting configures the providers themselves. */
@@ -27,7 +27,7 @@ export function placeholdersIn(value: string, isSecret: boolean): string[] {
 /** Returns whether a whole value is `${NAME}`, or a placeholder for a provider with a usual name. */
 export function isUsualPlaceholder(value: string): boolean {
   const [, name, rest] = /^\$\{([^:]*)(:.*)?\}$/s.exec(value) ?? [];
-  // `${NAME:-default}` and its like are left by a shell that did not run.
+  // Also match shell syntax such as `${NAME:-default}`, which remains if no shell has expanded the value.
   return name !== undefined && (rest === undefined || USUAL_NAME.test(name) || /^:[-=?+]/.test(rest));
 }
 

@@ -6,23 +6,26 @@ import type { BrokerConfig } from "./broker_config.ts";
 const MIB = 1 << 20;
 /** The runtime's code, the helper threads that come and go, and the kernel's memory for sockets and files. */
 const PROCESS_BYTES = 80 * MIB;
-/** An idle worker, and a disk thread, with their young generations. */
+/** The memory of an idle worker and of a disk thread, each including the young generation of its V8 heap. */
 const WORKER_BYTES = 80 * MIB;
 const DISK_THREAD_BYTES = 40 * MIB;
-/** The object store thread, which stays while backups are on, with the objects that are on their way. */
+/** The object store thread, which runs while backups are enabled, including the objects being transferred. */
 const BACKUP_BYTES = 128 * MIB;
 /** With less for its budgets, a worker has no room for a few batches of the default size. */
 const MIN_BUDGETS_BYTES = 96 * MIB;
-/** Half of any more, up to this, is left for the freed memory that the C library's allocator keeps. */
+/** Half of a worker's memory above the minimum, up to this size, is left for freed memory that malloc retains. */
 const MAX_SLACK_BYTES = 256 * MIB;
 /** A worker's caches, buffers, write-ahead log and garbage at their full sizes. */
 const FULL_BUFFER_BYTES = 1536 * MIB;
 const GARBAGE_PART = 1 / 3;
-/** A request may exceed its pool, and is then in memory twice: as a frame, and as records that wait for the volume. */
+/**
+ * The largest request, as a fraction of a worker's budgets. A request may exceed its pool, and is then in memory twice:
+ * as a frame, and as records that wait for the volume.
+ */
 const REQUEST_PART = 3 / 8;
-/** The budgets allow a connection for each so many bytes. An idle connection takes about a quarter of that. */
+/** `max.connections` defaults to the budgets divided by this size. An idle connection takes about a quarter of it. */
 const CONNECTION_BYTES = 96 << 10;
-/** `num.workers=auto` starts a worker for each so many bytes at most. */
+/** `num.workers=auto` starts at most one worker per this many bytes of the memory limit. */
 export const AUTO_WORKER_BYTES = 1024 * MIB;
 
 /**
@@ -78,7 +81,7 @@ export function commandSizes(limitBytes: number): BufferSizes {
 function sizesAt(scale: number) {
   const wholeMib = (full: number) => Math.ceil(scale * full) * MIB;
   const cacheBytes = Math.max(scale * 64, 8) * MIB;
-  // Transfers become fewer only below a quarter of the full size.
+  // The number of concurrent object store transfers shrinks only when `scale` is below a quarter.
   const transfers = (full: number) => Math.ceil(Math.min(4 * scale, 1) * full);
   // Even the smallest broker takes a schema of a few thousand fields.
   const schemaScale = Math.max(scale, 0.1);
@@ -104,7 +107,7 @@ function sizesAt(scale: number) {
     stores: {
       /** How many whole objects a reader or writer may hold. */
       objectsAtOnce: transfers(8),
-      /** The objects that a walk through a backup keeps. */
+      /** The cache of downloaded objects, used while a backup is read. */
       cacheBytes,
       /** By how much the thread's memory may grow between garbage collections; Infinity leaves that to V8. */
       maxGarbageBytes: scale < 1 ? scale * 256 * MIB : Infinity,

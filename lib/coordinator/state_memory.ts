@@ -7,8 +7,8 @@ import { memoryBudget, MemoryPool, MemoryReservation } from "../base/memory_budg
 const HEADROOM = 1 / 32;
 
 /**
- * The memory of an entry that is charged to one client. There can be millions, and a reservation is four times as
- * large.
+ * The memory of an entry that is charged to a single client. There can be millions of entries, and a
+ * {@link MemoryReservation} takes four times the memory of this object.
  */
 interface Charge {
   readonly client: string;
@@ -29,7 +29,7 @@ export class StateMemory {
     return this.pool.admits(client, bytes + headroomBytes);
   }
 
-  /** Returns whether the current client may create an entry that is idle at once. That leaves room for live entries. */
+  /** Like {@link admits}, for a new entry that starts idle. Requires twice the headroom, in favor of active entries. */
   admitsIdle(bytes: number): boolean {
     return this.admits(undefined, bytes + HEADROOM * (this.pool.held.get(currentClient()) ?? 0));
   }

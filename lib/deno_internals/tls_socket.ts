@@ -44,7 +44,7 @@ export function flowControlOf(tcp: TcpSocket): { pause(): void; resume(): void }
 export interface ReadOptions {
   /** Gets decrypted bytes, which are valid only during the call. */
   onData(bytes: Uint8Array): void;
-  /** During the handshake, all input waits for this. The client decides which of its bytes sets off the expensive part. */
+  /** Rate-limits the handshake. All input waits for this, since any chunk may trigger the expensive cryptography. */
   turn(): Promise<void>;
   readonly recorder: HandshakeRecorder | null;
 }

@@ -19,7 +19,7 @@ const Message = {
   verify: 15,
   clientKey: 16,
 };
-/** What follows is not recorded, and a proof in it does not count. */
+/** Each side of a handshake is recorded up to about this size. A signature that comes later is not accepted. */
 const MAX_BYTES = 64 * 1024;
 /** The digests of the signature schemes: PKCS #1, ECDSA, PSS and Ed25519 (RFC 8446, section 4.2.3). */
 const digestBits = new Map<number, number | null>([

@@ -22,11 +22,11 @@ export interface RegistryCall {
 export interface RegistryReply {
   readonly status: number;
   readonly body: string;
-  /** Only if a broker may repeat this reply by itself. */
+  /** Set only if other brokers may cache this reply. */
   readonly lasts?: Lasting | undefined;
 }
 
-/** A reply stays true until the registry's revision changes, for callers who may describe all these subjects. */
+/** A cached reply is valid until the registry's revision changes, for callers who may describe all these subjects. */
 export interface Lasting {
   readonly revision: string;
   readonly subjects: readonly string[];

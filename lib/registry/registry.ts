@@ -57,7 +57,7 @@ interface Candidate {
   readonly referenced: readonly StoredVersion[];
   /** The hash to store comes first. A stored schema with any of these is the same. */
   readonly textHashes: readonly string[];
-  /** Those that kaas 0.2.0 would have stored, if they differ. */
+  /** The text hashes that kaas 0.2.0 would have stored, if they differ. */
   readonly formerHashes: readonly string[];
   readonly meanings: Partial<ReturnType<SchemaWork["examine"]>["meanings"]>;
   readonly recordNames: readonly string[];
@@ -72,7 +72,10 @@ type Test = (version: StoredVersion) => boolean;
 export class Registry {
   readonly #scopes = new KeyedMutex();
   readonly #commits = new Mutex();
-  /** Found when first needed, and not stored, so that a later kaas may know more spellings. Null if a text cannot be parsed. */
+  /**
+   * The hash of each schema's canonical form (see `ParsedSchema.meaning`); null if its text cannot be parsed. Computed
+   * on first use and not persisted, so that a later version of kaas can recognize more texts as equivalent.
+   */
   readonly #meanings = new WeakMap<StoredSchema, string | null>();
   readonly #name: string;
 
@@ -85,7 +88,7 @@ export class Registry {
     this.#name = `${owner.nodeId}-${clock.wallMs()}`;
   }
 
-  /** Changes with that of the store, and with each loading of the journal. */
+  /** Changes whenever the store's revision does, and each time the journal is loaded. */
   get revision(): string {
     return `${this.#name}-${this.store.revision}`;
   }
@@ -130,7 +133,8 @@ export class Registry {
     const candidate = await this.#examine(submission);
     const { formerHashes, meanings, refusal } = candidate;
     const isShifted: Test = (one) => this.#means(one, meanings.shifted, candidate);
-    // Confluent and kaas 0.2.0 find these. Their positions may not be the client's, so a registration does not take them.
+    // A lookup also accepts the looser matches that Confluent and kaas 0.2.0 accept. A registration does not, because
+    // their Protobuf message indexes may differ from the client's.
     const lastResort: Test = (one) =>
       formerHashes.includes(one.schema.textHash) || (this.#normalizes(submission) && isShifted(one)) ||
       (one.isImported === true && this.#means(one, meanings.bareAndShifted, candidate));
@@ -290,7 +294,10 @@ export class Registry {
     return mergedContract(body, this.#latestContent(subject), this.configOf(subject));
   }
 
-  /** Prefers the same text to the same meaning, and that to a text which Confluent has changed. */
+  /**
+   * Finds the version that matches a candidate. Tries the same text, then an equivalent schema, then an imported schema
+   * whose custom options Confluent has dropped, and then `lastResort`.
+   */
   async #find(
     versions: readonly StoredVersion[],
     submission: Submission,
@@ -315,18 +322,21 @@ export class Registry {
     return tests.values().map((test) => matching(left.filter(test), contracts)).find(Boolean);
   }
 
-  /** A candidate without references also means a schema that has them: Java's classes write out the types that they use. */
+  /**
+   * Returns whether a version has this canonical hash and the candidate's references. A candidate without references
+   * matches any references, because Java's generated classes inline the types that they use.
+   */
   #means({ schema }: StoredVersion, meaning: string | undefined, { referenced }: Candidate): boolean {
     if (meaning === undefined || this.#meanings.get(schema) !== meaning) return false;
     return referenced.length === 0 ||
       new Set(referenced.map(versionKey)).symmetricDifference(new Set(schema.uses)).size === 0;
   }
 
-  /** Resolves to the time that it took. */
+  /** Computes and caches the hash of a version's canonical form. Resolves to the time that took, in ms. */
   async #learnMeaning({ subject, schema }: StoredVersion): Promise<number> {
     if (this.#meanings.has(schema) || schema.versions.length === 0) return 0;
     const content = this.store.contentOf(schema);
-    // Only a caller who has the whole schema learns anything from its hash.
+    // Skip the ACL check on references: the hash reveals nothing to a caller who does not have the whole schema.
     const source = this.#sourceOf(subject, content, () => {});
     const learned = await this.thread.run(source.type, "meaning", source).catch(invalidity);
     const isParsed = !(learned instanceof RegistryError);
@@ -555,8 +565,8 @@ function hasText({ textHash }: StoredSchema, { textHashes, formerHashes }: Candi
 }
 
 /**
- * Returns the latest version with the first of the contracts, or else with the next. Serializers know nothing of a
- * version's metadata and rules, so if the first contract has neither, any version will do in the end.
+ * Returns the latest version whose metadata and rules equal one of `contracts`, which are tried in order. Serializers
+ * do not send metadata or rules, so if the first contract has neither, this falls back to the latest version.
  */
 function matching(versions: readonly StoredVersion[], contracts: readonly Contract[]): StoredVersion | undefined {
   const isAny = !contracts[0].metadata && !contracts[0].ruleSet;

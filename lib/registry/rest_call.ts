@@ -129,7 +129,8 @@ export class RestCall {
     const requireVisible = (one: string) => this.require("Describe", one);
     for (const reference of body.references ?? []) requireVisible(referencedSubject(reference.subject, subject));
     const normalizes = this.flag("normalize");
-    // Java sends a text, and counts in its normalized form if it asks for that.
+    // The Java client sends a text. With `normalize`, it takes Protobuf message indexes from the normalized text, in
+    // which map entries do not count. See `formats/protobuf/positions.ts`.
     const countsEntries = { text: !normalizes, descriptor: !this.flag("skipsMapEntries") };
     return { subject, body, normalizes, countsEntries, requireVisible };
   }
@@ -145,8 +146,9 @@ export class RestCall {
   }
 
   /**
-   * Returns a `RegisteredSchema` as JSON, with its text in the requested `format`. A client that did not ask for the
-   * version's context would look for the references in its own, so they then name theirs.
+   * Returns a `RegisteredSchema` as JSON, with its text in the requested `format`. If the version is in another context
+   * than the client asked for, its references get a context prefix. The client would otherwise resolve them in the
+   * wrong context.
    */
   async describe(version: StoredVersion, more?: object): Promise<string> {
     const { query, segments, context } = this.request;
@@ -211,7 +213,10 @@ export class RestCall {
     return `[${texts.join()}]`;
   }
 
-  /** As in Confluent's registry, what a subject without a context lacks is looked for in the other contexts. */
+  /**
+   * Runs `find` on the path's subject. As in Confluent's registry, if that finds nothing and the call names no context,
+   * tries the subjects of the same name in the other contexts.
+   */
   async #inAnyContext(find: (subject: string) => StoredVersion | Promise<StoredVersion>): Promise<StoredVersion> {
     const { registry: { store }, request: { segments, context } } = this;
     const subject = this.subject("Describe");
@@ -222,7 +227,7 @@ export class RestCall {
       const namesContext = context !== undefined || segments[0].startsWith(":.");
       for (const other of namesContext ? [] : store.subjectsNamed(subject).filter((one) => this.sees(one))) {
         const found = await Promise.try(find, other).catch(ignoreMissing);
-        // Consumers would take an ID that the subject itself has for that schema.
+        // Skip a match whose ID the subject also uses in the default context: consumers would get the wrong schema.
         const rival = found && store.schemaAt(DEFAULT_CONTEXT, found.schema.id);
         if (found && !rival?.versions.some((one) => one.subject === subject)) return found;
         await nextTurn();

@@ -226,7 +226,7 @@ function listSchemas(call: RestCall): Promise<string> {
   const hasRule = ({ schema }: StoredVersion) =>
     schema.contractHash !== "" && schema.versions.length > 0 &&
     Object.values(store.contentOf(schema).ruleSet ?? {}).flat().some((rule) => Object(rule).type === ruleType);
-  // Each version may have to be parsed, so each counts towards a turn.
+  // Iterate by version rather than by subject, so that `page` yields often enough: each version may have to be parsed.
   return call.page(store.subjects.flatMap(versionsOf), (one) => hasRule(one) ? [one] : [], jsonOf);
 }
 
@@ -264,7 +264,7 @@ async function register(call: RestCall): Promise<string> {
   if (call.flag("force")) {
     refuseCall("BAD_REQUEST", "kaas does not support forced registration; set the level NONE, or the mode IMPORT");
   }
-  // A chosen ID can use up the IDs of all subjects.
+  // Choosing an ID needs a right on the cluster, because a very high ID would leave no IDs for other subjects.
   if ((submission.body.id ?? 0) > 0) call.require("AlterConfigs");
   const { version, isNew } = await call.registry.register(submission);
   if (isNew) {

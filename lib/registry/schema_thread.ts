@@ -46,7 +46,7 @@ export class SchemaThread {
   run<Kind extends keyof SchemaWork>(type: SchemaType, kind: Kind, ...parameters: Parameters<SchemaWork[Kind]>) {
     const task = { type, kind, parameters, maxGarbageBytes: this.sizes.maxGarbageBytes };
     const running = this.#turns.run(currentClient(), () => this.#run(task)).catch((error) => {
-      // Only a new schema is measured against the parts that this broker can afford.
+      // The memory setting lowers the size limit only for submitted schemas. Stored schemas have the fixed limit.
       const isReduced = kind === "examine" && this.sizes.maxParts < FULL_SIZES.schemas.maxParts;
       if (error instanceof OverLimit) {
         limitReached(isReduced ? "buffer.memory.max.bytes" : "the bound on the size of a schema");
@@ -65,7 +65,7 @@ export class SchemaThread {
   async #run(task: SchemaTask): Promise<Timed<unknown>> {
     const { clock } = this;
     const startMs = clock.monotonicMs();
-    // A task that was interrupted after few ticks has met a pause, and runs again.
+    // If a task times out although few ticks were counted, the whole process was paused. Run the task again.
     for (let tickedMs = 0; tickedMs < TASK_MS / 2;) {
       const running = this.#call(task);
       while (!await finishesWithin(clock, TICK_MS, running)) tickedMs += TICK_MS;

@@ -16,7 +16,7 @@ import {
 } from "./formats/parsed_schema.ts";
 
 export const TASK_MS = 6000;
-/** The names are stored with the schema. */
+/** Bounds the record names of a schema, because they are stored with it. */
 const MAX_RECORD_NAMES = 1000;
 
 export interface ExamineOptions {
@@ -47,17 +47,17 @@ const schemaWork = (parse: SchemaParser) => ({
     return {
       text,
       recordNames: schema.recordNames.filter(({ length }) => length <= MAX_NAME_LENGTH).slice(0, MAX_RECORD_NAMES),
-      /** Of the text; with `normalizes`, that of the plain text follows. Never one of the `formerHashes`. */
+      /** The hash of the text; with `normalizes`, also that of the plain text. Never among `formerHashes`. */
       hashes: texts.map((one) => hashOf(implied ? [one] : one)),
-      /** Those that kaas 0.2.0 gave to this schema, if they differ. It did not tell which entries have a position. */
+      /** The hashes that kaas 0.2.0 computed, if they differ. It ignored which map entries have a message index. */
       formerHashes: implied ? (shifted ? textsOf(shifted) : texts).map(hashOf) : [],
       meanings: {
         own: meaningOf(schema),
-        /** Confluent drops the custom options of a descriptor. */
+        /** Without custom options, which Confluent drops from a descriptor. */
         bare: isDescriptor ? meaningOf(schema, false) : undefined,
-        /** The same messages at other positions. */
+        /** With the message indexes that result if map entries are not counted. */
         shifted: shifted && meaningOf(shifted),
-        /** Both, as Confluent stores a descriptor for a client whose positions it does not know. */
+        /** Without custom options, and with Confluent's message indexes where they differ from the client's. */
         bareAndShifted: isDescriptor && asConfluent !== schema ? meaningOf(asConfluent, false) : undefined,
       },
     };
@@ -121,7 +121,7 @@ export function serveSchemaWork(): void {
     try {
       return await runSchemaTask(task, runInTime);
     } finally {
-      // The result leaves first.
+      // Collect garbage in the next turn of the event loop, so that the result is sent first.
       void nextTurn().then(() => collectGarbageIfGrown(task.maxGarbageBytes));
     }
   };

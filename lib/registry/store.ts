@@ -48,9 +48,9 @@ const ENTRIES_PER_TURN = 1000;
 
 /** What makes two schemas the same. */
 export interface Identity {
-  /** Of the type, the reprinted text and the references. */
+  /** The hash of the type, the reprinted text and the references. */
   readonly textHash: string;
-  /** Of the metadata and the rules. */
+  /** The hash of the metadata and the rules. */
   readonly contractHash: string;
 }
 
@@ -98,9 +98,9 @@ export class SchemaStore {
   readonly #byUse = new Map<string, Set<StoredSchema>>();
   readonly #settings = new Map<string, ScopeSettings>();
   readonly #counters = new Map<string, number>();
-  /** The registry's part of the pool, of which no client gets all. */
+  /** The registry's share of the memory pool. No single client may use all of it. */
   readonly #part: MemoryPool;
-  /** The same bytes, in the pool and in that part. */
+  /** The registry's memory is reserved twice: in the whole pool, and in `#part`. */
   readonly #reservations: readonly MemoryReservation[];
   #subjects: readonly string[] = [];
   #skippedByRepairs = 0;

@@ -34,7 +34,7 @@ export class CommitBarrier {
   readonly #planned = new Set<PlannedCut>();
   readonly #holds = new Set<Promise<void>>();
   #frozen: PromiseWithResolvers<void> | null = null;
-  /** The number of the attempt at a switch for which the broker is frozen; 0 if it is not. */
+  /** The number of the attempt to promote a standby for which this broker is frozen; 0 if it is not frozen. */
   frozenFor = 0;
 
   /** @param confirmSession see `Session.confirm` @param verifySession see `Session.verify` */

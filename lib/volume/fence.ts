@@ -70,7 +70,7 @@ export interface FenceCandidate {
 /** A path from {@link Fence.temporaryFor}. No reader looks at such a file, so creating it needs no check. */
 export type TemporaryPath = string & { readonly isTemporary: true };
 
-/** What the holder of a fence may do without the fence. */
+/** The disk operations that are safe without a fence check: reading, and creating temporary files. */
 export type UnfencedDisk = ReadOnlyDisk & Pick<Disk, "space" | "writerId"> & {
   open(path: TemporaryPath, mode: "create"): Promise<FileHandle>;
 };

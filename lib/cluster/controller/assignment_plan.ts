@@ -177,14 +177,17 @@ class Plan {
   readonly #eligible: readonly string[];
   readonly #areAllDraining: boolean;
   readonly #load: Map<string, number>;
-  /** By topic and broker: the partitions, for the topics in which this plan has changed that. */
+  /** Partition counts by topic and broker, only for the topics whose counts this plan has changed. */
   readonly #spreads = new Map<string, Map<string, number>>();
   readonly #ranges: TopicRange[] = [];
   readonly #given = new Map<string, PlannedBroker["given"][number]>();
   /** The partitions in `#given`, for a lookup without building a string key. */
   readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
-  /** Brokers that are starting, or on which several partitions stalled. If most stall, the volume is at fault instead. */
+  /**
+   * Brokers to choose last: those that are starting, or on which several partitions have stalled. Stalls are ignored if
+   * they affect most brokers, since the volume is then at fault.
+   */
   readonly #unfit: ReadonlySet<string>;
 
   constructor(

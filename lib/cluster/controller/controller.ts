@@ -187,7 +187,8 @@ export class Controller {
     while (!this.#stopped) {
       if (shouldYield?.() === true || shouldCampaign?.() === false) {
         this.#woken = Promise.withResolvers();
-        // A silent preferred controller may be dead. Its presence and its lease then expire in the same timeout.
+        // The preferred controller sends no heartbeats, and may be dead. Start observing the controller lease now, so
+        // that the wait for its expiry overlaps with the wait for that controller's presence lease.
         if (shouldCampaign?.()) {
           this.#observed = await observeLease(this.#leaseFile).catch(ignoreDiskError) ?? undefined;
         }
@@ -299,11 +300,15 @@ export class Controller {
     }
   }
 
-  /** The plan moves the partitions of these brokers when the wait after the revocation is over. @throws {DiskError} */
+  /**
+   * Revokes the sessions of brokers that seem dead. A later plan moves their partitions, once the wait after the
+   * revocation is over.
+   * @throws {DiskError}
+   */
   async #revokeDead(lease: HeldLease): Promise<void> {
     for (const { record, alive } of this.#brokers()) {
       const evidence = alive && this.#failures?.evidenceAgainst(record);
-      // A controller that has been replaced must not take revenge.
+      // Verify the lease first: a controller that has been replaced must not revoke sessions.
       if (!evidence || !await lease.verify()) continue;
       if (await this.options.brokers.revoke(record)) this.options.onRevoked?.(record.nodeId, evidence);
     }
@@ -322,7 +327,7 @@ export class Controller {
     if (!known) {
       const { value: found } = await this.#file.read();
       const remembered = this.options.remembered?.();
-      // A base whose delta is lost looks valid.
+      // If `assignment-delta.json` is lost, `assignment.json` looks valid but is stale. So compare with memory.
       if (!found || (remembered && isNewerAssignment(remembered, found))) return this.#remembered();
       // After a failed write, the file may have a version that is neither durable nor delivered.
       return found.controllerEpoch === lease.epoch ? await this.#write(found, lease) : found;
@@ -334,7 +339,8 @@ export class Controller {
         verified = await this.#write({ ...known, assignmentVersion: known.assignmentVersion + 1 }, lease);
       } else if (isNewerAssignment(found, known)) verified = found;
     });
-    // Opening for writing recalls the NFS delegation of a program that has read the file, while its machine still lives.
+    // Another program that has read the file may hold an NFS delegation, which would block our writes if its machine
+    // died. Opening the file for writing recalls that delegation now.
     for (const path of this.#file.paths) {
       await this.options.disk.open(path, "write").then((file) => file.close(), ignoreDiskError);
     }
@@ -406,7 +412,8 @@ export class Controller {
     );
     this.#inputs.observe(previous);
     const releases = brokers.flatMap(({ id, given }) => given.map((one) => [id, one]));
-    // Records would wait for a partition that is closed before its successor can get to it.
+    // Unfinished takeovers count against the limit on moves. Otherwise more partitions would be closed, and
+    // unavailable, while their new leaders are still busy opening others.
     const takeovers = this.#brokers().reduce((sum, { record, alive }) => sum + (alive ? record.takeovers ?? 0 : 0), 0);
     const isDraining = brokers.some((one) => one.alive && one.draining);
     const room = Math.max(0, movesAtOnce(previous?.partitions.length ?? 0, isDraining) - takeovers);
@@ -611,8 +618,8 @@ function isVolumeError(error: unknown): boolean {
 }
 
 /**
- * Returns the limit on concurrent moves. Only a small share of the partitions is interrupted at once. An assignment
- * costs more with each partition, so in a larger cluster more moves share one.
+ * Returns the limit on concurrent moves. Only a small share of the partitions is interrupted at once. The cost of a new
+ * assignment grows with the number of partitions, so a larger cluster starts more moves with each assignment.
  */
 function movesAtOnce(partitions: number, isDraining: boolean): number {
   const more = Math.floor(Math.max(0, partitions - SMALL_CLUSTER_PARTITIONS) / PARTITIONS_PER_MOVE);

@@ -14,13 +14,19 @@ import type { LeaseWatch } from "../lease/lease_watch.ts";
 import type { BrokerRecord } from "../membership/broker_record.ts";
 import type { Heartbeats } from "../membership/heartbeats.ts";
 
-/** Of the session timeout. A session is renewed four times in each. */
+/**
+ * The silence after which a broker counts as dead, as a fraction of the session timeout. A live broker renews its
+ * session four times per timeout.
+ */
 const SILENT_FRACTION = 1 / 3;
 /** A broker that is merely busy answers within this time. */
 const MIN_SILENT_MS = 3000;
 /** An observer that has not looked for this long may have been paused, together with the broker. */
 const MAX_GAP_MS = 1000;
-/** A broker that has come back from a revocation gets its whole session timeout for this long. */
+/**
+ * If a broker was revoked for silence and has returned, silence does not get it revoked again for this long. Its
+ * session has to expire instead.
+ */
 const FLAPPING_WINDOW_MS = 10 * 60_000;
 
 export type Evidence = "refuses connections" | "is silent";
@@ -41,14 +47,14 @@ export class FailureDetector {
     private readonly heartbeats: Heartbeats,
   ) {}
 
-  /** Returns what speaks against a live session, if that is enough. To be called several times a second. */
+  /** Returns why a broker with a valid session should count as dead, or undefined. Call several times a second. */
   evidenceAgainst(record: BrokerRecord): Evidence | undefined {
     const nowMs = this.clock.monotonicMs();
     if (nowMs - this.#lookedMs > MAX_GAP_MS) this.#watchingSinceMs = nowMs;
     this.#lookedMs = nowMs;
     const evidence = this.#evidence(record, nowMs);
     const last = this.#verdicts.get(record.nodeId);
-    // A killed process that is started again and again is no false alarm.
+    // Only repeated silence suggests a false alarm. Refused connections always count, as in a crash loop.
     const isFlapping = evidence === "is silent" && last?.evidence === evidence && last.epoch < record.epoch &&
       nowMs - last.atMs < FLAPPING_WINDOW_MS;
     if (evidence === undefined || isFlapping) return undefined;

@@ -15,11 +15,11 @@ import { brokerIdOf } from "../membership/worker_ids.ts";
 export const UNFINISHED_IMPORT = "unfinished import";
 /** Holds the copies that an import from a running cluster has not published yet. */
 export const IMPORT_FOLDER = ".import@kaas";
-/** The role in which such an import owns that folder, while it publishes topics without a broker. */
+/** The fence role under which an import owns the folder above, while it publishes topics without a broker. */
 export const PUBLISHER_ROLE = "publisher";
 /** A folder that is in a data folder while a restore writes it. */
 export const UNFINISHED_RESTORE = "unfinished restore";
-/** All that a standby keeps in its data folder, and the file that makes the data folder a standby's. */
+/** The subfolder that holds all files of a standby, and the state file that marks a data folder as a standby's. */
 export const STANDBY_FOLDER = ".standby@kaas";
 export const STANDBY_STATE = `${STANDBY_FOLDER}/standby.json`;
 

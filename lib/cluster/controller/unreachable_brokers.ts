@@ -5,7 +5,7 @@
  *
  * A broker that no majority reaches is drained only if another broker is better off:
  *
- *     the other broker is     has served clients since the cut     drains the broker
+ *     the other broker is     has served clients since the outage  drains the broker
  *     reached by a majority   yes                                  always
  *     reached by a majority   no                                   if that has served no client since
  *     not reached either      yes                                  if that has served none since, and was once reached
@@ -17,13 +17,17 @@ import type { Assignment } from "../membership/assignment.ts";
 import { brokerIdByName, type BrokerRecord, type Silence } from "../membership/broker_record.ts";
 import { brokerIdOf, workerOf } from "../membership/worker_ids.ts";
 
-// In session timeouts. A session is renewed four times in each.
+// The following durations are multiples of the session timeout, in which a session is renewed four times.
+// A broker counts as unreachable when no majority has reached it for this long.
 const SILENT = 0.5;
-/** Requests that were under way at a cut, and the delay of the measurements, end within this time. */
+/** Client traffic within this time after a network failure is ignored: requests were in flight, and reports lag. */
 const AFTERMATH = 0.3;
-/** A verdict must outlast a renewal by each broker, because they report the same event at different times. */
+/**
+ * How long a broker must stay suspect before it is drained. Brokers report the same failure at different times, so each
+ * must have renewed its session in between.
+ */
 const CONFIRMED = 0.4;
-/** A flapping link keeps its broker drained. */
+/** How long a drained broker must be free of suspicion, so that a flapping link keeps it drained. */
 const HEALED = 3;
 
 export class UnreachableBrokers {
@@ -72,7 +76,7 @@ export class UnreachableBrokers {
     }
   }
 
-  /** Returns a broker's silence if nobody has reached it since its last renewal. The broker may have died. */
+  /** Returns a broker's reported silence plus the age of that report. This assumes the worst: it may have died. */
   #atWorst({ nodeId, renewals, silence }: BrokerRecord, nowMs: number): Silence {
     if (this.#renewals.get(nodeId)?.renewals !== renewals) this.#renewals.set(nodeId, { renewals, atMs: nowMs });
     const ageMs = nowMs - this.#renewals.get(nodeId)!.atMs;
@@ -80,7 +84,7 @@ export class UnreachableBrokers {
   }
 }
 
-/** Returns the record of a first worker, in which the clients of all its broker's workers count. */
+/** Returns the record of a broker's first worker, with the most recent client traffic of any of its workers. */
 function withWorkers(first: BrokerRecord, live: readonly BrokerRecord[]): BrokerRecord {
   const workers = live.filter(({ nodeId }) => brokerIdOf(nodeId) === first.nodeId);
   const clientsMs = Math.min(...workers.map(({ silence }) => silence?.clientsMs ?? Infinity));

@@ -101,11 +101,17 @@ export interface LeaseOptions {
   extraFields?(): Readonly<Record<string, unknown>>;
   /** Returns whether the holder of an unreleased lease is known to have died (same machine, lock free). */
   holderIsGone(lease: LeaseRecord): boolean | Promise<boolean>;
-  /** Returns whether to take the lease without a wait. Only for a lease whose holder changes everything through its fence. */
+  /**
+   * Returns whether to take the lease from its holder without waiting for it to expire. That is safe only if the holder
+   * makes all its changes through the lease's fence.
+   */
   holderIsSuspect?(lease: LeaseRecord): boolean;
   /** An earlier look at the lease. If the lease is unchanged since, the wait for its expiry counts from then. */
   readonly observed?: ObservedLease | undefined;
-  /** Whether the session only ends its predecessor. It is written as released, so no observer takes it for alive. */
+  /**
+   * Whether the lease is acquired only to fence its previous holder. It is then written as already released, so that no
+   * observer sees a live holder.
+   */
   readonly isTombstone?: boolean;
   /** Called when the lease is on the volume, before it counts as held. If this throws, the lease is released. */
   afterWrite?(): Promise<unknown>;

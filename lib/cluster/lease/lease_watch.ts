@@ -61,7 +61,10 @@ export class LeaseWatch<Record extends LeaseRecord> {
 
   constructor(private readonly options: LeaseWatchOptions<Record>) {}
 
-  /** Returns `wantedMs` as a poll interval, or less if leases are so short that the gaps would keep them alive. */
+  /**
+   * Returns `wantedMs`, capped at an eighth of the shortest lease duration. A gap in polling restarts the wait for each
+   * lease's expiry, so with too long an interval a short lease would never expire.
+   */
   pollIntervalMs(wantedMs = LEASE_POLL_MS): number {
     const held = this.observations().flatMap(({ record, alive }) => alive ? record : []);
     return Math.min(wantedMs, ...[this.options, ...held].map(({ durationMs }) => durationMs / 8));

@@ -44,7 +44,7 @@ interface Check {
   readonly outcome: PromiseWithResolvers<boolean>;
 }
 
-/** The holder's side. Checks run one at a time, and only while somebody asks. */
+/** Lets the holder of a lease check for a revocation. Checks run one at a time, and only on demand. */
 export class RevocationCheck {
   readonly #permitMs: number;
   #passed: Moment = { monotonicMs: -Infinity, wallMs: -Infinity };
@@ -73,7 +73,7 @@ export class RevocationCheck {
     );
   }
 
-  /** Answers all who wait with false. */
+  /** Makes pending and future calls of {@link permits} return false. */
   stop(): void {
     this.#isOver = true;
     this.#running?.outcome.resolve(false);

@@ -27,12 +27,12 @@ export async function readGeneration(disk: ReadOnlyDisk, dataFolder: string): Pr
   return (await generationFile(disk, dataFolder).read()).value ?? NEVER_RESTORED;
 }
 
-/** More schema IDs than a cluster hands out after any of its backups. */
+/** How many schema IDs a restore skips: more than the lost cluster can have issued since the restored backup. */
 export const SCHEMA_ID_JUMP = 1_000_000;
 
 /**
- * Returns how many schema IDs all restores up to a generation leave out. The first leader epoch follows the clock, which
- * keeps apart two restores that cannot know of each other.
+ * Returns how many schema IDs all restores up to a generation have skipped. Two independent restores of one backup have
+ * the same generation number. Adding the first leader epoch, which derives from the clock, separates their IDs.
  */
 export function skippedSchemaIds({ number, firstLeaderEpoch }: Generation): number {
   return number * SCHEMA_ID_JUMP + firstLeaderEpoch;

@@ -381,7 +381,8 @@ export class Topics {
       if (isRefusal(planned)) return planned;
       await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
       const write = () => this.#writeExclusively(planned, leftMs);
-      // Skip the barrier for chosen leaders: a controller in this process could assign the topic without them.
+      // Report a topic with manually chosen leaders at once, without waiting for concurrent creations. Meanwhile a
+      // controller in this process could assign the topic without knowing those leaders.
       const topic = await (planned.leaders.size > 0 ? write() : this.#written.after(write));
       return isRefusal(topic) ? topic : { topic, leaders: planned.leaders };
     });

@@ -186,7 +186,7 @@ export class FolderTopicStore {
 
   /**
    * Revokes the fences in deleted topics of this name. A rename looks up its two paths one after the other, so a leader
-   * that hangs in between could otherwise move a file into the next topic.
+   * that hangs in between could otherwise move a file into the recreated topic.
    */
   async #deposeFormerLeaders(name: string): Promise<void> {
     const { disk, dataFolder } = this.#options;
@@ -197,7 +197,7 @@ export class FolderTopicStore {
       }
       if (this.#deposed.has(aside)) continue;
       const folder = `${deleted}/${aside}`;
-      // Without the id, a broker whose cached name still leads here cannot acquire another fence.
+      // Remove the topic id, so that a broker whose cached path lookup still leads here cannot acquire a new fence.
       for (const path of idFile(disk, folder).paths) await disk.remove(path).catch(ignoreGone);
       const partitions = partitionsOf(await disk.list(folder).catch(ignoreGone) ?? []);
       await mapLimited(
@@ -257,7 +257,7 @@ export class FolderTopicStore {
   /** Returns whether the topic of this name still has this id. */
   async isPresent(topic: TopicIdentity): Promise<boolean> {
     if (await this.#hasId(topic).catch(ignoreGone)) return true;
-    // A cached name may still lead into the folder of a deleted topic. A listing drops that name.
+    // A cached path lookup may still lead into the folder of a deleted topic. Invalidate the cache, and check again.
     await this.#refreshes.run(this.#options.dataFolder).catch(ignoreGone);
     return await this.#hasId(topic);
   }
@@ -296,7 +296,7 @@ export class FolderTopicStore {
     await this.#recordConfig(fence, folder);
   }
 
-  /** Notes in the id file that the topic has settings, so that their loss cannot pass for a wish for the defaults. */
+  /** Records in the id file that the topic has overrides, so that a lost settings file is recognized as lost. */
   async #recordConfig(fence: ChangeFence, folder: string): Promise<void> {
     const file = idFile(this.#options.disk, folder);
     const { value: id } = await file.read();

@@ -26,15 +26,15 @@ const PARTITION_UNIT = 2 ** 15;
 /** An index in a form that JSON can hold. Each row is its difference from the row before, which has fewer digits. */
 export type PackedOffsets = [shortestRetentionMs: number | null, ...[topic: string, rows: Rows][]];
 
-/** Approximate memory with the journal's part, excluding strings. */
+/** Approximate memory of an offset and of a topic, including their journal entries but excluding strings. */
 const OFFSET_BYTES = 110;
 const TOPIC_BYTES = 40;
-/** What these take in addition while the index is not packed. */
+/** The additional memory of an offset and of a topic while the index is not packed. */
 const UNPACKED_OFFSET_BYTES = 10;
 const UNPACKED_TOPIC_BYTES = 128;
-/** A snapshot of the journal repeats the names of group and topic for each offset. Beyond this length, that counts. */
+/** A journal snapshot repeats the group and topic names for each offset. Bytes beyond this length are charged. */
 const FREE_NAME_BYTES = 80;
-/** Each read encodes and hashes the group's id. With a longer id, the offsets are kept whole instead. */
+/** Each journal lookup encodes and hashes the group's id. With a longer id, decoded offsets are kept instead. */
 const MAX_LOOKUP_ID_BYTES = 512;
 /** Up to this length, an array is copied to grow, which leaves no spare slots. */
 const MAX_COPIED_LENGTH = 512;
@@ -46,10 +46,10 @@ export class DurableOffsets {
   readonly #topics = new Map<string, Rows>();
   readonly #idBytes: number;
   readonly #whole: OffsetTable | null;
-  /** Of all commits that have set their own retention. */
+  /** The shortest retention of any commit that has set its own; null if none has. */
   #shortestRetentionMs: number | null = null;
 
-  /** @param journal null to keep the offsets whole */
+  /** @param journal null to keep decoded offsets in memory, instead of looking them up in the journal */
   constructor(readonly groupId: string, private readonly journal: Pick<Journal, "get"> | null) {
     this.#idBytes = Buffer.byteLength(groupId);
     this.#whole = journal === null || this.#idBytes > MAX_LOOKUP_ID_BYTES ? new OffsetTable() : null;

@@ -33,7 +33,7 @@ export interface OffsetCommit {
   readonly generationId: number;
   /** Whether the request version has the errors for member epochs. */
   readonly knowsEpochs?: boolean;
-  /** Whether the offsets come back with their topic. The group may then have members. */
+  /** Whether the offsets are restored together with their topic. That is allowed even if the group has members. */
   readonly isRestored?: boolean;
   /** Retention of the offsets, in ms; negative for the broker's setting. */
   readonly retentionMs: number;
@@ -53,7 +53,7 @@ export interface OffsetToCommit {
 const OFFSET_BYTES = 128;
 /** A sweep pauses after so many groups and offsets. */
 const SWEPT_AT_ONCE = 2048;
-/** A group counts so much more if it changes, because it is whole until the change is durable. */
+/** What a changed group adds to that count, because it stays unpacked in memory until the change is durable. */
 const CHANGE_WEIGHT = 32;
 
 /** The offset operations of one group coordinator. */
@@ -256,7 +256,7 @@ export class GroupOffsets {
     if (visible === undefined || (!visible.isEmpty && visible.retainedUntilMs(retentionMs) > nowMs)) return null;
     const entry = this.#registry.get(groupId)!;
     const { group, offsets, departures } = entry;
-    // Until a rebalance is over, it is open which topics the group consumes.
+    // During a rebalance, the group's subscriptions are not known.
     if (group.type === "classic" && group.state !== "Empty" && group.state !== "Stable") return null;
     const subscribed = subscriptionsOf(group);
     if (subscribed === "all") return null;
@@ -268,7 +268,7 @@ export class GroupOffsets {
     return gone.length > 0 ? this.#registry.append(offsets.remove(gone)) : null;
   }
 
-  /** Changes groups a few at a time, so that the changes leave room and time for requests. Ends with the shard. */
+  /** Changes groups a few at a time, to leave memory and time for requests. Stops if the shard is no longer served. */
   async #sweep(groupIds: readonly string[], change: (groupId: string) => Promise<ErrorCode> | null): Promise<void> {
     const changes: (Promise<ErrorCode> | null)[] = [];
     let count = 0;

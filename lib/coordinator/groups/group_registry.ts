@@ -99,12 +99,15 @@ const GROUP_BYTES = 4096;
 const IDLE_GROUP_BYTES = 240;
 /** The same for the journal entry of an empty group. */
 const GROUP_ENTRY_BYTES = 104;
-/** So many idle groups of a shard stay whole, those that were used last. */
+/** This many of a shard's most recently used idle groups are not reduced to an {@link IdleGroup}. */
 const WHOLE_IDLE_GROUPS = 32;
-/** A larger group, such as one with a large topology, would take long to restore. */
+/** A larger group, such as one with a large topology, stays unpacked: restoring it would take too long. */
 const MAX_RESTORED_BYTES = 16 * 1024;
 const MAX_RESTORED_OFFSETS = 256;
-/** Departures outlast deleted offsets, and readers estimate the cost of an idle group by its offsets. */
+/**
+ * How many more {@link Departures} than offsets an {@link IdleGroup} may have. Departures remain after offsets are
+ * deleted, but readers estimate the cost of unpacking a group from its offsets alone.
+ */
 const MAX_SPARE_DEPARTURES = 16;
 /** The event loop runs whenever so many entries or groups have been loaded. */
 const LOADED_AT_ONCE = 4096;
@@ -113,7 +116,7 @@ const LOADED_AT_ONCE = 4096;
 export class GroupRegistry {
   readonly #options: GroupRegistryOptions;
   readonly #groups = new Map<string, GroupEntry | IdleGroup>();
-  /** The entries that may shrink next, oldest first. */
+  /** The candidates for being reduced to an {@link IdleGroup}, oldest first. */
   readonly #shrinkable = new Set<GroupEntry>();
   /** By producer id: the groups in which its transaction has pending offsets. */
   readonly pendingIn = new Map<number, Set<string>>();
@@ -423,7 +426,7 @@ export class GroupRegistry {
     if (entry) this.#measure(entry);
   }
 
-  /** Whether the journal and an {@link IdleGroup} together have all of the entry. */
+  /** Whether the entry can be reduced to an {@link IdleGroup}, and be rebuilt cheaply from that and the journal. */
   #canShrink({ group, offsets, departures, saving, isSaved }: GroupEntry): boolean {
     if (!group.isIdle || saving !== null || this.#deleting.has(group)) return false;
     if (!offsets.isSettled || offsets.isRemoving) return false;

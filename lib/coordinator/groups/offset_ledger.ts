@@ -148,7 +148,8 @@ export class OffsetLedger {
 
   #delete(visible: readonly TopicPartition[], select: OffsetSelector): OffsetChange {
     const closed = Array.from(this.#pending, ([producerId, offsets]) => this.#close(producerId, select(offsets)));
-    // A commit that is being written precedes the tombstones, and so is what a tombstone would remove.
+    // A commit in flight reaches the journal before the tombstones. So for its partition, `select` must judge that
+    // commit rather than the visible offset.
     const latest = visible.filter(({ topic, partition }) => !this.#writing.get(topic, partition));
     return combineChanges([...closed, this.remove([...latest, ...select(this.#writing)])]);
   }

@@ -13,8 +13,9 @@ import { type InitialPartitions, ShareGroup } from "./share/share_group.ts";
 export interface EmptyShareGroup {
   readonly topics: ReadonlySet<string>;
   /**
-   * Stores the group's topics durably. As in Kafka, the partitions of a topic that gets offsets this way count as added.
-   * @param initial those that are to start at `share.auto.offset.reset` instead
+   * Stores the group's topics durably. As in Kafka, the partitions of a topic that joins the group this way are treated
+   * like partitions added later: without an offset, they are read from the start.
+   * @param initial the partitions that are to start at `share.auto.offset.reset` instead
    */
   setTopics(topics: ReadonlySet<string>, initial?: readonly TopicPartition[]): Promise<void>;
 }

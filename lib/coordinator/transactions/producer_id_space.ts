@@ -42,7 +42,7 @@ export async function readProducerIdSpace(disk: Disk, folder: string): Promise<P
 
 /**
  * Drops all reservations, and moves to the band of a generation; durable when it resolves. The start in the band is
- * random, since two restores that cannot know of each other have the same number.
+ * random, since two independent restores of one backup have the same generation number.
  * @throws {DiskError}
  */
 export async function moveProducerIds(

@@ -48,7 +48,7 @@ export const LAST_REPLIES_MS = 5000;
  * fast producer would hold up the other sockets and the completion of writes to the volume.
  */
 const TURN_BYTES = 1 << 20;
-/** After this much, the next turn of the event loop restarts the count. */
+/** After reading this much, a connection resets its count towards {@link TURN_BYTES} at the next event loop turn. */
 const WATCHED_BYTES = 32 * 1024;
 
 /** The first two bytes that a TLS client sends. */

@@ -10,9 +10,12 @@ export const FRAME_TIMEOUT_MS = 60_000;
 export const CONTENDED_TIMEOUT_MS = 10_000;
 /** How long a response may make no progress while others wait for its memory. Consumers pause to process records. */
 export const UNREAD_TIMEOUT_MS = 30_000;
-/** A trickle of fewer bytes is no progress. */
+/** A transfer must advance by at least this many bytes to count as making progress. */
 export const PROGRESS_BYTES = 32 * 1024;
-/** Nor is less than this part of a request's memory, which a declared length could otherwise hold for hours. */
+/**
+ * A request must also advance by this fraction of its reserved memory. Otherwise a client could declare a large frame,
+ * send it slowly, and hold that memory for hours.
+ */
 const PROGRESS_PART = 1 / 8;
 /** Smaller responses go straight into the socket's buffer, and are not worth counting. */
 const UNCOUNTED_BYTES = 4096;

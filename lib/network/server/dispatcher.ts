@@ -66,8 +66,8 @@ const LARGE_FRAME_BYTES = 128 << 10;
 /** Reserved for a possibly large response after a wait for memory, so that not all such waits end together. */
 const RESPONSE_BYTES = 1 << 20;
 /**
- * Requests and responses up to this size do not count against their client's memory limit, so they pass its unread
- * responses.
+ * Requests and responses up to this size do not count against their client's memory limit, so they are served even
+ * while unread responses use up that limit.
  */
 const SMALL_BYTES = 64 << 10;
 /** Small requests wait too once this multiple of the pool is used. */
@@ -135,7 +135,10 @@ export class Exchange implements RequestContext {
   frameCopy: Uint8Array | null = null;
   /** Whether a response was dropped for lack of memory. */
   isPostponed = false;
-  /** Whose time the request takes. Large requests queue apart, so that the small ones of their client can pass. */
+  /**
+   * The scheduling queue that is charged for the request's time. A client's large requests have a separate queue, so
+   * that its small requests can overtake them.
+   */
   lane: string;
   /** Whether request and response are SASL tokens without a header. */
   isBareToken = false;
@@ -366,7 +369,7 @@ export class Dispatcher {
 
   /** Runs a step when it is the request's turn. Resolves to null instead if the connection has closed. */
   async #inTurn<T>(exchange: Exchange, step: () => T | Promise<T>): Promise<T | null> {
-    // The caller charges for its own step first.
+    // Wait one microtask, so that the caller has charged the time of its own step before the next turn is requested.
     await null;
     const turn = this.yielder.beforeNext(exchange.lane);
     if (turn !== null) await turn;
@@ -398,7 +401,8 @@ export class Dispatcher {
     this.yielder.worked(this.#clock.monotonicMs() - startMs, exchange.lane);
     if (exchange.state === "pending") return false;
     if (!Number.isNaN(exchange.startedMs)) this.observer?.answered(exchange);
-    // The connection charges for the encoded response first. Waiting requests would otherwise take its room.
+    // Release the request's memory only after the connection has charged for the encoded response. Waiting requests
+    // would otherwise take the memory that the response needs.
     const { memory } = exchange;
     if (memory !== null) queueMicrotask(() => memory.release());
     return isWritten;

@@ -37,7 +37,7 @@ export class FrameBuffers {
   /** Returns a buffer that is no longer in use to the pool. */
   give(buffer: Uint8Array): void {
     const { length } = buffer;
-    // The budget counts the buffer as free from now on, so it cannot wait for the garbage collector.
+    // Free a buffer that is too large to pool at once, by detaching it: the budget counts it as free from now on.
     if (length > Math.min(LARGEST_KEPT_BYTES, this.maxKeptBytes)) {
       return void (buffer.buffer as ArrayBuffer).transfer(0);
     }

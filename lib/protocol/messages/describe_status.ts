@@ -12,7 +12,7 @@ export const describeStatusRequest = message(
     movesSinceMs: int64().default(0),
     /** Lag is measured in the background, from the first request for it on. */
     includeGroups: bool().default(false),
-    /** So are the sizes of partitions that are not open. */
+    /** The sizes of partitions that are not open are also measured in the background, from the first request on. */
     includeSizes: bool().default(false),
     /** The group whose `lagHistory` is wanted. */
     historyOf: string().nullable(0).default(null).tagged(0, 0),

@@ -18,8 +18,8 @@ export const callRegistryResponse = message(
 );
 
 /**
- * Passes a call to the registry's owner; any other broker responds with NOT_COORDINATOR. The owner itself uses this to
- * have the others forget its replies.
+ * Passes a call to the broker that owns the registry; any other broker responds with NOT_COORDINATOR. The owner also
+ * sends this request to the other brokers, to invalidate their cached replies.
  */
 export const forwardRegistryCallRequest = message({
   name: "ForwardRegistryCallRequest",
@@ -39,7 +39,7 @@ export const forwardRegistryCallResponse = message({
   ...only,
 }, {
   ...reply,
-  /** Empty unless the reply lasts; see `Lasting` in `registry/api.ts`. */
+  /** Empty unless the reply may be cached; see `Lasting` in `registry/api.ts`. */
   revision: string().tagged(0, 0),
   subjects: array(string()).tagged(1, 0),
 });

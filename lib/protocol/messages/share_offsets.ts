@@ -123,7 +123,7 @@ export const verifyShareTopicResponse = message(
   { name: "VerifyShareTopicResponse", apiKey: 931, type: "response", versions: "0", flexible: "0+" },
   {
     errorCode: int16(),
-    // What the topic was when it was new to the group. Empty if that is not known.
+    // The topic's id and partition count when the group first used it. Empty if they are not known.
     initialPartitions: array(struct({ topicId: uuid(), partitionCount: int32() })).tagged(0, 0),
   },
 );

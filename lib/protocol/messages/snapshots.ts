@@ -145,8 +145,8 @@ const logPosition = {
 };
 
 /**
- * Between brokers; see `lib/broker/backup/increments/increment_participant.ts`. Each step uses the fields under its
- * name.
+ * One step of an incremental backup, between brokers; see `lib/broker/backup/increments/increment_participant.ts`. The
+ * comments in the request and the response name the step that uses the fields below them.
  */
 export const incrementStepRequest = request(928, "IncrementStep", {
   step: string(),
@@ -194,7 +194,7 @@ export const EMPTY_INCREMENT_REPLY: ValueOf<typeof incrementStepResponse> = {
   inline: new Uint8Array(0),
 };
 
-/** Between brokers: commits offsets of one shard's groups for a topic that comes back, unless they have some. */
+/** Between brokers: commits a restored topic's offsets for one shard's groups, unless they already have some. */
 export const restoreOffsetsRequest = request(919, "RestoreOffsets", {
   shard: int32(),
   topic: string(),

@@ -8,7 +8,7 @@ import {
   workLimit,
 } from "./parsed_schema.ts";
 
-/** A declaration in Protobuf counts as this many parts, and so many characters of a descriptor count as one. */
+/** A Protobuf declaration counts as this many parts. In a base64 descriptor, this many characters count as one part. */
 const PROTOBUF_PARTS = 4;
 
 const formats = {
@@ -24,13 +24,17 @@ export async function parserOf(type: SchemaType): Promise<SchemaParser> {
   if (!Object.hasOwn(formats, type)) throw new SchemaError(`unknown schema type ${type}`);
   const Format = await formats[type]();
   return (source) => {
-    // An import stores any text, however large.
+    // Check stored schemas too, because an import stores any text, however large.
     requireFewParts(source, FULL_SIZES.schemas.maxParts);
     return new Format(source);
   };
 }
 
-/** A part takes up to 1 KiB once it is parsed, however short its text is. @throws {SchemaError} */
+/**
+ * Bounds the memory for parsing a schema and its references, by counting *parts*: opening brackets and separators. A
+ * part takes up to 1 KiB once it is parsed, however short its text is.
+ * @throws {SchemaError}
+ */
 export function requireFewParts({ type, text, imports }: SchemaSource, maxParts: number): void {
   const spend = workLimit("parts, with those of its references", maxParts);
   for (const one of [text, ...imports.map(({ text }) => text)]) {

@@ -45,9 +45,9 @@ export interface LoginAttempt {
   readonly signal?: AbortSignal;
 }
 
-/** Beyond this, a password is refused if another from the same address is waiting. */
+/** With more passwords waiting to be hashed, an address that already has one in the queue is refused. */
 const MAX_WAITING_HASHES = 8192;
-/** Of name and password together, which stay in memory while they wait. */
+/** The maximum length of name and password together. Both stay in memory while they wait to be hashed. */
 const MAX_PLAIN_LENGTH = 8192;
 
 export class Accounts {
@@ -117,7 +117,8 @@ export class Accounts {
     if (name.length + password.length > MAX_PLAIN_LENGTH) throw new LoginFailure("the name or password is too long");
     const hashed = (text: string) => digest("SCRAM-SHA-256", text);
     if (configured.some((one) => isSameSecret(hashed(one), hashed(password)))) {
-      // Earlier guesses must count as failures first, or a burst of any size would get a verdict on its right guess.
+      // Queue behind this address's earlier attempts, so that their failures count first. Otherwise the right guess in
+      // a burst of any size would succeed before the rate limit applies.
       if (this.#hashes.isBusy(applicant.clientHost)) await this.#hash(() => Promise.resolve(), applicant);
       return { principal: userPrincipal(name) };
     }

@@ -32,9 +32,12 @@ import { PendingLogins } from "./pending_logins.ts";
 import { TokenStore } from "./token_store.ts";
 import { UserStore } from "./user_store.ts";
 
-/** With the polling of files, a change reaches open connections within a second. */
+/**
+ * Interval between checks that the credentials of open connections are still valid. Together with the polling of files,
+ * a change takes effect within a second.
+ */
 const RECHECK_MS = 250;
-/** Thousands at once would hold up requests for milliseconds. */
+/** Connections checked per turn of the event loop. Thousands at once would hold up requests for milliseconds. */
 const RECHECKS_PER_TURN = 500;
 const RELOAD_MS = 500;
 
@@ -175,9 +178,9 @@ export class Authentication {
     const [, name, password] = /^([^:]+):(.+)$/s.exec(fromBase64(value ?? "").toString()) ?? [];
     if (name === undefined) throw new LoginFailure("malformed Authorization header");
     const configured = listeners.flatMap((security) => configuredPasswords(security, name));
-    // PLAIN accepts any stored credential. Without PLAIN, a disabled mechanism's credential opens no listener.
+    // Accept only the stored credentials that a Kafka listener would: all with PLAIN, else those of enabled mechanisms.
     const enabled = [...listeners.flatMap(({ mechanisms }) => mechanisms), ...this.options.brokerMechanisms?.() ?? []];
-    // Where clients have only certificates, the setting alone lets a scraper authenticate.
+    // Without a SASL listener, setting `sasl.enabled.mechanisms` still lets a metrics scraper use a password.
     const { config } = this.options;
     if (enabled.length === 0 && config.given()["sasl.enabled.mechanisms"]) {
       enabled.push(...config.get("sasl.enabled.mechanisms"));

@@ -27,7 +27,7 @@ import { FailedLogins, TooManyFailures } from "./failed_logins.ts";
 import type { PendingLogins } from "./pending_logins.ts";
 
 const LOGIN_APIS = [apiVersionsRequest, saslHandshakeRequest, saslAuthenticateRequest].map(({ apiKey }) => apiKey);
-/** An authentication takes five at most. */
+/** An authentication takes at most five requests. */
 const MAX_REQUESTS_BEFORE_LOGIN = 16;
 /** Enough for an authentication with a client certificate and SCRAM. */
 const MAX_TURNS_WITH_PRIORITY = 10;
@@ -125,7 +125,7 @@ export class ConnectionLogin implements Login {
     } catch (error) {
       const reason = errorText(error, { forPeople: true });
       if (/InvalidContentType|wrong version number/i.test(reason)) this.#wrongListener("the client does not use TLS");
-      // Health checks connect and leave.
+      // A disconnect during the handshake is not audited, because TCP health checks do that.
       else if (!/is closed$|eof$|ECONNRESET/.test(reason)) {
         this.#audit("authentication failed", { mechanism: "TLS", reason });
       }
@@ -191,7 +191,8 @@ export class ConnectionLogin implements Login {
       const message = new TextDecoder().decode(token);
       const applicant = { clientHost: this.connection.clientHost, signal: this.#closed.signal };
       const steps = attempt.steps ??= this.shared.exchange(mechanism, message, this.#serverCertificate, applicant);
-      // Keys cannot be guessed, and a client that is in must not be put out by its neighbor's failures.
+      // Exempt from the limit on failed authentications: the cluster secret and OAuth tokens, which cannot be guessed,
+      // and re-authentication, which must not fail because of other clients at the same address.
       const isExempt = mechanism === BROKER_MECHANISM || mechanism === "OAUTHBEARER" ||
         this.principal?.byToken === false;
       const next = () => this.#withoutDeadline(steps.next(message));
@@ -244,7 +245,7 @@ export class ConnectionLogin implements Login {
     if (this.#closed.signal.aborted) throw new Error("the connection is closed");
   }
 
-  /** Stops the client's time while the client waits for the broker. */
+  /** Pauses the authentication timeout while the client waits for the broker. */
   async #withoutDeadline<T>(wait: Promise<T>): Promise<T> {
     const leftMs = this.#deadlineMs - this.shared.clock.monotonicMs();
     this.#deadline?.cancel();

@@ -1,14 +1,15 @@
 /**
- * Limits the guessing of passwords from each address, on all ports together.
+ * Rate-limits password guessing from each client address, on all ports together.
  *
- * Once an address has failed too often, all its verdicts are delayed. A right password waits as long as a wrong one, or
- * the delay would tell them apart. Where the delay would get too long, no password gets a verdict.
+ * Once an address has failed too often, the results of its authentications are delayed. A right password waits as long
+ * as a wrong one, or the delay would tell them apart. If the delay would get too long, the attempt is refused whatever
+ * its password.
  *
- * An address can have many users, so those that cause no failures are spared:
- * - A claim that has failed before is delayed and refused sooner, and so is a user with several such claims. Neither
- *   retries nor guesses at one user bring the address to the point where its other claims wait.
+ * Many users can share an address, so users that cause no failures are spared:
+ * - A *claim* (the credentials that a client presents) that has failed before is delayed and refused sooner, and so is
+ *   a user with several failed claims. So neither retries nor guesses at one user's password delay the other users.
  * - A user whose last authentication with this address and client ID succeeded does not wait. One failure ends that
- *   trust, and the address pays for the failure, so the rate of guesses stays the same.
+ *   exemption, and counts against the address, so the rate of guesses stays the same.
  */
 
 import { FairCache, limitReached } from "../../base/client.ts";
@@ -16,7 +17,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { hmac, randomText } from "../sasl/scram.ts";
 import { LoginFailure } from "../sasl/server.ts";
 
-/** The failures of this period may come at once. */
+/** The burst allowance: an address may use up this period's worth of failures at once. */
 const BURST_MS = 10_000;
 const MAX_DELAY_MS = 5000;
 const MAX_ADDRESSES = 10_000;
@@ -27,12 +28,15 @@ const MAX_OUTDATED_CLAIMS = 3;
 /** An authentication attempt whose credentials were not checked. */
 export class TooManyFailures extends LoginFailure {}
 
-/** Who tries what. */
+/** The client and the credentials of an authentication attempt. */
 interface Applicant {
   readonly clientHost: string;
-  /** The name with the password. SCRAM does not reveal whether a password is the same again, so there the name alone. */
+  /** The user name and password. For SCRAM only the name, since SCRAM does not reveal a repeated password. */
   readonly claim: string;
-  /** If so, the client ID distinguishes an outdated application from the user's others. */
+  /**
+   * Whether `claim` lacks the password. The client ID then distinguishes an application with an outdated password from
+   * the user's other applications.
+   */
   readonly hidesPassword?: boolean;
   readonly user?: string;
   readonly clientId?: string | null;
@@ -47,7 +51,7 @@ export class FailedLogins {
   readonly #failedCounts = new FairCache<number>(MAX_CLAIMS);
   readonly #trusted = new FairCache<true>(MAX_CLAIMS);
   readonly #hashKey = randomText();
-  /** When the failures of each address are paid off, in monotonic ms. */
+  /** When each address is free of debt again, in monotonic ms. Each failure adds 1 / `rate` seconds of debt. */
   readonly #paidMs = new FairCache<number>(MAX_ADDRESSES);
 
   /** @param rate failures per second */
@@ -92,14 +96,17 @@ export class FailedLogins {
     return Math.max(0, (this.#paidMs.get(clientHost) ?? -Infinity) - this.clock.monotonicMs());
   }
 
-  /** Returns and reports the delay of a verdict. */
+  /** Returns how long to delay the result of an attempt, and reports the limit as reached if there is a delay. */
   #delayMs(clientHost: string, keys: Keys): number {
     const delayMs = this.#debtMs(clientHost) - this.#allowedDebtMs(keys);
     if (delayMs > 0) limitReached("max.failed.authentication.rate", clientHost);
     return delayMs;
   }
 
-  /** Each class of applicants is refused before its failures can delay the next class. */
+  /**
+   * Returns how much debt the address may have before this attempt is delayed. There are three tiers: known failures,
+   * unknown clients, and trusted clients. Each tier is refused before its failures can delay the next.
+   */
   #allowedDebtMs({ claim, user, application }: Keys): number {
     const stepMs = MAX_DELAY_MS + 1000 / this.rate;
     if (this.#failedClaims.get(claim)) return BURST_MS - stepMs;

@@ -24,7 +24,7 @@ interface Pending {
 
 export class PendingLogins {
   readonly #byHost = new Map<string, Set<Pending>>();
-  /** The memory of each client's longest such frame. */
+  /** The memory reserved for each client that sends frames above {@link SMALL_FRAME_BYTES}: that of its longest. */
   readonly #largeSenders = new Map<Pending, number>();
   #largeBytes = 0;
   readonly #waitingSenders = new Map<Pending, { readonly bytes: number; granted(): void }>();

@@ -31,9 +31,9 @@ export type DelegationToken = z.infer<typeof tokenSchema>;
 
 const NO_TOKENS: z.infer<typeof fileSchema> = { version: 1, tokens: [] };
 
-/** About 4,400 tokens. Creating one's own takes no right, so no owner may fill the file. */
+/** About 4,400 tokens. Users need no ACL to create their own tokens, so this keeps one user from filling the file. */
 const MAX_CHARACTERS_PER_OWNER = 1024 * 1024;
-/** The part of these for the names of renewers, whose length the client chooses. */
+/** How much of an owner's limit the names of renewers may take. The client chooses their length. */
 const MAX_RENEWER_CHARACTERS = 256 * 1024;
 
 const MAX_RENEWERS = 100;

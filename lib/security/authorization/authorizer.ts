@@ -144,7 +144,7 @@ export class Access {
     return (this.operations(type, name) & operationBits(operation)) !== 0;
   }
 
-  /** Returns whether the ACLs grant an operation. For the first of two alternatives: nothing is audited. */
+  /** Returns whether the ACLs grant an operation, without auditing. Use it where another right may also suffice. */
   holds(operation: AclOperation, type: ResourceKind, name = CLUSTER): boolean {
     return (this.authorizer.granted(this.caller, type, name) & 1 << operationCodes[operation]) !== 0;
   }

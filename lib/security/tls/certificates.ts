@@ -39,7 +39,8 @@ export class Certificate {
   readonly #native: X509Certificate;
   readonly isVersion3: boolean;
   /**
-   * The runtime does not check the key of a peer whose certificate it cannot parse, and anybody can encode one again.
+   * Whether the certificate is in canonical DER. Anybody can re-encode a certificate so that the runtime cannot parse
+   * it, and the runtime then does not check that the peer has the private key.
    */
   readonly #isCanonical: boolean;
   /**
@@ -180,7 +181,8 @@ export function trustedPart(path: readonly Certificate[], presented: readonly Ce
 }
 
 /**
- * Returns whether a verified path holds under the present trust. A CA that was renewed with its key does.
+ * Returns whether a verified path is still valid under the current CAs and revocation lists. A CA that was renewed with
+ * the same subject and key still counts.
  * @param needed see {@link trustedPart}
  */
 export function isStillTrusted(path: readonly Certificate[], needed: readonly Certificate[], trust: Trust): boolean {

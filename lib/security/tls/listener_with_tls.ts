@@ -102,7 +102,8 @@ class Handshakes {
         const { clientAuth } = this.tls.security;
         const { der: serverCertificate, isVersion3 } = this.tls.identity.certificate;
         const host = tcp.remoteAddress ?? "";
-        // The certificates of a broker and of its clients usually come from the same recipe.
+        // X.509 version 1 client certificates need TLS 1.2. For an unknown address, guess from the broker's own
+        // certificate, since both are usually created with the same commands.
         const isTls12 = clientAuth !== "none" && (this.#needsTls12.get(host) ?? !isVersion3);
         const socket = new TLSSocket(tcp, {
           isServer: true,

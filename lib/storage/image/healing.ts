@@ -1,9 +1,9 @@
 /**
  * Heals damaged, shortened and missing segments from the latest backup.
  *
- * A segment ends where the next begins, so a missing segment is damage at the end of the segment before it. The cure is
- * always the same: from the first damage on, the backup's segments take their names again, and the last of them gets
- * the records that the volume has gained since the backup. That also undoes a compaction which the backup has not seen.
+ * A segment ends where the next begins, so a missing segment is damage at the end of the segment before it. The repair
+ * is always the same: from the first damage on, the backup's segments are restored under their original names, and the
+ * records written since the backup are appended to the last of them. That also undoes any compaction since the backup.
  *
  * The log serves while the new files are written. It then refuses clients for these steps, each durable before the next:
  *
@@ -325,7 +325,8 @@ class Healing {
       return local;
     });
     const storedBytes = lengthOf(blocks);
-    // In the file of another segment, only compaction leaves younger records. Any others are a deposed leader's.
+    // Keep the local records that are newer than the backup. If the local file is that of another segment, they are
+    // valid only if compaction has merged them into it. Otherwise a deposed leader wrote them.
     const hasYounger = copy === this.#copies.at(-1) && copy.endOffset < endOffset && (hasName || this.cleaner);
     const youngerPosition = this.cleaner ? region.youngerPosition : storedBytes;
     const youngerBytes = hasYounger ? Math.max(0, region.fileBytes - youngerPosition) : 0;
@@ -391,7 +392,7 @@ class Healing {
     }
   }
 
-  /** A salvaged segment has no places for the records that were given up. */
+  /** Stops awaiting damaged WALs for the salvaged segments, whose files no longer have gaps for the lost records. */
   async #stopAwaitingWals(): Promise<void> {
     const { disk, fence, folder } = this.#state;
     const isSalvaged = (name: string) =>

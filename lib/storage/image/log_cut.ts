@@ -25,7 +25,7 @@ interface CutParts {
   flush(): Promise<ErrorCode>;
 }
 
-/** Gives a file of the log a name that outlasts retention and compaction. */
+/** Preserves a file of the log under another name, so that retention and compaction cannot remove its content. */
 type KeepFile = (name: string) => Promise<void>;
 
 export class LogCut implements Disposable {
@@ -79,7 +79,7 @@ export class LogCut implements Disposable {
       segments.push(await this.#imageOf(one, byStem.get(segmentStem(one.epoch, one.baseOffset)) ?? [], keep));
     }
     const cleaner = names.includes(CLEANER_CHECKPOINT_NAME) ? await readCleanerCheckpoint(disk, folder) : null;
-    // A successor may have changed what the names mean.
+    // Check that this broker still leads: a new leader may have replaced the files that were just kept.
     await fence.check();
     if (state.phase === "closed" || state.isHealing) throw new DiskError("closed", "list", folder);
     const { beyondRepair } = state.damage;

@@ -79,7 +79,7 @@ export const EMPTY_IMAGE: LogImage = {
 /** Creates a file of a segment at `path`, with durable content. */
 export type PlaceFile = (segment: SegmentImage, name: string, path: string) => Promise<void>;
 
-/** How a log ends that no transaction coordinator knows. See `lib/backup/generation.ts`. */
+/** How to end a copied log, whose open transactions no coordinator will complete. See `lib/backup/generation.ts`. */
 export interface DetachOptions {
   /** The producers whose open transactions commit. All others abort. */
   readonly committing: { has(producerId: number): boolean };
@@ -96,8 +96,9 @@ export interface DetachOptions {
 }
 
 /**
- * Fills an empty folder that no broker serves yet; durable when it resolves. A last segment of the folder's own ends the
- * shared segments, so no leader writes to those. Returns the share groups that have state in it.
+ * Writes an image as a log into an empty folder that no broker serves yet; durable when it resolves. The log gets a new
+ * last segment, so that no leader appends to files that it shares with its source. Returns the share groups that have
+ * state in the log.
  * @throws {DiskError}
  */
 export async function writeLog(

@@ -66,9 +66,12 @@ interface OwnerOptions extends JournalLocation, ReadOptions {
   readonly barrier?: CommitBarrier | undefined;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
-  /** Returns an entry that becomes durable together with a state that has lost entries. */
+  /** Called when a damaged journal is salvaged. Returns an entry to store atomically with the salvaged state. */
   entryAfterLoss?(salvaged: Pick<Journal, "get">): JournalEntry;
-  /** Returns whether an entry only renews the live entry of its key, so that a backup can do without it for a while. */
+  /**
+   * Returns whether an entry is a *renewal*: it only repeats the live entry of its key, like a commit of an unchanged
+   * offset. Incremental backups may skip renewals for a while.
+   */
   isRenewal?(entry: JournalEntry, live: JournalEntry): boolean;
   /** Called when a takeover finds that entries are lost. */
   onLost?(): unknown;
@@ -88,7 +91,7 @@ const RECORD_SYNCED_MS = 1000;
 /** After more changes than this, {@link Journal.changesSince} gives all entries instead. */
 const MAX_RECENT_BYTES = 2 * 1024 * 1024;
 
-/** A renewal after this time without a change counts as a change. */
+/** After this long without a real change, a renewal (see `isRenewal`) counts as a change, so that it is backed up. */
 const MAX_UNCOUNTED_MS = 3_600_000;
 
 interface Queued {
@@ -107,7 +110,7 @@ export interface JournalCut {
   save(disk: Disk, folder: string): Promise<void>;
 }
 
-/** What brings a copy of a journal up to one moment. */
+/** The records that bring a copy of a journal up to `version`. */
 export interface JournalChanges extends Pick<JournalCut, "version"> {
   /** Whether the records replace the copy. */
   readonly isWhole: boolean;
@@ -120,7 +123,10 @@ export class Journal {
   readonly #live: JournalState;
   readonly #mark: number;
   #appliedCount = 0;
-  /** The entries up to the last change, the timestamp of that, and whether somebody has seen the resulting version. */
+  /**
+   * The last change other than a renewal: the number of entries applied up to it, its timestamp, and whether a caller
+   * has read the resulting version.
+   */
   readonly #changed = { count: 0, timestamp: 0, isSeen: false };
   /** The last applied entries, while somebody calls {@link changesSince}. */
   #recent: { records: JournalRecord[]; bytes: number } | null = null;
@@ -261,7 +267,7 @@ export class Journal {
     const isWhole = !(epoch === this.epoch && first >= 0);
     const records = isWhole ? [] : recent.slice(first);
     this.#recent = { records, bytes: records.reduce((sum, record) => sum + bytesOf(record), 0) };
-    // The renewals at the end come with the next change.
+    // Leave out trailing renewals. They are returned with the next real change.
     const changes = records.slice(0, this.#changed.count - count);
     return { version: this.#version(), isWhole, records: isWhole ? this.#live.snapshot() : changes };
   }
@@ -319,7 +325,7 @@ export class Journal {
 
   #apply(record: JournalRecord): void {
     const changed = this.#changed;
-    // Once the version has changed, comparing would only cost time.
+    // Skip the test for a renewal if no caller has read the current version: the next caller sees a change anyway.
     const live = changed.isSeen && record.timestamp - changed.timestamp < MAX_UNCOUNTED_MS &&
       this.#live.get(record.key);
     const isRenewal = live && this.#options.isRenewal?.(record, live);
@@ -343,7 +349,10 @@ export class Journal {
     this.#synced.timer ??= clock.schedule(RECORD_SYNCED_MS, () => this.#recordSynced());
   }
 
-  /** The name need not be durable, and may come late: any size that was once synced stays true. */
+  /**
+   * Records the log's synced size in the name of a `.synced` file. That name need not be durable or current, because an
+   * earlier size remains a valid lower bound.
+   */
   #recordSynced(): Promise<void> {
     const synced = this.#synced;
     synced.timer?.cancel();

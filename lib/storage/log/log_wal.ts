@@ -19,7 +19,9 @@ import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import type { LogState } from "./log_state.ts";
 
-/** A write-back or the removal of a pointer that takes longer is left behind. */
+/**
+ * How long to wait for a write-back or for the removal of a pointer. The operation then continues in the background.
+ */
 const STUCK_MS = 2000;
 /**
  * A quiet log keeps its pointer this long. The time grows whenever the log needs a pointer again, so that a log with
@@ -176,8 +178,10 @@ export class LogWal implements WalLog {
   }
 
   /**
-   * Acknowledges nothing more, and makes a new segment of the batches whose write-back has found the file `lostPath`
-   * gone. They may have been acknowledged long after the loss. Durable when it resolves. @throws {DiskError}
+   * Called when a write-back finds the segment file `lostPath` gone. Stops acknowledging, and saves the batches that
+   * awaited the write-back as a new segment: they may have been acknowledged long after the file was lost. Durable when
+   * it resolves.
+   * @throws {DiskError}
    */
   async rescue(lostPath: string): Promise<void> {
     const { fence, folder, leaderEpoch } = this.#state;
@@ -215,7 +219,7 @@ export class LogWal implements WalLog {
     return this.#pointerChanges.settled;
   }
 
-  /** Returns whether the batches that no commit has yet may go to the WAL. */
+  /** Returns whether the batches that are not yet part of a commit may go to the WAL. */
   #hasSmallPiece(): boolean {
     const { active, isRolling, stalled } = this.#state;
     if (isRolling || stalled !== null || this.#isLeaving || this.#isWriteBackLate) return false;

@@ -34,7 +34,7 @@ export interface StoredShare {
 }
 
 const shareEntry = entryType(0, "Share", { groupId: string() }, {
-  /** Of the writer. */
+  /** The epoch of the leader that wrote this entry. */
   leaderEpoch: int32(),
   startOffset: int64(),
   runs: array(struct({ endOffset: int64(), state: int8(), deliveryCount: int16(), retryAtMs: int64().tagged(0, 0) })),
@@ -53,8 +53,8 @@ export class ShareStore {
   /** What the journal has. Null until an existing journal has been read. */
   #entries: Pick<Journal, "snapshot" | "get"> | null;
   /**
-   * By group: the acknowledged state, where the journal may have another. That is during a save, and after the loss of
-   * records.
+   * By group: the state to serve instead of the journal's. Set while a save is not acknowledged yet, and if the
+   * journal's state covers records that the log has lost.
    */
   readonly #overrides = new Map<string, StoredShare | undefined>();
   #journal: Promise<Journal> | null = null;
@@ -163,7 +163,8 @@ export class ShareStore {
     // The journal has no handle before its first append, so a failure here leaves none open.
     if (!hasExisted) await fence.create(`${folder}/${SHARE_WITNESS}`);
     for (const { key, value } of decodeAll(journal.entries())) {
-      // If a takeover has found the writer's last records lost, other records have their offsets now.
+      // If the log lost its last records after this entry was written, a later leader may have reused their offsets.
+      // Drop the state for those offsets.
       const next = this.log.segments.all.find(({ epoch }) => epoch > value.leaderEpoch);
       if (next === undefined || endOf(value) <= next.baseOffset) continue;
       this.#overrides.set(key.groupId, below(next.baseOffset, { ...key, ...value }));

@@ -134,8 +134,8 @@ async function offload(parts: SegmentChangeParts, segment: Segment, copies: Segm
     segment.hasStub = true;
     await stubFile(state.disk, segment.stubPath).write(fence, stub);
   });
-  // From now on a garbage collection finds the stub. Until now only the backup has kept the objects, however long this
-  // process paused.
+  // From now on, the stub protects the objects from garbage collection. Until now only the backup did, and this process
+  // may have been paused for long. So check that the backup still has the same objects.
   if (JSON.stringify((await copies.stub(name))?.extents) !== JSON.stringify(copy.extents)) return;
   await changing(parts, segment, async () => {
     await switchTo(state, segment, stub);

@@ -29,7 +29,7 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
   }
 
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
-    // Never the first object, so a missing root is an empty mount point.
+    // A conditional write never stores the first object. So fail if the root is missing: the volume is not mounted.
     await disk.stat(root);
     await makeFolders(folderOf(path));
     let isNew = true;

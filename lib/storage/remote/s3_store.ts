@@ -14,7 +14,10 @@ type Environment = Readonly<Record<string, string>>;
 type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string; sessionToken?: string }>;
 
 const ATTEMPTS = 4;
-/** The answer to a first attempt may begin this late, plus the part of the whole deadline that its size is of a large write. */
+/**
+ * The least time that a first attempt waits for the response to begin. The wait grows with the size of the request's
+ * body, by the whole request timeout for each {@link LARGE_WRITE_BYTES}.
+ */
 const MIN_ANSWER_MS = 3000;
 const LARGE_WRITE_BYTES = 1 << 20;
 const PRECONDITION_FAILED = 412;
@@ -41,8 +44,8 @@ export async function s3Store(url: string, environment: Environment, deadline: D
     { target = escapedPath(prefix + key), headers = {}, body }: RequestParts = {},
   ) {
     const name = `${url}/${key}`;
-    // A small request that has got no answer should not hold up incremental backups or a switch for as long as a large
-    // one may take.
+    // Retry an unanswered small request early, so that it does not hold up incremental backups or a standby's promotion
+    // for the whole timeout.
     let answerMs = MIN_ANSWER_MS + deadline.timeoutMs * (body?.length ?? 0) / LARGE_WRITE_BYTES;
     const attempt = async (signal: AbortSignal) => {
       const signer = new AwsV4Signer({ ...signing, ...await credentials(), method, url: `${base}/${target}`, headers });

@@ -9,13 +9,13 @@ import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { extentSchema } from "./extent.ts";
 
-/** What the upload of a segment has found in its batches; see `RecordCheck`. Version 0.1.0 did not look. */
+/** The result of checking a segment's batches during its upload; see `RecordCheck`. kaas 0.1.0 made no such check. */
 export const checkedRecordsSchema = z.object({
   /** Where the segment ended at the time. */
   endOffset: z.int(),
   gaps: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })),
   maxTimestamp: z.number(),
-  /** Set if nobody has looked. `maxTimestamp` is an upper bound then. */
+  /** Set if the batches were not checked. `maxTimestamp` is then an upper bound. */
   isAssumed: z.boolean().optional(),
 });
 export type CheckedRecords = z.infer<typeof checkedRecordsSchema>;
@@ -27,7 +27,7 @@ export const stubSchema = z.object({
   /** When the .log file was last written, in wall-clock ms. */
   modifiedMs: z.number(),
   records: checkedRecordsSchema.optional(),
-  /** Set by tiering, and not by a restore: what the records say, so that retention needs no store. See `Segment`. */
+  /** Set by tiering, but not by a restore. Lets retention decide without reading the object store. See `Segment`. */
   tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
     .optional(),
 });

@@ -38,8 +38,8 @@ export async function checkRecords(
 
 /** Returns an empty batch which shows that a segment is whole, although its records end before `endOffset`. */
 export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
-  // Where no index could hold its offset, the batch lies behind the end: three offsets from the last, since no flipped bit
-  // gives that distance.
+  // If the last offset is too far from the base offset for an index entry, put the batch past the segment's end. The
+  // distance is 3 because no single flipped bit produces it, so `base_offset.ts` does not "correct" the offset.
   const isTooFar = endOffset - segmentBase > MAX_SEGMENT_OFFSETS;
   return buildBatch({ records: [], baseOffset: endOffset - 1 + (isTooFar ? 3 : 0), lastOffsetDelta: 0 });
 }

@@ -1,4 +1,6 @@
-/** Gives up the unreadable records of a segment, so that consumers pass them as they pass what compaction has removed. */
+/**
+ * Rewrites a segment without its unreadable records. Consumers then skip those offsets, as they do after compaction.
+ */
 
 import { contains } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";

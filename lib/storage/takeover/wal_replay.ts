@@ -27,7 +27,8 @@ export interface WalReplay {
 
 /**
  * Replays the entries that the folder's pending pointers refer to; durable when it resolves.
- * @throws {DiskError} also if the records are in a file that cannot be read. That may pass, so a person has to decide.
+ * @throws {DiskError} also if the records are in a file that cannot be read. The error may be transient, so only an
+ *   operator may decide to give those records up.
  */
 export async function replayWal({ fence, state, ...options }: WalReplayOptions): Promise<WalReplay> {
   const examiner = { ...options, disk: fence.disk, folder: fence.folder };

@@ -1,15 +1,15 @@
 /**
  * Lets the commits of a write-ahead log overlap, and completes them in order.
  *
- * A network volume is slow by its round trip, and not because it is busy. So a commit need not wait for the commit before.
- * The beginnings are spread evenly over the time of a sync, which bounds the commits to {@link LANES} for each such time.
- * On a fast disk, a commit ends before the next may overlap it.
+ * On a network volume, a sync is slow because of latency rather than load. So a commit need not wait for the previous
+ * one. Commits start at even intervals, at most {@link LANES} within the duration of one sync. On a fast disk, each
+ * commit ends before the next may start.
  */
 
 import type { Clock } from "../../base/clock.ts";
 import { LANES } from "./commit_table.ts";
 
-/** From this time of a sync on, commits gain from overlapping. No timer is shorter. */
+/** Commits overlap only if a sync takes at least this long. Timers cannot measure shorter intervals. */
 const SLOW_SYNC_MS = 2;
 /** The fastest of so many syncs counts as the volume's round trip. The others may have met a busy disk or thread. */
 const SAMPLES = 16;
@@ -65,7 +65,7 @@ export class CommitPipeline {
   /**
    * Adds a commit that has just begun. A commit behind a failed commit fails too, since its logs may have a gap.
    * @param writing resolves to whether the commit's own bytes are durable. Must not reject.
-   * @param complete called after that of all earlier commits
+   * @param complete called after all earlier commits have completed
    */
   add(writing: Promise<boolean>, complete: (isDurable: boolean) => void): void {
     const earlier = this.#inFlight++ > 0 ? this.#last : true;

@@ -99,12 +99,12 @@ export class KnownCommits {
     return true;
   }
 
-  /** From now on, the commits that the tables so far call durable count as lost unless they are read. */
+  /** Expects every commit that the tables read so far report as durable. Any that is not found then counts as lost. */
   expectDurable(): void {
     this.#expectedCount = this.#durableCount;
   }
 
-  /** Returns whether a commit is known to have been synced, or lies in a file that cannot show otherwise. */
+  /** Returns whether a commit is known to have been synced, or must be assumed so because its file is lost. */
   wasSynced(number: number): boolean {
     if (number < this.#expectedCount) return true;
     return this.lostLanes.has(laneOf(number)) && !(this.isClosed && number >= this.#durableCount);

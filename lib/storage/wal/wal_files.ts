@@ -39,7 +39,7 @@ const fileSchema = z.object({
 const manifestSchema = z.object({
   /** The id by which pointers name the manifest. */
   folderId: z.string(),
-  /** That of the writer's session. */
+  /** The epoch of the session that wrote the WAL. */
   brokerEpoch: z.int().default(-1),
   files: z.array(fileSchema),
 });

@@ -36,7 +36,10 @@ import {
 } from "./wal_files.ts";
 
 const ASKED_AT_ONCE = 8;
-/** So many manifests without files stay, for the pointers that no takeover has removed yet. Each start opens such partitions. */
+/**
+ * How many manifests are kept after their WAL files are gone, because partitions may still have pointers to them. Each
+ * broker start opens such partitions, which removes the pointers.
+ */
 const KEPT_MANIFESTS = 16;
 
 /** The entries of one log in one file set. */
@@ -157,7 +160,10 @@ export class WalFolder implements AsyncDisposable {
     return isNeeded || (kept.hasUnknownLogs && await isPointedTo(disk, folderOf(folderOf(folder)), walId));
   }
 
-  /** Replaces the files that have batches of unneeded logs. Those of kaas 0.2.0 would lose their evidence of damage. */
+  /**
+   * Rewrites WAL files without the batches that no log needs any more. Skips files of kaas 0.2.0: they have no commit
+   * tables, so a rewrite would erase the evidence of damage.
+   */
   async #dropUnneeded(set: readonly WalFile[], { logsIn, unneededIds }: KeptSet): Promise<void> {
     const { disk, folder } = this.fence;
     let version = Math.max(...set.map(({ version }) => version));

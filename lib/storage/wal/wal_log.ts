@@ -16,7 +16,7 @@ export interface WalLog {
   readonly label: Uint8Array;
   /** The log's segments are synced below this offset. */
   readonly flushedOffset: number;
-  /** Returns the batches that no commit has yet. Null if there are none, or if the log syncs its segment instead. */
+  /** Returns the batches not yet part of a commit. Null if there are none, or if the log syncs its segment instead. */
   takePiece(nowMs: number): CommittedPiece | null;
   /** Acknowledges a piece, which has passed the barrier. */
   committed(piece: CommittedPiece): void;

@@ -2,8 +2,8 @@
  * Reads the WALs of former leaders for takeovers. All takeovers of a process share one pass over a WAL, and keep only the
  * entries that follow the last known write-back of their log.
  *
- * Invariant: an answer includes all that was committed before the question. The writer may be alive, so each question
- * looks for new commits.
+ * Invariant: a lookup returns all that was committed before it began. The writer may be alive, so each lookup checks
+ * for new commits.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";

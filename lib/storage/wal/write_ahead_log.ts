@@ -44,7 +44,10 @@ export const WAL_LIMITS = {
   maxSetBytes: FULL_SIZES.walSetBytes,
 };
 
-/** Sets grow with their logs, so that the rate of write-backs follows the bytes written, and not the logs. */
+/**
+ * A file set's size limit grows by this much for each log in it. Each log is written back once per set, so the rate of
+ * write-backs then depends on the throughput, and not on the number of logs.
+ */
 const SET_BYTES_PER_LOG = 128 * 1024;
 /** A set ends after this time, or later if that would mean more than 200 write-backs a second. */
 const MIN_SET_MS = 15_000;
@@ -107,7 +110,7 @@ export class WriteAheadLog {
   readonly #sets = new Map<number, WalWriter["logs"]>();
   #lastLogId = 0;
   #lastSequence = 0;
-  /** Sets up to this sequence number are left to sweeps. */
+  /** File sets up to this sequence number are no longer in use, and {@link sweep} may clean them up. */
   #retiredSequence = 0;
   readonly #queue: WalLog[] = [];
   /** The logs that have a pointer to this WAL. */
@@ -273,8 +276,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Without a later commit, damage in the last commits would pass for a torn write. The proof goes to two files, since
-   * either may be the damaged one.
+   * Writes empty commits once the WAL is idle, to prove that the commits before them were synced. Damage in those would
+   * otherwise look like a torn write. The proof goes to two files, since either file may be the damaged one.
    */
   #proveWhenIdle(): void {
     const { commits } = this.#counters;
@@ -315,7 +318,7 @@ export class WriteAheadLog {
     return Math.max(this.#active?.logs.size ?? 0, this.#former?.logs.size ?? 0);
   }
 
-  /** Returns how far the active set is, by its size or by the time since `sinceMs`; 1 is its end. */
+  /** Returns the active set's progress towards its size limit or, from `sinceMs`, its time limit; 1 at the limit. */
   #advance(sinceMs: number): number {
     const nowMs = this.#options.clock.monotonicMs();
     if (this.#active === null || !this.#isUsable(nowMs)) return Infinity;

@@ -92,8 +92,9 @@ export async function openFile(path: string, mode: OpenMode, writesInline = fals
 }
 
 /**
- * Other files return their delegation after the open, which needs the permission to write. A broker reads its write-ahead
- * log so often that it could well die in between, and block the takeover of all its partitions.
+ * Returns whether a read must decline the NFS delegation in the open itself. Normally the delegation is returned after
+ * the open, but that needs write permission. It is also too late for WAL files: a broker reads them so often that it
+ * could well die in between, and its delegation would block the takeover of all its partitions.
  */
 function mustDeclineDelegation(path: string): boolean {
   return path.includes(`/${WAL_FOLDER}/`) || Deno.permissions.querySync({ name: "write" }).state !== "granted";

@@ -23,7 +23,10 @@ export class VolumeOwner {
     return uid == null || gid == null ? null : new VolumeOwner(resolve(dataFolder), uid, gid, used !== null);
   }
 
-  /** Takes over a new file or empty folder, or else removes it. @throws {DiskError} or the system error */
+  /**
+   * Gives a new file or empty folder to the brokers' user, or removes it if that is not permitted.
+   * @throws {DiskError} or the system error
+   */
   async adopt(path: string): Promise<void> {
     const { uid, gid } = this;
     // Root can use the files of any user.
@@ -40,7 +43,8 @@ export class VolumeOwner {
   async inherit(path: string, replaced: string): Promise<void> {
     const [own, before] = await Promise.all([path, replaced].map((one) => Deno.lstat(one).catch(() => null)));
     if (!own?.isFile || !before?.isFile || (own.mode === before.mode && own.gid === before.gid)) return;
-    // Some file systems have fixed modes. Without the group, its rights must not go to another.
+    // Errors are ignored, since some file systems have fixed modes. If the group cannot be set, the mode is not set
+    // either: it would grant the group's rights to another group.
     await lchown(path, own.uid!, before.gid!).then(() => Deno.chmod(path, before.mode! & 0o770)).catch(() => {});
   }
 }

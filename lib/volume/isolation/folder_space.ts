@@ -22,7 +22,7 @@ import { Ballast } from "./ballast.ts";
 
 const MIB = 1024 * 1024;
 const CHECK_INTERVAL_MS = 1000;
-/** While no records arrive or are refused, only every so many checks measure. */
+/** While producers are idle and not refused, free space is measured only once in this many checks. */
 const IDLE_CHECKS = 4;
 /** An attempt to write the ballast may fill the folder for a moment, so failed attempts back off up to this. */
 const MAX_FILL_PAUSE_MS = 16_000;
@@ -30,7 +30,7 @@ const MAX_FILL_PAUSE_MS = 16_000;
 const REMEASURE_FRACTION = 1 / 16;
 /** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
 const RESUME_MARGIN = 1 / 4;
-/** With less than this part of the volume above the reserve, and less than these bytes, room is made. */
+/** `makeRoom` is called when the free space above the reserve is below both this fraction and this size. */
 const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
 /** The same for inodes, of which a new topic takes many at once. */
@@ -70,7 +70,11 @@ export class FolderSpace {
   readonly folder: string;
   /** Why producers are refused; null if they are not. */
   refusal: string | null = null;
-  /** Frees what is only kept in case, while `isShort`. Called well before producers are refused. @throws {DiskError} */
+  /**
+   * Removes snapshots and deleted topics for as long as `isShort` returns true. Called well before producers are
+   * refused.
+   * @throws {DiskError}
+   */
   makeRoom: ((isShort: () => Promise<boolean>) => Promise<void>) | null = null;
   #makingRoom: Promise<void> | null = null;
   #writer: FolderWriter | null = null;
@@ -267,7 +271,7 @@ export class FolderSpace {
   }
 }
 
-/** Returns the free space below which snapshots and deleted topics give way. */
+/** Returns the free space below which snapshots and deleted topics are removed to make room. */
 export function keptFreeBytes(config: BrokerConfig, totalBytes: number): number {
   return reserveOf(config, totalBytes) + shortBytes(totalBytes);
 }

@@ -1,6 +1,6 @@
 /**
- * A witness tells state that is lost from state that never existed. It is a file in `DATA/__cluster/witnesses/`, away
- * from that state, so that one careless removal does not take both.
+ * A witness is a marker file that distinguishes lost state from state that never existed. It is kept in
+ * `DATA/__cluster/witnesses/`, away from that state, so that one careless removal does not take both.
  */
 
 import { replaceFile } from "../disk/atomic_replace.ts";
@@ -29,7 +29,10 @@ export class Witness {
     return exists(this.disk, this.path);
   }
 
-  /** Durably records that the state exists, once that is durable. `substitute` is what a repair puts in its place. */
+  /**
+   * Durably records that the state exists. Call only once the state itself is durable.
+   * @param substitute the content with which a repair replaces the state if it is lost
+   */
   async record(substitute?: Uint8Array): Promise<void> {
     const { disk, path } = this;
     const folder = witnessesFolder(this.dataFolder);

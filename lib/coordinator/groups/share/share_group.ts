@@ -46,8 +46,8 @@ export function shareHeartbeatProblem(heartbeat: ShareHeartbeat): GroupRefusal |
 }
 
 /**
- * The partitions that a topic had when it was new to a group. `share.auto.offset.reset` is only for those. Any other
- * partition under that name is younger than the subscription, so the group is owed all its records.
+ * The partitions that a topic had when a group first used it. `share.auto.offset.reset` applies only to these. Added
+ * partitions, and those of a recreated topic, are newer than the subscription, so the group reads them from the start.
  */
 export type InitialPartitions = TopicInfo;
 
@@ -56,7 +56,7 @@ export class ShareGroup extends SubscribingGroup<Subscriber> {
   readonly type = "share";
   /** The topics whose partitions may have state of the group. By name, since a restored topic brings its state back. */
   usedTopics: readonly string[] = [];
-  /** Of the used topics. */
+  /** The {@link InitialPartitions} of the topics in {@link usedTopics}. */
   initialPartitions: readonly InitialPartitions[] = [];
   /** The subscribed topics that did not exist at the last assignment. */
   #awaited = new Set<string>();

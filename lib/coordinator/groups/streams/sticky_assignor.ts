@@ -1,6 +1,6 @@
 /**
- * The `sticky` assignor of streams groups (KIP-1071). A member is a thread. The threads of a process quota its disk, and
- * fail together.
+ * The `sticky` assignor of streams groups (KIP-1071). A member is a thread. The threads of a process share its disk,
+ * and fail together.
  *
  * - The members' numbers of active tasks differ by at most one.
  * - As far as that allows, a task stays where it is, or else goes to a process that has its state.
@@ -119,7 +119,7 @@ function assignStandby(tasks: readonly Task[], threads: readonly Thread[], repli
   }
 }
 
-/** Returns the threads of other processes that quota the fewest tag values with the task's copies. */
+/** Returns the threads of other processes that share the fewest tag values with the task's copies. */
 function farthestFrom({ copies }: Task, threads: readonly Thread[]): Thread[] {
   const others = threads.filter(({ process }) => copies.every((copy) => copy.process !== process));
   if (copies[0].tags.length === 0) return others;

@@ -46,7 +46,7 @@ export class ClusterApplier {
    */
   async check(wanted: readonly ClusterObject[], present: KubeObject | undefined): Promise<ConditionStatus | null> {
     const owners = present === undefined ? [] : ownersOf(present, "spec", "selector").map(({ manager }) => manager);
-    // After a restore from a backup, the owner reference may be the only trace.
+    // A StatefulSet restored from a backup may have lost its field managers, so check the owner reference too.
     const isOurs = owners.includes(OPERATOR) || present?.metadata.ownerReferences?.[0]?.kind === "KafkaCluster";
     const set = wanted.find(({ kind }) => kind === statefulSets)!;
     const { name } = set.object.metadata;

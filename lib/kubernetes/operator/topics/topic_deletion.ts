@@ -137,8 +137,9 @@ export class TopicDeletion {
   }
 
   /**
-   * Returns why a deletion may not be aimed at the topic, or null. Resources also go when their namespace or CRD is
-   * deleted. The API server then refuses to create them again, as it does once the controller's Role is gone.
+   * Returns a reason to doubt that the resource was deleted in order to delete its topic, or null. Resources are also
+   * deleted with their namespace or CRD. That shows in the API server's refusal to create them again, as does the
+   * removal of the controller's Role.
    */
   async #doubt(resource: KubeObject): Promise<string | null> {
     const { api, cluster } = this.context;

@@ -12,7 +12,10 @@ import { belongsTo, dataOf, secretData, SecretError, Secrets, secretText } from 
 
 /** Lists the users that may take a password from a Secret. Otherwise a KafkaUser could have any Secret copied. */
 const PASSWORD_FOR = "kaas.dev/password-for";
-/** A user's Secret that came first would be taken for these, and decide whom clients or brokers trust. */
+/**
+ * The names of the Secrets with the CAs and the brokers' certificates. A user's Secret must not take such a name first:
+ * it would then decide whom clients or brokers trust.
+ */
 const CLUSTER_SECRET = /-((cluster|clients)-ca(-cert)?|broker-certificates)$/;
 
 /**

@@ -24,13 +24,13 @@ const MAPS = ["properties", "patternProperties", "dependentSchemas"] as const;
 const SINCE_2019 = /^(m..Contains|unevaluated.*|dependent.*|prefixItems)$/;
 
 export const TYPES = ["null", "boolean", "integer", "number", "string", "array", "object"];
-/** A pointer that finds nothing in one of these tries the other. */
+/** A JSON pointer that finds nothing under `$defs` falls back to `definitions`, and vice versa. */
 const DEFINITIONS = new Map([["$defs", "definitions"], ["definitions", "$defs"]]);
 const DEFAULT_DRAFT = 7;
 
 const isText = (value: unknown) => typeof value === "string";
 const isNames = (value: unknown) => Array.isArray(value) && value.every(isText);
-/** Which values of a keyword have a clear meaning. A meta-schema would also refuse harmless slips. */
+/** Tests whether a keyword's value can be interpreted. A meta-schema would also refuse harmless mistakes. */
 const CLEAR = Object.entries<(value: unknown) => boolean>({
   ...Object.fromEntries(NUMBERS.map((key) => [key, (value: unknown) => typeof value === "number"])),
   ...Object.fromEntries([...LISTS, "enum"].map((key) => [key, Array.isArray])),

@@ -16,7 +16,7 @@ const ONLY: Readonly<Record<string, Constraints>> = Object.fromEntries(
   TYPES.map((type) => [type, { type: [type] }]),
 );
 const SIZES = [["string", "Length"], ["array", "Items"], ["object", "Properties"]] as const;
-/** A reader may have these only if the writer has the same. */
+/** A reader's schema with these keywords is compatible only if the writer's has the same values for them. */
 const CONTAINS = ["contains", "minContains", "maxContains"] as const;
 
 /** One comparison. Methods throw `SchemaError` after too many steps. */

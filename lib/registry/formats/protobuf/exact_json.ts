@@ -1,4 +1,4 @@
-/** The library reads the numbers of JSON as doubles, and rounds what does not fit. This step comes before it. */
+/** Preprocesses JSON for the Protobuf library, which would read numbers as doubles and round those that do not fit. */
 
 import { Buffer } from "node:buffer";
 import { type DescField, type DescMessage, type JsonValue, type Registry, ScalarType } from "@bufbuild/protobuf";

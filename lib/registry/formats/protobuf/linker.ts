@@ -106,7 +106,7 @@ export class Linker {
     return file;
   }
 
-  /** A descriptor goes by way of its text, so that both forms pass the same checks and have the same identity. */
+  /** Converts a descriptor to `.proto` text, so that both forms pass the same checks and have the same identity. */
   #textOfDescriptor(name: string, base64: string): string {
     const proto = Object.assign(fromBinary(wkt.FileDescriptorProtoSchema, Buffer.from(base64, "base64")), { name });
     // This bounds the names before the library builds them.

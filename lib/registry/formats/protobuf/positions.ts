@@ -1,9 +1,10 @@
 /**
- * A record names its message by its position in the schema, and clients disagree on whether the entry of a map has one.
- * Python counts the messages of its descriptor, with the entries. Java counts those that the text declares.
+ * A record identifies its Protobuf message type by that type's position in the schema (Confluent's *message index*).
+ * Each `map<…>` field implies a nested *entry* message, and clients disagree on whether entries have a position. Python
+ * counts the messages of its descriptor, including the entries. Java counts the messages that the text declares.
  *
- * So the stored text decides, and an ID fixes the positions: an entry has a position only if the text declares it as a
- * message. Descriptors are served with the other entries last, where they move nothing.
+ * So the stored text decides, and a schema ID fixes the positions: an entry has a position only if the text declares it
+ * as a message. Descriptors are served with the other entries last, where they shift no other message.
  */
 
 import { create } from "@bufbuild/protobuf";
@@ -16,7 +17,7 @@ export function isEntry({ options }: Message): boolean {
   return options?.mapEntry === true;
 }
 
-/** Returns the nested messages in the order of their positions. Entries after the last of them need none. */
+/** Returns the nested messages in the order of their positions. Omits trailing map entries, which shift nothing. */
 export function positionedIn(
   { nestedType }: Message,
   { impliedEntries }: Pick<ProtoFile, "impliedEntries">,
