@@ -311,7 +311,7 @@ export class FolderTopicStore {
     await restoreCopies(idFile(disk, folder), lockKey(name), this.#options);
     if (!hasConfig) return;
     await restoreCopies(configFile(disk, folder), lockKey(name), this.#options);
-    // A crash, or the Rust system, may have left settings that the id file does not mention.
+    // A crash, or the Rust implementation, may have left settings that the id file does not mention.
     if ((await idFile(disk, folder).read()).value?.hasConfig) return;
     await this.locked(name, async (fence) => {
       if ((await this.readTopic(fence, name))?.config) await this.#recordConfig(fence, folder);

@@ -1,5 +1,5 @@
 /**
- * Stores ACLs in `DATA/__cluster/acls.json`, in the format of the Rust system with the additional key `host`:
+ * Stores ACLs in `DATA/__cluster/acls.json`, in the format of the Rust implementation with the additional key `host`:
  * `{"version": 1, "acls": [{"principal": "User:alice", "resource": {"type": "topic", "name": "orders", "patternType":
  * "literal"}, "operations": ["Read"], "permission": "Allow"}]}`.
  *

@@ -2,7 +2,7 @@
  * The checksum of JSON files. One flipped bit can leave a file valid, and turn a `retention.ms` of -1 into 1.
  *
  * The last key of the object is `"crc32"`: the CRC-32 of all bytes before that key's line, in hexadecimal. A file
- * without the key, as the Rust system or a person writes it, is not checked.
+ * without the key, as the Rust implementation or a person writes it, is not checked.
  */
 
 import { Buffer } from "node:buffer";

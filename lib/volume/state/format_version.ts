@@ -27,7 +27,7 @@ export function announcementPath(dataFolder: string, format: number): string {
 
 /**
  * Only reads. Resolves to the format in `cluster.json`, or to null if that file is missing or illegible: such a folder
- * may be new, or come from the Rust system.
+ * may be new, or come from the Rust implementation.
  * @param known the highest format that the caller can read
  * @throws {UnknownFormatError} if the volume has or announces another format
  * @throws {DiskError}

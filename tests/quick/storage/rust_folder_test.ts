@@ -1,4 +1,4 @@
-/** A data folder that the Rust system wrote is served as it is. */
+/** A data folder that the Rust implementation wrote is served as it is. */
 
 import assert from "node:assert/strict";
 import { LockingTopicStore } from "../../support/brokers/cluster_state.ts";

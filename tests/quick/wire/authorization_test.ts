@@ -153,7 +153,7 @@ securedTest(
   },
 );
 
-securedTest("The Rust system's file is served, and an unreadable one opens nothing", {
+securedTest("The Rust implementation's file is served, and an unreadable one opens nothing", {
   "allow.everyone.if.no.acl.found": true,
 }, async ({ wire, as }) => {
   const path = `${wire.folder}/__cluster/acls.json`;

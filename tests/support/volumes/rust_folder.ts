@@ -1,5 +1,5 @@
 /**
- * A data folder as a single broker of the Rust system leaves it after a clean shutdown. Topic `t1` has the values "1" to
+ * A data folder as a single broker of the Rust implementation leaves it after a clean shutdown. Topic `t1` has the values "1" to
  * "500" from an idempotent producer in partition 0, and nothing in partition 1.
  *
  * No code of kaas writes these bytes, so a change of kaas's formats cannot change the sample.
@@ -60,7 +60,7 @@ async function batch(): Promise<Uint8Array> {
   const bytes = Buffer.concat([Buffer.alloc(61), ...Array.from({ length: RECORDS }, (_, offset) => record(offset))]);
   const timestamp = BigInt(Date.parse(WRITTEN_AT));
   bytes.writeInt32BE(bytes.length - 12, 8);
-  bytes.writeInt32BE(-1, 12); // The Rust system does not fill in the leader epoch.
+  bytes.writeInt32BE(-1, 12); // The Rust implementation does not fill in the leader epoch.
   bytes.writeInt8(2, 16); // magic
   bytes.writeInt32BE(RECORDS - 1, 23); // last offset delta
   bytes.writeBigInt64BE(timestamp, 27); // first

@@ -95,7 +95,7 @@ Deno.test("A broker goes on behind what it has used although its file went back"
 Deno.test("Producer ids are exact and unique for every node id, also past the end of a shared range", async () => {
   const disk = await newDisk(1);
   await disk.makeFolder(FOLDER);
-  // The Rust system counts from 0 for every node id.
+  // The Rust implementation counts from 0 for every node id.
   await replaceJson(disk, `${FOLDER}/kaas-10001.json`, { nextBlock: 3000 });
   await replaceJson(disk, `${FOLDER}/kaas-8191.json`, { nextBlock: 2 ** 39 + 999_000 });
   await (await disk.open(`${FOLDER}/range-0`, "create")).close();

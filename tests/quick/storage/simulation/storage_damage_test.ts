@@ -1,6 +1,6 @@
 /**
  * Logs that the volume damages between two leaders: flipped bits, swapped and truncated side files, and batch headers
- * with wrong timestamps, as the Rust system stores them. A list of the acknowledged records is the model.
+ * with wrong timestamps, as the Rust implementation stores them. A list of the acknowledged records is the model.
  */
 import assert from "node:assert/strict";
 import { baseOffset, checkBatch, Compression, nextOffset } from "../../../../lib/protocol/records/batch.ts";
