@@ -210,6 +210,11 @@ export class StoreWork {
     return await readHistory(await this.#open(url));
   }
 
+  /** Like {@link history}, but an object whose reads keep failing counts as damaged, as it does for a promotion. */
+  async readableHistory(url: string): Promise<History> {
+    return await readHistory(await this.#openForWalk(url, this.recovery ?? {}));
+  }
+
   /** See {@link assess}. */
   async assess(url: string, query: AssessmentQuery, { cells }: SharedProgress): Promise<Assessment> {
     return await assess(await this.#openForWalk(url, this.recovery ?? {}), query, new SharedProgress(cells));

@@ -158,7 +158,9 @@ export class Demotion implements Component {
 
   async #readHistory(url: string): Promise<void> {
     const { disk, clock, logger, stores, dataFolder, barrier } = this.options;
-    const history = await stores.history(url);
+    // A promotion skips unreadable objects. This site must answer and stop in spite of them, or both sites would serve.
+    const complete = await stores.history(url).catch(ignoreDiskError);
+    const history = complete ?? await stores.readableHistory(url);
     if (this.#isStopped) return;
     if (isSuperseded(this.#state!, history)) {
       this.#isSuperseded = true;
@@ -179,7 +181,7 @@ export class Demotion implements Component {
       await disk.remove(demotionMark(dataFolder, attempt)).catch(ignoreNotFound);
       await disk.syncFolder(backupFolder(dataFolder));
     }
-    this.#nextListingMs = clock.monotonicMs() + LISTING_MS;
+    this.#nextListingMs = complete ? clock.monotonicMs() + LISTING_MS : -Infinity;
   }
 
   #openAt(number: number): void {

@@ -284,3 +284,13 @@ Deno.test("Whatever happens to one object, no command says more than a restore g
     });
   }
 });
+
+Deno.test("A running site answers a promotion although a record of its timelines is unreadable", async () => {
+  await using history = await new History(SPEED).make();
+  const paths = history.objects(/promotions.*(heartbeat|done)$/);
+  assert.equal(paths.length, 3);
+  for (const path of paths) {
+    history.reset();
+    await checkSwitch(history, () => FAULTS.unreadable(path));
+  }
+});
