@@ -132,6 +132,7 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
   await successor.guest.turn("off");
   const isInterrupted = isFrozen && await pointerCount() > 0;
+  await expireLeaseIfSegmentIsDelegated(cluster, successor.host);
 
   await busy;
   await load.progress(1, TIMEOUT_MS);
@@ -142,6 +143,17 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   await deleteTopic(survivor, topic);
   for (const { guest } of [leader, successor]) await guest.turn("on");
   return isInterrupted;
+}
+
+/**
+ * A machine that dies between opening a segment and returning its delegation blocks that partition for the NFS lease;
+ * see docs/reference/failures.md. The lab's lease outlasts every test, so the server ends it early in this one case.
+ */
+async function expireLeaseIfSegmentIsDelegated({ lab }: LabCluster, host: string): Promise<void> {
+  const delegations = await lab.server.sh(`for client in /proc/fs/nfsd/clients/*; do
+    if grep -qsF '"${host}:' $client/info && grep 'type: deleg.*[.]log"' $client/states; then echo expire >$client/ctl; fi
+  done`);
+  if (delegations.trim() !== "") console.log(`The NFS lease of ${host} was ended because of:\n${delegations}`);
 }
 
 /** On a slow volume, a leader's commits overlap. Its link is cut, so that all of them are in flight, and then its power. */
