@@ -6,7 +6,6 @@ import { readAt } from "../../volume/disk/copy_file.ts";
 import { type Disk, DiskError, ignoreNotFound } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
 /** The folder is created with the first object. Its parent never is: a missing parent is a volume that is not mounted. */
@@ -15,6 +14,19 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
   const request = <T>(key: string, run: (path: string) => Promise<T>) =>
     withDeadline(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
   const durableFolders = new Set<string>();
+
+  /** Runs `operation` on `path`. A network volume caches that a name was missing, also that of a folder on the way. */
+  async function bypassingCache<T>(path: string, operation: () => Promise<T>): Promise<T> {
+    try {
+      return await operation();
+    } catch (error) {
+      ignoreNotFound(error);
+      if (path === folderOf(root)) throw error;
+    }
+    const parent = folderOf(path);
+    await bypassingCache(parent, () => disk.refresh(parent));
+    return await operation();
+  }
 
   async function makeFolders(folder: string): Promise<void> {
     if (durableFolders.has(folder) && await exists(disk, folder)) return;
@@ -30,7 +42,7 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
 
   async function create(path: string, bytes: Uint8Array): Promise<boolean> {
     // A conditional write never stores the first object. So fail if the root is missing: the volume is not mounted.
-    await disk.stat(root);
+    await bypassingCache(root, () => disk.stat(root));
     await makeFolders(folderOf(path));
     let isNew = true;
     const rename = async (temporary: string) => {
@@ -59,20 +71,22 @@ export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectSt
     get: (key, range) =>
       request(key, async (path) => {
         const read = () => range ? readRange(path, range) : disk.readFile(path);
-        // A network volume caches that a name was missing.
-        const reread = () => disk.refresh(root).then(() => disk.refresh(folderOf(path))).then(read);
-        const bytes = await read().catch(ignoreNotFound) ?? await reread().catch(ignoreNotFound);
+        const bytes = await bypassingCache(path, read).catch(ignoreNotFound);
         if (bytes) return bytes;
         await disk.stat(folderOf(root));
         throw new StoreError("missing", `${url}/${key}`);
       }),
     list: (folder, after = "") =>
-      request(
-        folder,
-        async (path) =>
-          (await listIfExists(disk, path.slice(0, -1))).map(({ name }) => name).filter((name) => name > after),
-      ),
+      request(folder, async (prefix) => {
+        const path = prefix.slice(0, -1);
+        const entries = await bypassingCache(path, () => disk.list(path)).catch(ignoreNotFound) ?? [];
+        return entries.map(({ name }) => name).filter((name) => name > after);
+      }),
     delete: (key) =>
-      request(key, (path) => disk.remove(path).then(() => disk.syncFolder(folderOf(path)), ignoreNotFound)),
+      request(
+        key,
+        (path) =>
+          bypassingCache(path, () => disk.remove(path)).then(() => disk.syncFolder(folderOf(path)), ignoreNotFound),
+      ),
   };
 }
