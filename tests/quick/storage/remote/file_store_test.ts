@@ -19,6 +19,11 @@ function withCachedAbsence(missing: string): Disk {
     list: cached(realDisk.list),
     readFile: cached(realDisk.readFile),
     remove: cached(realDisk.remove),
+    // A mkdir always goes to the server, and drops the cached name.
+    makeFolder(path) {
+      if (path === missing) isCached = false;
+      return realDisk.makeFolder(path);
+    },
     refresh: cached((path) => {
       if (path === folderOf(missing)) isCached = false;
       return realDisk.refresh(path);
