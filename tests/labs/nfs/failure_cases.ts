@@ -132,7 +132,7 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
   await successor.guest.turn("off");
   const isInterrupted = isFrozen && await pointerCount() > 0;
-  await expireLeaseIfSegmentIsDelegated(cluster, successor.host);
+  await expireLeaseIfSegmentIsDelegated(cluster, successor.guest.name);
 
   await busy;
   await load.progress(1, TIMEOUT_MS);
@@ -149,11 +149,12 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
  * A machine that dies between opening a segment and returning its delegation blocks that partition for the NFS lease;
  * see docs/reference/failures.md. The lab's lease outlasts every test, so the server ends it early in this one case.
  */
-async function expireLeaseIfSegmentIsDelegated({ lab }: LabCluster, host: string): Promise<void> {
+async function expireLeaseIfSegmentIsDelegated({ lab }: LabCluster, machine: string): Promise<void> {
   const delegations = await lab.server.sh(`for client in /proc/fs/nfsd/clients/*; do
-    if grep -qsF '"${host}:' $client/info && grep 'type: deleg.*[.]log"' $client/states; then echo expire >$client/ctl; fi
+    grep -qs '^name: .* ${machine}"' $client/info || continue
+    if grep 'type: deleg.*[.]log"' $client/states; then echo expire >$client/ctl; fi
   done`);
-  if (delegations.trim() !== "") console.log(`The NFS lease of ${host} was ended because of:\n${delegations}`);
+  if (delegations.trim() !== "") console.log(`The NFS lease of ${machine} was ended because of:\n${delegations}`);
 }
 
 /** On a slow volume, a leader's commits overlap. Its link is cut, so that all of them are in flight, and then its power. */
