@@ -59,7 +59,8 @@ export const busyFailover: Measure = async ({ tools, isSmall }) => {
     });
   }
   const note = "Three brokers with default sessions. One leads all partitions of the keyed load, and gets SIGSTOP or " +
-    "SIGTERM. The time runs until the others have acknowledged a record in each partition.";
+    "SIGTERM. The time runs until the others have acknowledged a record in each partition. In a controlled shutdown, " +
+    "the broker meanwhile serves the partitions that have not moved yet.";
   return { title: "Losing a busy broker", note, figures: rows.all };
 };
 

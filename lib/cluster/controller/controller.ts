@@ -113,7 +113,7 @@ const BALANCING_MOVES = 8;
 const SMALL_CLUSTER_PARTITIONS = 64;
 /** One more move may run for every this many further partitions. */
 const PARTITIONS_PER_MOVE = 8;
-/** More moves would queue for the volume while their partitions are closed. */
+/** More moves would finish a drain sooner, but records would wait longer: closed partitions queue for the volume. */
 const MAX_MOVES = 16;
 const LISTED_AT_ONCE = 64;
 

@@ -80,7 +80,10 @@ const QUIET_MS = 2000;
 /** Brokers look for changed ACLs once a second. */
 const ACL_DELAY_MS = 1200;
 
-/** Changes nothing. Like all functions here, throws `ImportError`, `DiskError`, `KafkaError` and `CommandFailure`. */
+/**
+ * Leaves the source and the volume as they are; only an empty folder is briefly created, to test the permissions. Like
+ * all functions here, throws `ImportError`, `DiskError`, `KafkaError` and `CommandFailure`.
+ */
 export async function dryRun(options: ClusterImportOptions): Promise<DryRun> {
   await refuseForeignFolder(options.disk, options.dataFolder);
   const { topics, roomBytes, access, ...plan } = await planImport(options);
