@@ -84,6 +84,22 @@ export function nameTaken(name: string, alike: readonly string[]): Refusal | nul
   return refuse(ErrorCode.INVALID_TOPIC_EXCEPTION, problem);
 }
 
+/** Returns the number of partitions that a new topic would have. The number may be invalid. */
+export function requestedPartitions({ numPartitions, assignments }: TopicSpec, config: BrokerConfig): number {
+  if (assignments.length > 0) return assignments.length;
+  return numPartitions === -1 ? config.get("num.partitions") : numPartitions;
+}
+
+/**
+ * Returns POLICY_VIOLATION if a request creates too many partitions, and otherwise null.
+ * @param counts the new partitions of each topic in the request
+ */
+export function totalPartitionsRefusal(counts: readonly number[]): Refusal | null {
+  // An invalid count must not make room for other topics.
+  const total = counts.reduce((sum, count) => sum + Math.max(1, count), 0);
+  return total > MAX_PARTITIONS_PER_REQUEST ? tooMany(total) : null;
+}
+
 type Shape = Pick<TopicPlan, "partitionCount" | "replicationFactor" | "leaders">;
 
 function planOverrides(spec: TopicSpec, config: BrokerConfig): TopicOverrides | Refusal {
@@ -112,7 +128,7 @@ function shapeByNumbers(spec: TopicSpec, cluster: PlanContext): Shape | Refusal 
     const problem = `replication factor ${replicationFactor} is more than the ${cluster.brokerIds.length} live brokers`;
     return refuse(ErrorCode.INVALID_REPLICATION_FACTOR, problem);
   }
-  const partitionCount = numPartitions === -1 ? cluster.config.get("num.partitions") : numPartitions;
+  const partitionCount = requestedPartitions(spec, cluster.config);
   if (partitionCount > MAX_PARTITIONS_PER_REQUEST) return tooMany(partitionCount);
   // A default that was written for a larger cluster must not keep topics from being created.
   const fallback = Math.max(1, Math.min(cluster.config.get("default.replication.factor"), cluster.brokerIds.length));

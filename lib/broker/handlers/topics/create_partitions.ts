@@ -6,7 +6,7 @@
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
 import { internalTopicRefusal, unknownTopic } from "../../../cluster/topics/topic_name.ts";
-import { planPartitions } from "../../../cluster/topics/topic_plan.ts";
+import { planPartitions, totalPartitionsRefusal } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../protocol/messages/create_partitions.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
@@ -37,11 +37,14 @@ export function createPartitionsHandler(
       );
       const specs = new Map(request.topics.map((spec) => [spec.name, spec]));
       const repeated = repeatedKeys(request.topics, ({ name }) => name);
+      // The refusal names the total, which must not reveal the size of a topic to a user who may not alter it.
+      const counted = request.topics.filter(({ name }) => !repeated.has(name) && access.sees("topic", name, "Alter"));
+      const tooMany = totalPartitionsRefusal(addedPartitions(broker, counted));
       const results = await new YieldingItems().map([...specs.values()], async (spec) => {
         const refusal = repeated.has(spec.name)
           ? refuse(ErrorCode.INVALID_REQUEST, `topic ${spec.name} is named more than once`)
           : access.allows("Alter", "topic", spec.name)
-          ? await grow(broker, spec, request, quota, access)
+          ? tooMany ?? await grow(broker, spec, request, quota, access)
           : TOPIC_DENIED;
         return {
           name: spec.name,
@@ -53,6 +56,14 @@ export function createPartitionsHandler(
       return { throttleTimeMs: 0, results };
     },
   };
+}
+
+/** Returns how many partitions each topic that exists would gain. */
+function addedPartitions({ topics }: GrowingBroker, specs: readonly TopicRequest[]): number[] {
+  return specs.flatMap(({ name, count }) => {
+    const topic = topics.get(name);
+    return topic === undefined ? [] : count - topic.partitionCount;
+  });
 }
 
 async function grow(

@@ -5,9 +5,8 @@
  */
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
-import { limitReached } from "../../../base/client.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import { MAX_PARTITIONS_PER_REQUEST, planTopic, type TopicSpec } from "../../../cluster/topics/topic_plan.ts";
+import { planTopic, requestedPartitions, type TopicSpec, totalPartitionsRefusal } from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { type DescribedConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
@@ -25,10 +24,6 @@ type TopicResult = CreateTopicsResponse["topics"][number];
 type CreatingBroker = Pick<Broker, "clock" | "cluster" | "config" | "quotas" | "topics">;
 
 const QUOTA_ERRORS_SINCE = 6;
-const TOO_MANY_TOPICS = refuse(
-  ErrorCode.POLICY_VIOLATION,
-  `a request may create ${MAX_PARTITIONS_PER_REQUEST} topics at most`,
-);
 const HIDDEN_SETTINGS = {
   topicConfigErrorCode: ErrorCode.TOPIC_AUTHORIZATION_FAILED,
   numPartitions: -1,
@@ -49,15 +44,14 @@ export function createTopicsHandler(
       );
       const specs = new Map(request.topics.map((spec) => [spec.name, spec]));
       const repeated = repeatedKeys(request.topics, ({ name }) => name);
+      const namedOnce = request.topics.filter(({ name }) => !repeated.has(name));
+      const tooMany = totalPartitionsRefusal(namedOnce.map((spec) => requestedPartitions(spec, broker.config)));
       const describe = settingsDescriber(broker);
       const topics = await new YieldingItems().map([...specs.values()], async (spec) => {
         if (repeated.has(spec.name)) {
           return refused(spec.name, refuse(ErrorCode.INVALID_REQUEST, `topic ${spec.name} is named more than once`));
         }
-        if (specs.size > MAX_PARTITIONS_PER_REQUEST) {
-          limitReached("the bound on new partitions in a request");
-          return refused(spec.name, TOO_MANY_TOPICS);
-        }
+        if (tooMany !== null) return refused(spec.name, tooMany);
         if (!allowsCreation(access, spec.name)) return refused(spec.name, TOPIC_DENIED);
         const audit = audited(access, "topic created", { topic: spec.name });
         const outcome = request.validateOnly

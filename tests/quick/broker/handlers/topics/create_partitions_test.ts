@@ -59,3 +59,18 @@ Deno.test("CreatePartitions with validate_only changes nothing", async () => {
     assert.equal(broker.topics.get("t")?.partitionCount, 1);
   });
 });
+
+Deno.test("CreatePartitions bounds the new partitions of all its topics together", async () => {
+  await withAdminBroker(async (broker) => {
+    const { NONE, POLICY_VIOLATION, UNKNOWN_TOPIC_OR_PARTITION } = ErrorCode;
+    for (const name of ["t", "u", "v"]) await getOrCreateTopic(broker, name);
+    const codesOf = async (counts: Record<string, number>) => {
+      const wishes = Object.entries(counts).map(([name, count]) => ({ name, count, assignments: null }));
+      const { results } = await grow(broker, 3, wishes, true);
+      return results.map(({ errorCode }) => errorCode);
+    };
+    assert.deepEqual(await codesOf({ t: 5001, u: 5001, nothere: 5 }), [NONE, NONE, UNKNOWN_TOPIC_OR_PARTITION]);
+    assert.deepEqual(await codesOf({ t: 5001, u: 5002 }), [POLICY_VIOLATION, POLICY_VIOLATION]);
+    assert.deepEqual(await codesOf({ t: 5001, u: 5002, v: -5000 }), Array(3).fill(POLICY_VIOLATION));
+  });
+});

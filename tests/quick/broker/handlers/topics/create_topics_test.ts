@@ -123,3 +123,22 @@ Deno.test("The longest name can be created, used after a restart, deleted and cr
     assert.notEqual(second.topics[0].topicId, first.topics[0].topicId);
   });
 });
+
+Deno.test("CreateTopics bounds the partitions of all its topics together", async () => {
+  await withAdminBroker(async (broker) => {
+    const { NONE, INVALID_REQUEST, POLICY_VIOLATION } = ErrorCode;
+    const assignments = [0, 1, 2].map((partitionIndex) => ({ partitionIndex, brokerIds: [0] }));
+    const codesBeside = async (numPartitions: number, ...others: Wish[]) => {
+      const wishes = [wish({ name: "large", numPartitions }), ...others];
+      const { topics } = await create(broker, 7, wishes, { validateOnly: true });
+      return topics.map(({ errorCode }) => errorCode);
+    };
+    for (const [other, count] of [[wish(), 2], [wish({ assignments }), 3], [wish({ numPartitions: 4 }), 4]] as const) {
+      assert.deepEqual(await codesBeside(10_000 - count, other), [NONE, NONE]);
+      assert.deepEqual(await codesBeside(10_001 - count, other), [POLICY_VIOLATION, POLICY_VIOLATION]);
+    }
+    const negative = wish({ name: "negative", numPartitions: -5000 });
+    assert.deepEqual(await codesBeside(10_000, wish(), negative), Array(3).fill(POLICY_VIOLATION));
+    assert.deepEqual(await codesBeside(10_000, wish(), wish()), [NONE, INVALID_REQUEST]);
+  }, { settings: { "num.partitions": 2 } });
+});
