@@ -14,8 +14,8 @@ export function freeSpaceCommand(context: CommandContext) {
   const { terminal, confirm } = context;
   return new Command("free-space")
     .description(
-      "Free space in a data folder that is too full for brokers to start. Purges deleted topics and scheduled " +
-        "snapshots.",
+      "Free space in a data folder that is too full for brokers to start. Purges deleted topics, and all " +
+        "snapshots except manual ones.",
     )
     .option("--data <DIR>", "data folder (default: ./data; environment: KAAS_DATA)")
     .option("--delete-topic <NAME>", "also delete this topic, with all its records")
