@@ -6,7 +6,12 @@
 
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import { planTopic, requestedPartitions, type TopicSpec, totalPartitionsRefusal } from "../../../cluster/topics/topic_plan.ts";
+import {
+  planTopic,
+  requestedPartitions,
+  type TopicSpec,
+  totalPartitionsRefusal,
+} from "../../../cluster/topics/topic_plan.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
 import { type DescribedConfig, describeTopicConfig, describeValues } from "../../../config/description.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
