@@ -37,9 +37,8 @@ export function createPartitionsHandler(
       );
       const specs = new Map(request.topics.map((spec) => [spec.name, spec]));
       const repeated = repeatedKeys(request.topics, ({ name }) => name);
-      // The refusal names the total, which must not reveal the size of a topic to a user who may not alter it.
-      const counted = request.topics.filter(({ name }) => !repeated.has(name) && access.sees("topic", name, "Alter"));
-      const tooMany = totalPartitionsRefusal(addedPartitions(broker, counted));
+      const namedOnce = request.topics.filter(({ name }) => !repeated.has(name));
+      const tooMany = totalPartitionsRefusal(addedPartitions(broker, namedOnce, access));
       const results = await new YieldingItems().map([...specs.values()], async (spec) => {
         const refusal = repeated.has(spec.name)
           ? refuse(ErrorCode.INVALID_REQUEST, `topic ${spec.name} is named more than once`)
@@ -58,11 +57,15 @@ export function createPartitionsHandler(
   };
 }
 
-/** Returns how many partitions each topic that exists would gain. */
-function addedPartitions({ topics }: GrowingBroker, specs: readonly TopicRequest[]): number[] {
+/**
+ * Returns how many partitions each topic that exists would gain. Leaves out the topics that the user may not alter: the
+ * total in a refusal would reveal their size.
+ */
+function addedPartitions({ topics }: GrowingBroker, specs: readonly TopicRequest[], access: Access): number[] {
   return specs.flatMap(({ name, count }) => {
     const topic = topics.get(name);
-    return topic === undefined ? [] : count - topic.partitionCount;
+    if (topic === undefined || !access.sees("topic", name, "Alter")) return [];
+    return count - topic.partitionCount;
   });
 }
 
