@@ -3,8 +3,6 @@
  * program used. It listens on loopback alone, with the API server's own certificate.
  */
 
-import { createServer, request as httpsRequest } from "node:https";
-import type { AddressInfo } from "node:net";
 import type { KubeServer } from "./kube.ts";
 
 /** One request, in the words of RBAC. */
@@ -24,7 +22,7 @@ export interface KubeRecorder {
   /** Path of the certificate that it shows. */
   readonly certificate: string;
   readonly requests: readonly RecordedRequest[];
-  close(): void;
+  close(): Promise<void>;
 }
 
 /** Starts the proxy before an API server of this machine. Where `forge` returns a body, that is the answer. */
@@ -36,39 +34,34 @@ export async function recordRequests(
   const certificate = kubeconfig.replace(/[^/]*$/, "certs/apiserver.crt");
   const keyFile = certificate.replace(/crt$/, "key");
   const [cert, key] = await Promise.all([certificate, keyFile].map((path) => Deno.readTextFile(path)));
-  const server = createServer({ cert, key }, (asked, answer) => {
-    const { method, url, headers } = asked;
-    const forged = forge(requestOf(method!, url!));
-    if (forged !== null) return void asked.resume().on("end", () => answer.end(`${forged}\n`));
-    const forward = httpsRequest({
-      host: "127.0.0.1",
-      port,
-      method,
-      path: url,
-      headers: { ...headers, host: `127.0.0.1:${port}` },
-      rejectUnauthorized: false,
-    }, (answered) => {
-      requests.push({ ...requestOf(method!, url!), status: answered.statusCode! });
-      answer.writeHead(answered.statusCode!, answered.headers);
-      answer.flushHeaders();
-      answered.pipe(answer);
-      answered.on("error", () => answer.destroy());
-    });
-    forward.on("error", () => answer.destroy());
-    answer.on("close", () => forward.destroy());
-    asked.pipe(forward);
+  const client = Deno.createHttpClient({ caCerts: [cert] });
+  const closing = new AbortController();
+  const { signal } = closing;
+  const onError = (error: unknown) => new Response(String(error), { status: 502 });
+  // Deno's `node:https` sometimes never finishes a response, which blocks the next response on that connection.
+  const options = { hostname: "127.0.0.1", port: 0, cert, key, signal, onError, onListen() {} };
+  const server = Deno.serve(options, async (request) => {
+    const { method, headers } = request;
+    const url = new URL(request.url);
+    const body = request.body && await request.bytes();
+    const asked = requestOf(method, url);
+    const forged = forge(asked);
+    if (forged !== null) return new Response(`${forged}\n`);
+    url.port = String(port);
+    const response = await fetch(url, { method, headers, body, client });
+    requests.push({ ...asked, status: response.status });
+    return response;
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const close = () => {
-    server.close();
-    server.closeAllConnections();
+  const close = async () => {
+    closing.abort();
+    client.close();
+    await server.finished;
   };
-  return { url: `https://127.0.0.1:${(server.address() as AddressInfo).port}`, certificate, requests, close };
+  return { url: `https://127.0.0.1:${server.addr.port}`, certificate, requests, close };
 }
 
 /** What RBAC calls a request: `GET …/leases/x` is `get`, `GET …/leases` is `list`, with `watch=true` it is `watch`. */
-function requestOf(method: string, url: string): Omit<RecordedRequest, "status"> {
-  const { pathname, searchParams } = new URL(url, "http://localhost");
+function requestOf(method: string, { pathname, searchParams }: URL): Omit<RecordedRequest, "status"> {
   const match = /^\/(?:api|apis\/([^/]+))\/[^/]+(?:\/namespaces\/[^/]+)?\/([^/]+)(?:\/([^/]+))?(?:\/([^/]+))?$/.exec(
     pathname,
   );

@@ -25,8 +25,14 @@ export function healthPortOf(broker: Pick<BrokerProcess, "logs">): number {
   return Number(port);
 }
 
-/** Waits until a health check's answer matches. */
-export function healthSays(process: Pick<BrokerProcess, "logs">, path: string, pattern: RegExp): Promise<void> {
-  const matches = async () => pattern.test((await ask(healthPortOf(process), path))?.text ?? "");
-  return until(matches, `${path} to match ${pattern}`, 60_000);
+/** Waits until a health check's answer matches. @throws an error that shows the last answer */
+export async function healthSays(process: Pick<BrokerProcess, "logs">, path: string, pattern: RegExp): Promise<void> {
+  let text = "";
+  const matches = async () => {
+    text = (await ask(healthPortOf(process), path))?.text ?? "";
+    return pattern.test(text);
+  };
+  await until(matches, `${path} to match ${pattern}`).catch((cause) => {
+    throw new Error(`the last answer of ${path} was: ${text}`, { cause });
+  });
 }
