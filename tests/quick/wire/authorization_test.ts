@@ -88,6 +88,18 @@ securedTest("Of a request, exactly the allowed part takes effect", {}, async ({ 
   assert.deepEqual(topics.map(({ name }: Loose) => name).sort(), ["__consumer_offsets", "new", "u"]);
 });
 
+securedTest("A denied topic does not count towards the new partitions of a request", {}, async ({ as }) => {
+  const admin = await as();
+  await admin.grant({ operation: "Alter" });
+  const topics = ["t", "u"].map((name) => ({ name, count: 6000, assignments: null }));
+  const errorsOf = async (client: LooseClient) => {
+    const { results } = await client.call("CreatePartitions", { topics, validateOnly: true });
+    return results.map(({ errorCode }: Loose) => errorCode);
+  };
+  assert.deepEqual(await errorsOf(admin), [ErrorCode.POLICY_VIOLATION, ErrorCode.POLICY_VIOLATION]);
+  assert.deepEqual(await errorsOf(await as("alice")), [ErrorCode.NONE, DENIED]);
+});
+
 securedTest("Old versions, the offsets topic and calls between brokers are no way around", {}, async ({ wire, as }) => {
   const alice = await as("alice");
   const client = alice.raw;
