@@ -9,7 +9,7 @@ import { locationOf, type Repository, type TreeNode } from "./repository.ts";
 /** Methods throw `StoreError` if the object store is unavailable. */
 export class Inventory {
   readonly extents: Extent[] = [];
-  /** The keys of lost backups, trees and stubs. If there are any, more extents may be in use. */
+  /** The keys of damaged pins and of lost backups, trees and stubs. If there are any, more extents may be in use. */
   readonly unreadable: string[] = [];
   /** The locations of nodes and extents. The versions of a growing segment share most of their extents. */
   readonly #seen = new Set<string>();
@@ -48,7 +48,10 @@ export class Inventory {
 
   #note(error: unknown): false {
     if (!isLost(error)) throw error;
-    this.unreadable.push(this.repository.keyOf(error));
+    const key = this.repository.keyOf(error);
+    // Pins belong to other clusters, which may release them between the listing and the read.
+    const isReleasedPin = key.startsWith("pins/") && error.problem === "missing";
+    if (!isReleasedPin) this.unreadable.push(key);
     return false;
   }
 }
