@@ -2,6 +2,7 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { backupBenchmark } from "./benchmarks/backup.ts";
+import { clientFailuresBenchmark } from "./benchmarks/client_failures.ts";
 import { compactionBenchmark } from "./benchmarks/compaction.ts";
 import { compareBenchmark } from "./benchmarks/compare.ts";
 import { groupsBenchmark } from "./benchmarks/groups.ts";
@@ -10,6 +11,7 @@ import { importBenchmark } from "./benchmarks/import.ts";
 import { lostLeadersBenchmark } from "./benchmarks/lost_leaders.ts";
 import { movesBenchmark } from "./benchmarks/moves.ts";
 import { nfsBenchmark } from "./benchmarks/nfs.ts";
+import { partitionsBenchmark } from "./benchmarks/partitions.ts";
 import { resultsBenchmark } from "./benchmarks/results.ts";
 import { rollingRestartBenchmark } from "./benchmarks/rolling_restart.ts";
 import { schemasBenchmark } from "./benchmarks/schemas.ts";
@@ -22,8 +24,10 @@ const benchmarks = [
   compareBenchmark,
   nfsBenchmark,
   movesBenchmark,
+  partitionsBenchmark,
   lostLeadersBenchmark,
   rollingRestartBenchmark,
+  clientFailuresBenchmark,
   volumeTroubleBenchmark,
   groupsBenchmark,
   idleGroupsBenchmark,

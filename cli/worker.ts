@@ -33,10 +33,10 @@ function workerCalls(): WorkerCalls {
       const { health } = await running;
       return { livez: health.livez(), readyz: health.readyz(), healthz: health.healthz(), details: health.details() };
     },
-    partitions: async () => [...(await running).health.partitions(null)].filter(({ state }) => state !== "follower"),
+    partitions: async () => [...(await running).health.partitions(null)],
     async metrics(isOpenMetrics) {
-      const { exported, nodeId } = await running;
-      return await metricTexts(exported.metrics(), isOpenMetrics, workerOf(nodeId));
+      const { metricExport, nodeId } = await running;
+      return await metricTexts(metricExport.metrics(), isOpenMetrics, workerOf(nodeId));
     },
   };
 }

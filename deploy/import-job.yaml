@@ -20,13 +20,13 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: import
-          image: kaas:0.3.0
+          image: kaas:0.4.0
           # If Kafka requires authentication, mount a Secret with client.properties, and add --command-config.
           args:
             - import-kafka
             - --from=kafka:9092
             - --data=/data
-            # To copy, change this flag to --follow. To cut over, remove it.
+            # To copy, change this flag to --follow. To cut over, remove it. For the last check, put it back.
             - --dry-run
           resources:
             requests: { cpu: 100m, memory: 512Mi }

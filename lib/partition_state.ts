@@ -12,7 +12,7 @@
  *     .owner.leader.<topic id>.<epoch>.<writer>-<n>/        the leader's fence, a folder
  *     .<name>.<writer>-<n>.tmp                              temporary file of an atomic replace
  *
- * Names are parsed strictly. Any other name is reported as foreign.
+ * This module builds the names that it parses, and parses strictly. Any other name is reported as foreign.
  *
  * Two rules ensure that, across live segments, base offsets strictly increase and epochs never decrease:
  * - A segment is dead if its base offset is at or past that of a segment with a higher epoch. Either a deposed leader
@@ -27,24 +27,20 @@ const MAX_EPOCH = 0x7fff_ffff;
 const SEGMENT_SUFFIXES = ["log", "index", "timeindex", "txnindex", "remote"] as const;
 export type SegmentSuffix = (typeof SEGMENT_SUFFIXES)[number];
 
+export const MANIFEST_NAME = "manifest.json";
+export const SNAPSHOT_NAME = "producer-state.snapshot";
+export const CHECKPOINT_NAME = "recovery-checkpoint.json";
 /** The side file of compaction. While it is missing, no sealed segment has been replaced. */
 export const CLEANER_CHECKPOINT_NAME = "cleaner-checkpoint.json";
 
 /** An empty file that distinguishes a log whose segments are lost from a log that never had any. */
 export const BEGUN_NAME = ".begun";
-/** The folder of the write-ahead logs, beside the topics. No topic name contains the @. */
-export const WAL_FOLDER = ".wal@kaas";
 
 /** Begins the names of the journal that holds the state of the partition's share groups. */
 export const SHARE_PREFIX = "share-";
 
 /** Names of the small state files beside the segments. */
-export const SIDE_FILES = [
-  "manifest.json",
-  "producer-state.snapshot",
-  "recovery-checkpoint.json",
-  CLEANER_CHECKPOINT_NAME,
-] as const;
+export const SIDE_FILES = [MANIFEST_NAME, SNAPSHOT_NAME, CHECKPOINT_NAME, CLEANER_CHECKPOINT_NAME] as const;
 
 /** A segment's identity. */
 export interface SegmentName {
@@ -121,6 +117,21 @@ export function segmentStem(epoch: number, baseOffset: number): string {
   return `${epoch.toString(16).padStart(8, "0")}-${baseOffset.toString().padStart(20, "0")}`;
 }
 
+/** Returns the name of one of a segment's files. A folder in front of the stem is kept. */
+export function segmentFileName(stem: string, suffix: SegmentSuffix): string {
+  return `${stem}.${suffix}`;
+}
+
+/** Returns the name of the file with a segment's records. */
+export function logFileName(epoch: number, baseOffset: number): string {
+  return segmentFileName(segmentStem(epoch, baseOffset), "log");
+}
+
+/** The inverse of {@link segmentFileName}. Returns any other name unchanged. */
+export function stemOfFile(name: string): string {
+  return name.replace(/\.(log|index|timeindex|txnindex|remote)$/, "");
+}
+
 /** Parses a segment file name. Returns null for any other name. */
 export function parseSegmentFileName(name: string): (SegmentName & { readonly suffix: SegmentSuffix }) | null {
   const match = /^([0-9a-f]{8})-([0-9]{20})\.(log|index|timeindex|txnindex|remote)$/.exec(name);
@@ -164,14 +175,19 @@ export function pendingWalPointers(state: PartitionState): WalPointer[] {
   return state.walPointers.filter(({ epoch }) => epoch >= state.epoch);
 }
 
+/** Returns the name of a temporary file for `target`. @param unique `<writer>-<n>` */
+export function temporaryFileName(target: string, unique: string): string {
+  return `.${target}.${unique}.tmp`;
+}
+
 /** Returns whether this is the name of a temporary file, in use or left by a crash. */
 export function isTemporaryName(name: string): boolean {
   return /^\..*\.[0-9a-zA-Z]+-[0-9a-z]+\.tmp$/.test(name);
 }
 
 /** Returns the name under which a takeover saves the dropped tail of a segment. */
-export function cutAsideName(logFileName: string, leaderEpoch: number): string {
-  return `${logFileName}.cut-${leaderEpoch}`;
+export function cutAsideName(logName: string, leaderEpoch: number): string {
+  return `${logName}.cut-${leaderEpoch}`;
 }
 
 /** Derives a partition's state from the files of its folder, given in any order. */
@@ -184,7 +200,7 @@ export function partitionStateOf(files: Iterable<NamedFile>): PartitionState {
   for (const file of files) {
     const parsed = parseSegmentFileName(file.name);
     if (parsed !== null) {
-      const stem = file.name.slice(0, file.name.indexOf("."));
+      const stem = stemOfFile(file.name);
       let segment = bySegment.get(stem);
       if (segment === undefined) bySegment.set(stem, segment = { name: parsed, stem, files: new Map() });
       segment.files.set(parsed.suffix, file);
@@ -268,6 +284,11 @@ function isCutAside(name: string): boolean {
 
 function byName(a: NamedFile, b: NamedFile): number {
   return a.name < b.name ? -1 : a.name > b.name ? 1 : 0;
+}
+
+/** Formats a partition, for messages and as the key of a map: `orders/0`. */
+export function partitionKey({ topic, partition }: { readonly topic: string; readonly partition: number }): string {
+  return `${topic}/${partition}`;
 }
 
 /** Parses `topic/partition` from the right, since a topic may contain slashes. Returns null for other text. */

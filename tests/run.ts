@@ -7,6 +7,7 @@
  *     PATH         only the tests under this path; the output of a single file is shown as it comes
  *     --rest       leave out what `quick` runs
  *     --pauses     pause each test and its processes for two seconds, at random times
+ *     --coverage   collect coverage in ./coverage, and report it at the end
  *     --jobs=N     how many processes run at a time
  *     --minutes=N  `soak` starts another round of fresh seeds until this time is over, or a test fails; 60 by default
  *
@@ -14,6 +15,7 @@
  */
 
 import { relative } from "node:path";
+import { pathToFileURL } from "node:url";
 import { runBatch } from "./runner/batch.ts";
 import type { Job, Result } from "./runner/job.ts";
 import { batchesOf, LONG_USE, needsAllCores, planJobs, type Tier } from "./runner/plan.ts";
@@ -27,6 +29,9 @@ const options = {
   flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(rest|pauses|(jobs|minutes)=\d+)$/.test(arg)),
   pauses: args.includes("--pauses") || tier === "soak",
 };
+const hasCoverage = args.includes("--coverage");
+// Each process would otherwise write a report of its own.
+if (hasCoverage) options.flags.push("--coverage-raw-data-only");
 // Tests in real time often wait, so more of them run than there are cores. At their full size they wait less.
 const concurrency = numberOf("--jobs") ?? (tier === "release" ? cores : cores + 2);
 const repeatsUntilMs = tier === "soak" ? (numberOf("--minutes") ?? 60) * 60_000 : 0;
@@ -35,8 +40,18 @@ const results: Result[] = [];
 do await runJobs(planJobs(args.includes("--rest") ? "rest" : tier as Tier, paths)); while (
   performance.now() < repeatsUntilMs && totalOf(results, "failed") === 0
 );
+if (hasCoverage) reportCoverage();
 console.log(`\n${summaryOf(results, performance.now() / 1000)}`);
 Deno.exit(totalOf(results, "failed") === 0 && totalOf(results, "passed") > 0 ? 0 : 1);
+
+/** Prints a table, and writes the pages in coverage/html. */
+function reportCoverage(): void {
+  for (const format of [[], ["--html"]]) {
+    const args = ["coverage", `--include=^${pathToFileURL(Deno.cwd())}/(lib|cli)/`, ...format];
+    const { success } = new Deno.Command(Deno.execPath(), { args, stdout: "inherit", stderr: "inherit" }).outputSync();
+    if (!success) throw new Error("deno coverage failed");
+  }
+}
 
 function isTestPath(path: string): boolean {
   return path.split("/")[0] === "tests";

@@ -57,6 +57,26 @@ jobs:
     uses: ./.github/workflows/task.yaml
     with: { task: soak --minutes=90 }
 
+  outdated:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    steps:
+      - uses: actions/checkout@v4
+      - run: npm install --global deno@2.9.6
+      - name: Report the dependencies that have a newer version
+        env:
+          NO_COLOR: "1"
+        run: |
+          deno outdated > outdated.txt
+          npm --prefix docs ci --ignore-scripts --no-audit --no-fund
+          # npm exits with 1 if a package is outdated.
+          npm --prefix docs outdated >> outdated.txt || test -s outdated.txt
+          if [ -s outdated.txt ]; then
+            echo "::warning::Some dependencies are outdated; see the summary of this run"
+            sed 's/^/    /' outdated.txt >> "$GITHUB_STEP_SUMMARY"
+          fi
+
   release:
     if: github.ref_type == 'tag'
     needs: [full, labs]

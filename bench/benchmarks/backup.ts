@@ -6,9 +6,9 @@
 
 import { Command } from "@commander-js/extra-typings";
 import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { admin } from "../../tests/support/backup/support.ts";
 import { WireClient } from "../../tests/support/brokers/wire_broker.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
+import { admin } from "../../tests/support/processes/admin.ts";
 import {
   type BrokerOptions,
   type BrokerProcess,

@@ -1,8 +1,9 @@
 /**
  * What an import from a running Apache Kafka costs.
  *
- * Copies topics of large and of small batches, beside `kcat` reading the same topic into /dev/null. The import syncs what
- * it writes. Then times the cut-over of many partitions into a running kaas, after a follower has caught up.
+ * Copies topics of large and of small batches, beside `kcat` doing the same work: it verifies the checksums, and writes
+ * the topic into a file on the same volume, which is then synced. Then times the cut-over of many partitions into a
+ * running kaas, after a follower has caught up.
  */
 
 import { Command } from "@commander-js/extra-typings";
@@ -13,6 +14,8 @@ import { numberFlag, roundsFlag } from "../support/flags.ts";
 import { findTools, kload, median, output, pause } from "../support/tools.ts";
 
 const RECORD_BYTES = 1000;
+/** The least speed that the import should have, relative to kcat. */
+const TARGET_RATIO = 0.8;
 
 function row(name: string, values: readonly number[], digits = 0): void {
   const [middle, least, most] = [median(values), Math.min(...values), Math.max(...values)].map((one) =>
@@ -72,8 +75,12 @@ export const importBenchmark = new Command("import")
         await fill(topic, megabytes, flags);
         const results = await repeated(async () => {
           const folder = brokers.folder("copy");
-          const reading = `kcat -b ${address} -C -e -q -t ${topic} -X fetch.wait.max.ms=10 >/dev/null`;
-          const kcatS = await seconds(() => output("sh", ["-c", reading]));
+          await Deno.mkdir(folder, { recursive: true });
+          const file = `${folder}/records`;
+          const reading = `kcat -b ${address} -C -e -q -t ${topic} -X fetch.wait.max.ms=10 -X check.crcs=true`;
+          const kcatS = await seconds(() => output("sh", ["-c", `${reading} >"$0" && sync "$0"`, file]));
+          if ((await Deno.stat(file)).size < megabytes * 1e6) throw new Error(`kcat has not read all of ${topic}`);
+          await Deno.remove(file);
           let peakMb = 0;
           const importS = await seconds(async () =>
             peakMb = await runImport(kafka, folder, `--sample --topics ${topic}`)
@@ -82,9 +89,9 @@ export const importBenchmark = new Command("import")
           return { kcatS, importS, peakMb };
         });
         const name = `${topic}, ${megabytes} MB`;
-        row(`${name}: kcat reads, MB/s`, results.map(({ kcatS }) => megabytes / kcatS));
+        row(`${name}: kcat copies, MB/s`, results.map(({ kcatS }) => megabytes / kcatS));
         row(`${name}: the import copies, MB/s`, results.map(({ importS }) => megabytes / importS));
-        row(`${name}: ratio`, results.map(({ kcatS, importS }) => kcatS / importS), 2);
+        row(`${name}: ratio (target: ${TARGET_RATIO})`, results.map(({ kcatS, importS }) => kcatS / importS), 2);
         row(`${name}: the import's peak memory, MB`, results.map(({ peakMb }) => peakMb));
       }
 

@@ -9,6 +9,7 @@ import { buildBatch } from "../../lib/protocol/records/record.ts";
 import { defaultLogConfig } from "../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../lib/storage/partition_log.ts";
 import { realDisk } from "../../lib/volume/disk/real_disk.ts";
+import { noSession } from "../../tests/support/volumes/no_session.ts";
 import { Brokers, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { numberFlag, roundsFlag } from "../support/flags.ts";
@@ -78,7 +79,7 @@ interface Takeover {
 /** Takes a partition over in this process that was written to and never closed. */
 async function takeOverCrashed(folder: string, megabytes: number): Promise<Takeover> {
   const options = { config: defaultLogConfig, clock: systemClock };
-  const crashed = await PartitionLog.takeOver(realDisk, folder, { ...options, leaderEpoch: 0 });
+  const crashed = await PartitionLog.takeOver(realDisk, folder, { barrier: noSession, ...options, leaderEpoch: 0 });
   const value = crypto.getRandomValues(new Uint8Array(60_000));
   for (let bytes = 0; bytes < megabytes * 1e6; bytes += value.length) {
     crashed.append(buildBatch({ timestamp: Date.now(), records: [{ value }] }), Date.now());
@@ -87,7 +88,7 @@ async function takeOverCrashed(folder: string, megabytes: number): Promise<Takeo
   await crashed.flush();
   await crashed.abandon();
   const began = performance.now();
-  const log = await PartitionLog.takeOver(realDisk, folder, { ...options, leaderEpoch: 1 });
+  const log = await PartitionLog.takeOver(realDisk, folder, { barrier: noSession, ...options, leaderEpoch: 1 });
   const ms = performance.now() - began;
   await log.abandon();
   await Deno.remove(folder, { recursive: true });

@@ -4,6 +4,7 @@ import { Command } from "@commander-js/extra-typings";
 import { type Guest, Lab, MOUNT, outputOf } from "../../tests/labs/nfs/lab/lab.ts";
 import { type LabBroker, LabCluster, TIMEOUT_MS } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { Load } from "../../tests/support/brokers/cluster_load.ts";
+import { adminText } from "../../tests/support/processes/admin.ts";
 import type { KafkaMode } from "../support/brokers.ts";
 import { numberFlag, onlyFlag } from "../support/flags.ts";
 import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
@@ -13,6 +14,12 @@ const IDLE_MS = 20_000;
 const SETTLE_MS = 2000;
 const REPEATS = 6;
 const LOST_PARTITIONS = 30;
+/** For each broker. */
+const BUSY_PARTITIONS = 200;
+/** Long enough for the work that a successor defers. */
+const MOVES_MS = 60_000;
+/** Of 1,000 bytes each. Several times what a broker keeps in memory. */
+const LARGE_RECORDS = 200_000;
 /** A producer gives up on a silent broker after this long, which is the precision of an outage. */
 const REQUEST_MS = 1000;
 
@@ -53,6 +60,12 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
     await produce();
     return await costOf(cluster, LOST_PARTITIONS, () => victim.stop("KILL").then(produce));
   },
+
+  "busy handover: operations per partition": (cluster) => costOfBusyMoves(cluster, (victim) => victim.stop("TERM")),
+  "busy failover: operations per partition": (cluster) => costOfBusyMoves(cluster, ({ guest }) => guest.turn("off")),
+
+  "large batches, active segment: MB/s, +4 ms": (cluster) => throughputOf(cluster, 2 ** 30),
+  "large batches, sealed segments: MB/s, +4 ms": (cluster) => throughputOf(cluster, 2 ** 25),
 
   "power cut of a leader: outage": async (cluster) => outageOf(cluster, await cluster.plainBroker(), "off"),
   "power cut of the controller: outage": async (cluster) => outageOf(cluster, await cluster.controller(), "off"),
@@ -122,7 +135,9 @@ const rows: Record<string, (cluster: LabCluster) => Promise<string>> = {
 };
 
 export const nfsBenchmark = new Command("nfs")
-  .description("In the NFS lab: operations, outages after a power cut, and latency beside Kafka. Needs root")
+  .description(
+    "In the NFS lab: operations, throughput, outages after a power cut, and latency beside Kafka. Needs root",
+  )
   .addOption(onlyFlag(Object.keys(rows)))
   .option("--mount <options>", "mount options")
   .addOption(numberFlag("--brokers <n>", "brokers", 3))
@@ -164,6 +179,60 @@ async function outageOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "
   return `its partitions ${seconds(own)}; others ${seconds(Math.max(...others))}`;
 }
 
+/**
+ * Describes the operations that each busy partition of a leaving broker adds to those of the load, with 4 ms added to each
+ * round trip. Leaves out WRITE and COMMIT, which follow the load, and a machine that has lost power.
+ */
+async function costOfBusyMoves(cluster: LabCluster, leave: (victim: LabBroker) => Promise<unknown>): Promise<string> {
+  const tools = await findTools();
+  const victim = await cluster.plainBroker();
+  const partitions = BUSY_PARTITIONS * cluster.brokers.length;
+  const load = (ms: number) =>
+    kload(
+      tools,
+      cluster.bootstrap,
+      `latency --topic busy --partitions ${partitions} --rate 200 --linger 20ms --duration ${ms}ms`,
+    );
+  await load(15_000);
+  const { topics: [topic] } = await cluster.metadata(["busy"]);
+  const moved = topic.partitions.filter(({ leaderId }) => leaderId === victim.nodeId).length;
+  await cluster.lab.delay(4);
+  const loading = load(10_000 + IDLE_MS + MOVES_MS);
+  await pause(8000);
+  const steady = await countDuring(cluster, () => pause(IDLE_MS));
+  const { counts, ms } = await countDuring(cluster, () => Promise.all([leave(victim), pause(MOVES_MS)]));
+  const { ack_ms } = await loading;
+  await cluster.lab.delay(0);
+  await purge(cluster, "busy");
+  if (!victim.guest.isHealthy) await victim.guest.turn("on");
+
+  const background = sum([...counts.keys()].map((guest) => steady.counts.get(guest)!), -ms / steady.ms);
+  const cost = sum([...counts.values(), background], 1 / moved);
+  for (const name of ["WRITE", "COMMIT"]) cost.delete(name);
+  return `${describe(cost)}; longest wait ${seconds(ack_ms.max)}`;
+}
+
+/** Describes how fast one partition is written, and then read from its start, with and without the page cache. */
+async function throughputOf(cluster: LabCluster, segmentBytes: number): Promise<string> {
+  const tools = await findTools();
+  const { guest, nodeId } = await cluster.controller();
+  const rateOf = async (scenario: string): Promise<number> =>
+    (await kload(tools, cluster.bootstrap, `${scenario} --topic large --partitions 1 --records ${LARGE_RECORDS}`)).mb_s;
+  await cluster.createTopic("large", 1, { "segment.bytes": String(segmentBytes) }, nodeId);
+  await cluster.lab.delay(4);
+  const written = await rateOf("produce");
+  const warm = await rateOf("consume");
+  await guest.sh("echo 1 >/proc/sys/vm/drop_caches");
+  const cold = await rateOf("consume");
+  await cluster.lab.delay(0);
+  await purge(cluster, "large");
+  return `write **${written}**; read **${warm}**; read with an empty page cache **${cold}**`;
+}
+
+async function purge(cluster: LabCluster, topic: string): Promise<void> {
+  await adminText(`topics delete ${topic} --purge --yes --timeout=${TIMEOUT_MS / 1000}`, cluster.reachable[0]);
+}
+
 let idle: Map<Guest, Counts> | undefined;
 
 /** Returns each client's operations per second. Measures only once. */
@@ -183,13 +252,16 @@ async function costOf(cluster: LabCluster, units: number, work: () => Promise<vo
   return describe(sum([...cluster.reachable.map(({ guest }) => counts.get(guest)!), background], 1 / units));
 }
 
-async function countDuring({ lab: { clients } }: LabCluster, work: () => Promise<void>) {
-  const read = () => Promise.all(clients.map((guest) => guest.operations()));
-  const before = await read();
+/** Counts the operations of each client that is still healthy after `work`. */
+async function countDuring({ lab: { clients } }: LabCluster, work: () => Promise<unknown>) {
+  const read = () =>
+    Promise.all(
+      clients.filter(({ isHealthy }) => isHealthy).map(async (guest) => [guest, await guest.operations()] as const),
+    );
+  const before = new Map(await read());
   const startMs = performance.now();
   await work();
-  const after = await read();
-  const counts = new Map(clients.map((guest, i) => [guest, sum([after[i], sum([before[i]], -1)])]));
+  const counts = new Map((await read()).map(([guest, after]) => [guest, sum([after, sum([before.get(guest)!], -1)])]));
   return { counts, ms: performance.now() - startMs };
 }
 

@@ -6,18 +6,13 @@
  */
 
 import { Command } from "@commander-js/extra-typings";
-import { bootstrapOf, Brokers, type ClusterMember } from "../support/brokers.ts";
+import { bootstrapOf, Brokers, type ClusterMember, REPLICATED } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { numberFlag, roundsFlag, withoutKafkaFlag } from "../support/flags.ts";
 import { findTools, median, output, pause, type Tools } from "../support/tools.ts";
 
 /** Time before the first restart, between two of them, and after the last one. */
 const PAUSE_MS = 4000;
-const REPLICATED = [
-  "min.insync.replicas=2",
-  "offsets.topic.replication.factor=3",
-  "transaction.state.log.replication.factor=3",
-];
 
 interface Figures {
   readonly p50: number;

@@ -13,6 +13,7 @@ import { realDisk } from "../../lib/volume/disk/real_disk.ts";
 import { until } from "../../tests/support/processes/broker_process.ts";
 import { registryOwnerIn } from "../../tests/support/schemas/registrations.ts";
 import { record } from "../../tests/support/schemas/rest.ts";
+import { soleOwner } from "../../tests/support/volumes/no_session.ts";
 import { answers, freePort, kaasCommand, spawnKaas } from "../support/brokers.ts";
 import { baselineFlag } from "../support/flags.ts";
 import { cpuSeconds, median, pause } from "../support/tools.ts";
@@ -28,7 +29,12 @@ const KNOWN_IDS = 1000;
 /** Much faster than registering, since the subjects share their syncs. */
 async function fill(dataFolder: string): Promise<void> {
   await Deno.mkdir(`${dataFolder}/${SCHEMA_SHARDS}`);
-  const journal = await Journal.open({ disk: realDisk, folder: `${dataFolder}/${SCHEMA_SHARDS}/0`, epoch: 0 });
+  const journal = await Journal.open({
+    ...soleOwner,
+    disk: realDisk,
+    folder: `${dataFolder}/${SCHEMA_SHARDS}/0`,
+    epoch: 0,
+  });
   const store = new SchemaStore(journal, new MemoryPool(2 ** 40));
   for (let version = 1; version <= VERSIONS / SUBJECTS; version++) {
     await Promise.all(Array.from({ length: SUBJECTS }, (_, at) => {

@@ -1,16 +1,13 @@
 /** The sections of `bench/results.md` on starting, stopping and losing brokers that have many partitions. */
 
-import { WAL_FOLDER } from "../../lib/partition_state.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
-import { produceRequest, produceResponse } from "../../lib/protocol/messages/produce.ts";
-import { buildBatch } from "../../lib/protocol/records/record.ts";
-import { ZERO_UUID } from "../../lib/protocol/schema.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
 import { bootstrapOf, type ClusterMember, withBrokers } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
+import { failoverSeconds, writeToAll, writtenBack } from "../support/many_partitions.ts";
 import { moveTo } from "../support/move_to.ts";
 import { leadersOf } from "../support/steady_producer.ts";
-import { cpuSeconds, output, pause } from "../support/tools.ts";
+import { cpuSeconds, output, pause, secondsOf } from "../support/tools.ts";
 import { KEYED } from "./keyed.ts";
 import { DEFAULTS, KAAS } from "./page.ts";
 import { eachCluster, type Measure, Rows } from "./rows.ts";
@@ -96,18 +93,10 @@ export const large: Measure = async ({ brokers, isSmall }) => {
     await moves(1);
     add("Create", "s", await eachTopic((topic) => createTopic(members[0], topic, 1000)));
     add("First record in each", "s", await eachTopic((topic) => writeToAll(members, topic)));
-    // The write-back of so many partitions is spread over minutes.
-    const walFiles = () => output("find", [`${members[0].dataFolder}/${WAL_FOLDER}`, "-type", "f", "-size", "+1k"]);
-    while (!isSmall && (await walFiles()).trim() !== "") await pause(1000);
+    if (!isSmall) await writtenBack(members[0]);
     await idle("all open");
     await moves(partitions);
-    const [victim, ...others] = members;
-    const lost = new Map<string, number[]>();
-    for (const topic of topics) {
-      lost.set(topic, [...await leadersOf(victim, topic)].flatMap(([index, id]) => id === victim.nodeId ? index : []));
-    }
-    Deno.kill(victim.pid, "SIGSTOP");
-    add("Failover of a third", "s", await eachTopic((topic) => writeToAll(others, topic, lost.get(topic))));
+    add("Failover of a third", "s", await failoverSeconds(members, topics));
     members.forEach((one) => one.kill());
     const start = () => Promise.all(members.map((one) => one.restart()));
     add(
@@ -122,12 +111,6 @@ export const large: Measure = async ({ brokers, isSmall }) => {
     "SIGSTOP until each lost partition has acknowledged a record. The start follows SIGKILL of all three.";
   return { title: "A large cluster", note, figures: rows.all };
 };
-
-async function secondsOf(work: () => Promise<unknown>): Promise<number> {
-  const startMs = performance.now();
-  await work();
-  return Math.round(performance.now() - startMs) / 1000;
-}
 
 function residentMb(pid: number): number {
   return Number(/VmRSS:\s+(\d+)/.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]) * 1024 / 1e6;
@@ -150,28 +133,4 @@ async function createLedBy({ port, nodeId }: ClusterMember, name: string, partit
     topics: [{ name, numPartitions: -1, replicationFactor: -1, assignments, configs: [] }],
     timeoutMs: TIMEOUT_MS,
   });
-}
-
-/** Resolves when one of `members` has acknowledged a record in each of `partitions`; by default in all of the topic. */
-async function writeToAll(members: readonly ClusterMember[], name: string, partitions?: number[]): Promise<void> {
-  const records = buildBatch({ timestamp: Date.now(), records: [{ value: "x" }] });
-  const written = new Set<number>();
-  for (const deadlineMs = performance.now() + TIMEOUT_MS; performance.now() < deadlineMs; await pause(100)) {
-    // A broker without a session closes its connections.
-    const leaders = await leadersOf(members[0], name).catch(() => new Map<number, number>());
-    const wanted = partitions ?? [...leaders.keys()];
-    await Promise.allSettled(members.map(async ({ nodeId, port }) => {
-      const led = wanted.filter((index) => leaders.get(index) === nodeId && !written.has(index));
-      if (led.length === 0) return;
-      using client = await RawClient.connect(port);
-      const { responses } = await client.call(produceRequest, produceResponse, 9, {
-        acks: -1,
-        timeoutMs: TIMEOUT_MS,
-        topicData: [{ name, topicId: ZERO_UUID, partitionData: led.map((index) => ({ index, records })) }],
-      });
-      for (const { index, errorCode } of responses[0].partitionResponses) if (errorCode === 0) written.add(index);
-    }));
-    if (leaders.size > 0 && written.size === wanted.length) return;
-  }
-  throw new Error(`only ${written.size} partitions of ${name} took a record`);
 }

@@ -1,8 +1,8 @@
 /** The section on real nodes: how long clients wait in a rolling restart, and when a node is cut off or dies. */
 
 import { BOOTSTRAP, canRunLab, CLIENT_NODE, KubeLab, output } from "../../tests/labs/nodes/lab/kube_lab.ts";
-import { readSource } from "../../tests/support/source/source_files.ts";
-import { buildProbes, Probe } from "../support/probe.ts";
+import { REPLICATED } from "../support/brokers.ts";
+import { buildProbes, documentedSettings, observe, Probe } from "../support/probe.ts";
 import { pause, type Tools } from "../support/tools.ts";
 import { type Measure, Rows } from "./rows.ts";
 
@@ -28,15 +28,10 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
     const probes = clients.map(({ command, settings }, at) =>
       new Probe([...lab.inside, ...command, bootstrap, names.split(" ")[at], ...settings])
     );
-    const catchUp = () => Promise.all(probes.map((probe) => probe.catchUp()));
-    await catchUp();
-    // Once more, for the records that the start has delayed.
-    await catchUp();
-    for (const probe of probes) probe.forgetWaits();
-    await event();
-    await catchUp();
+    await observe(probes, event);
     for (const [at, probe] of probes.entries()) {
-      probe.stop();
+      probe[Symbol.dispose]();
+      if (probe.failures.length > 0) throw new Error(`${clients[at].label}: a write has failed: ${probe.failures[0]}`);
       for (const [operation, ms] of Object.entries(probe.longestMs)) {
         rows.add(column, { name: `${clients[at].label}: ${operation}`, unit: "s" }, Math.round(ms / 100) / 10);
       }
@@ -79,12 +74,6 @@ such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
   };
 };
 
-/** Returns the settings of a client in the guide's table, so that the advice is what is measured. */
-function documentedSettings(client: string): string[] {
-  const row = readSource("docs/reference/failures.md").split("\n").find((line) => line.startsWith(`| ${client} |`));
-  return row!.match(/[\w.]+=\w+/g)!;
-}
-
 /** Gives each broker a node of its own, and puts the controllers beside the clients. */
 async function installKaas(lab: KubeLab): Promise<void> {
   await lab.up();
@@ -108,9 +97,7 @@ async function startKafka(lab: KubeLab, tools: Tools, brokerNodes: readonly stri
       `listeners=PLAINTEXT://:9092${id === 0 ? `,CONTROLLER://${hosts[0]}:9093` : ""}`,
       `advertised.listeners=PLAINTEXT://${hosts[id]}:9092`,
       `controller.quorum.voters=0@${hosts[0]}:9093`,
-      "default.replication.factor=3",
-      "offsets.topic.replication.factor=3",
-      "min.insync.replicas=2",
+      ...REPLICATED,
     ];
     // The optimizing compilers of three JVMs would starve the clients.
     const launcher = ["env", "JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1", tools.kafka];

@@ -15,7 +15,7 @@ import { startKafkaBeside } from "../benchmarks/nfs.ts";
 import { type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { repeat, startKaas, startKafka } from "../support/start_times.ts";
 import { leadersOf } from "../support/steady_producer.ts";
-import { kload, output, pause, type Tools, touchMemory } from "../support/tools.ts";
+import { kload, output, pause, slowSyncs, type Tools, touchMemory } from "../support/tools.ts";
 import { DEFAULTS, type Figure, FSYNC, KAAS } from "./page.ts";
 import type { Measure } from "./rows.ts";
 
@@ -219,13 +219,9 @@ export const sync: Measure = async ({ tools, brokers, isSmall }) => {
     "produce --records 200000 --size 1000": [["Write, large batches", "MB/s", "mb_s"]],
     "produce --records 15000 --size 1000 --batch-bytes 16384": [["Write, 16 KiB batches", "MB/s", "mb_s"]],
   });
-  const library = `${brokers.folder("library")}/slow_sync.so`;
-  await output("cc", ["-shared", "-fPIC", "-o", library, "bench/tools/slow_sync.c"]);
   for (const ms of isSmall ? [20] : [0, 2, 5, 20]) {
     const { port } = await brokers.kaas(`${ms}`, [
-      "env",
-      `LD_PRELOAD=${library}`,
-      `SLOW_SYNC_MS=${ms}`,
+      ...await slowSyncs(brokers.folder("library"), ms),
       ...kaasCommand(),
     ]);
     await figures.measure(tools, `+${ms} ms`, `127.0.0.1:${port}`, 1, isSmall);

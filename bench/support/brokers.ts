@@ -30,6 +30,14 @@ export interface ClusterMember extends MeasuredBroker {
 /** What an acknowledgement of Apache Kafka means: in the page cache, or synced. */
 export type KafkaMode = "default" | "fsync";
 
+/** The usual settings of three Kafka brokers. */
+export const REPLICATED = [
+  "default.replication.factor=3",
+  "min.insync.replicas=2",
+  "offsets.topic.replication.factor=3",
+  "transaction.state.log.replication.factor=3",
+];
+
 const ANSWER_WITHIN_MS = 60_000;
 const STOP_WITHIN_MS = 20_000;
 
@@ -148,7 +156,7 @@ export class Brokers {
 }
 
 /** SIGTERM, and SIGKILL where that is not obeyed for long. Resolves when the process, which is not our child, is gone. */
-async function endProcess(pid: number): Promise<void> {
+export async function endProcess(pid: number): Promise<void> {
   const isAlive = () => {
     try {
       return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));

@@ -85,3 +85,17 @@ export async function kload(tools: Tools, brokers: string, scenario: string, tim
   if (!result.ok) throw new Error(`kload failed: ${line}`);
   return result;
 }
+
+/** Returns how long `work` takes. */
+export async function secondsOf(work: () => Promise<unknown>): Promise<number> {
+  const startMs = performance.now();
+  await work();
+  return Math.round(performance.now() - startMs) / 1000;
+}
+
+/** Returns the start of a command whose syncs take `ms` longer. Builds a library in `folder`, with a C compiler. */
+export async function slowSyncs(folder: string, ms: number): Promise<string[]> {
+  const library = `${folder}/slow_sync_${ms}.so`;
+  await output("cc", ["-O2", "-shared", "-fPIC", "-o", library, `${toolsFolder}slow_sync.c`]);
+  return ["env", `LD_PRELOAD=${library}`, `SLOW_SYNC_MS=${ms}`];
+}

@@ -122,8 +122,8 @@ export function rebalanceCommand(context: CommandContext) {
     .addHelpText(
       "after",
       `
-Partition counts are balanced automatically. --by load balances bytes in and out per second instead, measured over
-the last minute, plus a fixed 64 KiB/s per partition. Nothing moves between brokers whose loads
+Partition counts are also rebalanced when brokers join or leave. --by load balances bytes in and out per second
+instead, measured over the last minute, plus a fixed 64 KiB/s per partition. Nothing moves between brokers whose loads
 differ by less than 20%.`,
     )
     .action(async (options) => {

@@ -8,6 +8,7 @@ import { exactJson, type Int64 } from "../../lib/base/int64.ts";
 import { formatAddress, type HostAndPort } from "../../lib/base/ip_address.ts";
 import { parseDurationMs } from "../../lib/base/units.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
+import { clusterFolderOf } from "../../lib/volume/layout.ts";
 import type { CommandContext } from "../command_context.ts";
 import { withProfile } from "../profiles/store.ts";
 import { secureFolder } from "../secure/settings.ts";
@@ -101,7 +102,7 @@ async function localConnectionOf(context: CommandContext, options: ConnectedOpti
   if (environment.KAAS_BOOTSTRAP || namesLogin(environment, options)) return null;
   const given = (environment.KAAS_DATA || environment.KAFKA_LOG_DIRS)?.split(",", 1);
   for (const folder of given ?? USUAL_DATA_FOLDERS) {
-    if (await Deno.stat(`${folder}/__cluster`).catch(() => null) === null) continue;
+    if (await Deno.stat(clusterFolderOf(folder)).catch(() => null) === null) continue;
     const { brokersOfVolume } = await import("../../lib/admin/operations/volume_brokers.ts");
     return await brokersOfVolume(folder, await caCertsOf(folder), { onThisMachine: true });
   }

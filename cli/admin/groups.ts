@@ -38,7 +38,9 @@ export function groupsCommand(context: CommandContext) {
           new Option("--shift-by <N>", "by N records, backwards if negative")
             .argParser(integerFrom(Number.MIN_SAFE_INTEGER)),
         )
-        .addOption(new Option("--to-datetime <TIME>", "to the first record at or after 2026-01-31T12:00:00Z"))
+        .addOption(
+          new Option("--to-datetime <TIME>", 'to the first record at or after 2026-01-31T12:00:00Z, or "10m ago"'),
+        )
         .addOption(new Option("--by-duration <DURATION>", "to the first record of the last 90m, 1d or PT1H30M"))
         .addOption(new Option("--from-file <CSV>", "to the offsets in a file of TOPIC,PARTITION,OFFSET lines"))
         .option("--execute", "commit the new offsets (default: dry run)")

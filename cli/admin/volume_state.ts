@@ -32,7 +32,16 @@ export async function withState<T>(
   const random = systemRandom;
   const logger = createLogger({ level: "warn", format: "text", clock, write: context.terminal.err });
   const expiryMs = BrokerConfig.of().get("broker.session.timeout.ms");
-  const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: `admin-${random.uuid()}`, expiryMs });
+  const lock = new ChangeLock({
+    disk,
+    clock,
+    random,
+    logger,
+    dataFolder,
+    holder: `admin-${random.uuid()}`,
+    expiryMs,
+    isFrozen: () => false,
+  });
   try {
     return await run({ disk, clock, logger, lock, dataFolder }).finally(() => lock.stop());
   } catch (error) {

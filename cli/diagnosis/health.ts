@@ -113,7 +113,7 @@ async function supportBundle(client: ClusterClient, health: Health): Promise<str
       nodeId,
       settings: await settingsOf({ type: ResourceType.broker, name: String(nodeId) }),
       status: await brokerStatus(client, nodeId),
-      partitions: partitions.filter(({ state }) => state !== "follower"),
+      partitions,
       metrics: new TextDecoder().decode(metrics).split("\n").filter((line) => /^\w/.test(line)),
     };
   };

@@ -17,6 +17,7 @@ Run it again after any failure: it goes on where it was. kaas may be running on 
   kaas import-kafka --from kafka:9092 --data /data --dry-run   sizes and problems
   kaas import-kafka --from kafka:9092 --data /data --follow    copy while the clients still run
   kaas import-kafka --from kafka:9092 --data /data             the cut-over, once they have stopped
+  kaas import-kafka --from kafka:9092 --data /data --dry-run   the last check, before Kafka is shut down
   kaas import-kafka --from kafka:9092 --sample --topics orders --since 2h
 
 Exits with 1 if nothing was published, or if records or offsets are missing.`;
@@ -36,11 +37,11 @@ export function importKafkaCommand(context: CommandContext) {
     .option("--exclude <NAMES>", "not these topics", commaSeparated)
     .option("--since <TIME>", 'only the records from a time on, such as 2026-01-31 or "2h ago"')
     .option("--rate-limit <SIZE>", "the most to read in a second, such as 50MB", bytesPerSecond)
-    .addOption(mode("--dry-run", "show sizes and problems, and change nothing"))
+    .addOption(mode("--dry-run", "compare both sides, verify what is published, and change nothing"))
     .addOption(mode("--follow", "keep copying until interrupted, and publish nothing").conflicts(["dryRun", "sample"]))
     .addOption(mode("--sample", "publish a copy of a source that stays in use; leaves out ACLs and quotas"))
-    .option("--force", "publish although clients still use the source, or it may hide groups")
-    .option("--no-acls", "leave out the ACLs")
+    .option("--force", "make warnings of the risks, such as clients that still use the source")
+    .option("--no-acls", "leave out the ACLs, even if kaas then serves the topics to anybody")
     .option("--no-quotas", "leave out the quotas")
     .option("--discard", "remove the copies that are not published; needs no --from")
     .option("--timeout <DURATION>", "how long the source may be unavailable (default: 60s)", secondsFrom(0.001))

@@ -7,9 +7,11 @@ import {
   discard,
   type DryRun,
   dryRun,
+  type EndOffsets,
   follow,
 } from "../../lib/admin/import_kafka/from_cluster/import_cluster.ts";
 import { Source } from "../../lib/admin/import_kafka/from_cluster/source.ts";
+import { shellWord } from "../../lib/base/advice.ts";
 import { systemClock, systemRandom } from "../../lib/base/clock.ts";
 import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { counted } from "../../lib/base/counted.ts";
@@ -57,8 +59,10 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
     const topics = await discard({ disk: realDisk, dataFolder }, selection).catch(fail);
     return printResult(context, flags, { topics }, () => `Removed the copies of ${counted(topics.length, "topic")}.\n`);
   }
-  const sinceMs = flags.since === undefined ? null : parsePastTime("--since", flags.since, systemClock.wallMs());
-  const client = await sourceClient(context, flags);
+  const sinceMs = flags.since === undefined
+    ? null
+    : parsePastTime(context.terminal, "--since", flags.since, systemClock.wallMs());
+  const { client, hasLogin } = await sourceClient(context, flags);
   using _closing = { [Symbol.dispose]: () => client.close() };
   const caCerts = await caCertsOf(dataFolder);
   await context.giveUp("env");
@@ -76,8 +80,11 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
         source: new Source(client, selection),
         sinceMs,
         copiesAcls: flags.acls && !flags.sample,
+        mayServeOpenly: !flags.acls,
         copiesQuotas: flags.quotas && !flags.sample,
-        isForced: (flags.force ?? flags.sample) === true,
+        hasLogin,
+        isSample: flags.sample === true,
+        isForced: flags.force === true,
         rateLimit: flags.rateLimit ?? Infinity,
         caCerts,
         timeoutMs: client.timeoutMs,
@@ -94,7 +101,7 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
 
   if (flags.dryRun) {
     const found = await run(dryRun);
-    printResult(context, flags, found, dryRunText);
+    printResult(context, flags, found, () => dryRunText(found, flags));
     if (found.problems.length > 0) throw new CommandFailure(`${counted(found.problems.length, "problem")} found`);
   } else if (flags.follow) {
     const { copiedBytes, problems } = await run(follow);
@@ -104,29 +111,55 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
     if (problems.length > 0) throw new CommandFailure(`the copy is not complete: ${problems[0]}`);
   } else {
     const report = await run(cutOver);
-    const { acls, quotas, isServed } = report;
+    const { acls, quotas, isServed, isSecured, endOffsets } = report;
+    const start = `kaas broker --data ${shellWord(dataFolder)}${isSecured ? " --secure" : ""}`;
     printReport(context, flags, report, [
+      ...flags.sample ? [] : endOffsetLines(endOffsets),
       ...acls + quotas > 0 ? [`Added ${counted(acls, "ACL")} and ${counted(quotas, "quota")}.`] : [],
-      isServed ? "kaas serves the topics now." : `To serve the topics, start kaas:\n  kaas broker --data ${dataFolder}`,
+      isServed ? "kaas serves the topics now." : `To serve the topics, start kaas:\n  ${start}`,
     ]);
   }
 }
 
 /** The authentication flags are for the source. For kaas's own brokers, the volume has the secret. */
-async function sourceClient(context: CommandContext, flags: Flags): Promise<ClusterClient> {
+async function sourceClient(context: CommandContext, flags: Flags) {
   // Checked here, so that an error names the right flag.
   for (const address of flags.from!.split(",")) hostAndPort(address.trim(), "--from");
   const timeout = flags.timeout ?? DEFAULT_TIMEOUT_S;
   const connection = await connectionOf(context, { ...flags, bootstrap: flags.from, timeout });
   const unreachableAdvice = "is the source running, and reachable at --from and at its advertised listeners?";
-  return new ClusterClient({ ...connection, clientId: "kaas-import", unreachableAdvice });
+  const hasLogin = Object.entries(connection.settings).some(([name, value]) =>
+    name === "security.protocol" ? /^SASL/i.test(value) : /^ssl\.keystore\.(location|key)$/.test(name) && Boolean(value)
+  );
+  return { client: new ClusterClient({ ...connection, clientId: "kaas-import", unreachableAdvice }), hasLogin };
 }
 
 function fail(error: unknown, advice = ""): never {
   throw new CommandFailure(failureText(error) + advice);
 }
 
-function dryRunText({ topics, published, groups, acls, quotas, roomBytes, problems, notes }: DryRun): string {
+function endOffsetLines(endOffsets: EndOffsets): string[] {
+  return Object.entries(endOffsets).map(([topic, ends]) =>
+    `Cut-over offsets of ${topic}: ${ends.map((offset, partition) => `${partition}:${offset}`).join(" ")}`
+  );
+}
+
+function dryRunText(found: DryRun, { sample }: Flags): string {
+  const { topics, published, endOffsets, problems, warnings, notes } = found;
+  const isLastCheck = published.length > 0 && !sample;
+  return [
+    ...topics.length > 0 ? plannedLines(found) : [],
+    ...isLastCheck ? [`Published before: ${published.join(", ")}.`] : [],
+    ...endOffsetLines(endOffsets),
+    ...notes,
+    ...warnings.map((text) => `Warning: ${text}.`),
+    ...problems.map((text) => `Problem: ${text}.`),
+    ...isLastCheck && problems.length === 0 ? ["kaas has all records that the source has committed, intact."] : [],
+    "",
+  ].join("\n");
+}
+
+function plannedLines({ topics, groups, acls, quotas, roomBytes }: DryRun): string[] {
   const rows = topics.map((
     { topic, partitions, bytes, copiedBytes },
   ) => [topic, partitions, bytes === null ? null : sizeText(bytes), sizeText(copiedBytes)]);
@@ -137,9 +170,5 @@ function dryRunText({ topics, published, groups, acls, quotas, roomBytes, proble
     `Would import ${counted(topics.length, "topic")} (${size}), the offsets of ${counted(groups, "group")}, ` +
     `${counted(acls, "ACL")} and ${counted(quotas, "quota")}.`,
     ...roomBytes < Infinity ? [`The volume has room for ${sizeText(roomBytes)}.`] : [],
-    ...published.length > 0 ? [`Published before: ${published.join(", ")}.`] : [],
-    ...notes,
-    ...problems.map((text) => `Problem: ${text}.`),
-    "",
-  ].join("\n");
+  ];
 }

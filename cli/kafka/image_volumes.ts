@@ -5,6 +5,7 @@
 
 import { resolve } from "node:path";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import { clusterFolderOf } from "../../lib/volume/layout.ts";
 import type { CommandContext } from "../command_context.ts";
 
 const OWN_FOLDER = "/data";
@@ -35,7 +36,7 @@ export async function containerFolder(machine: Machine): Promise<string> {
   if (volumes.length === 0) return OWN_FOLDER;
   const used: string[] = [];
   for (const folder of [OWN_FOLDER, ...volumes]) {
-    if (await machine.deviceOf(`${folder}/__cluster`) !== null) used.push(folder);
+    if (await machine.deviceOf(clusterFolderOf(folder)) !== null) used.push(folder);
   }
   const candidates = used.length > 0 ? used : volumes;
   if (candidates.length === 1 && candidates[0] !== OWN_FOLDER) return candidates[0];

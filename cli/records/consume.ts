@@ -44,9 +44,9 @@ const WAIT_STEP_MS = 50;
 export async function consume(context: CommandContext, names: readonly string[], options: ConsumeOptions) {
   const { terminal, streams } = context;
   const { group: groupId, count = Infinity, format = DEFAULT_FORMAT } = options;
-  const from = parsePosition("--from", options.from ?? "start", Date.now());
+  const from = parsePosition(terminal, "--from", options.from ?? "start", Date.now());
   const follows = options.follow || (from === "end" && options.until === undefined);
-  const until = follows ? null : parsePosition("--until", options.until ?? "end", Date.now());
+  const until = follows ? null : parsePosition(terminal, "--until", options.until ?? "end", Date.now());
   const output = new Output(streams, options.json ? jsonPrinter : formatPrinter(format), count);
   if (groupId !== undefined && names.some((name) => name.includes(":"))) {
     throw new UsageError(["--group: the group assigns the partitions; name whole topics"]);

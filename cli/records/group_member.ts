@@ -2,10 +2,11 @@
 
 import { committedOffsets } from "../../lib/admin/operations/groups.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import type { TopicPartition } from "../../lib/base/topic_partition.ts";
 import { BrokerRefusal } from "../../lib/network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../lib/network/client/cluster_client.ts";
 import type { Position, Range, RecordReader } from "../../lib/network/client/record_reader.ts";
+import { partitionKey } from "../../lib/partition_state.ts";
 import {
   consumerGroupHeartbeatRequest,
   consumerGroupHeartbeatResponse,

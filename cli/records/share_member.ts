@@ -6,11 +6,12 @@
 import { setStartOffsets, sharePositions } from "../../lib/admin/operations/queues/share_offsets.ts";
 import { Mutex } from "../../lib/base/async/mutex.ts";
 import { ErrorCode } from "../../lib/base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../lib/base/topic_partition.ts";
+import type { TopicPartition } from "../../lib/base/topic_partition.ts";
 import { BrokerRefusal } from "../../lib/network/client/broker_refusal.ts";
 import { ClusterClient } from "../../lib/network/client/cluster_client.ts";
 import { keysOf, type LeaderPartitions, Leaders } from "../../lib/network/client/leaders.ts";
 import { type Position, type ReadRecord, RecordReader, recordsIn } from "../../lib/network/client/record_reader.ts";
+import { partitionKey } from "../../lib/partition_state.ts";
 import {
   AcknowledgeType,
   AcquireMode,

@@ -2,6 +2,7 @@
 
 import { BrokerConfig } from "../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../lib/config/listener_security.ts";
+import { clusterPath } from "../../lib/volume/layout.ts";
 import { givenListeners, type GivenValues } from "../kafka/implied_settings.ts";
 import type { SettingTarget } from "../setting_names.ts";
 
@@ -11,7 +12,7 @@ export const KEY_PLACEHOLDER = "(to be made)";
 
 /** Returns the folder of the CA and of the administrator's client file. */
 export function secureFolder(dataFolder: string): string {
-  return `${dataFolder}/__cluster/secure`;
+  return clusterPath(dataFolder, "secure");
 }
 
 /** Returns the path of the administrator's `client.properties`. */
@@ -60,7 +61,7 @@ export async function refuseIfSecured(config: BrokerConfig, dataFolder: string):
   const folder = secureFolder(dataFolder);
   if (config.get("authorizer.class.name") !== "" || await Deno.stat(folder).catch(() => null) === null) return;
   throw new Error(
-    `${dataFolder} was set up with --secure; give that flag, or remove ${folder} to serve clients without ` +
-      "authentication",
+    `${dataFolder} was set up with --secure, or imported from a secured cluster; give that flag, or remove ${folder} ` +
+      "to serve clients without authentication",
   );
 }

@@ -5,7 +5,8 @@ import { CommandFailure } from "../../lib/base/command_errors.ts";
 import { errorText } from "../../lib/base/observability/logger.ts";
 import { DiskError } from "../../lib/volume/disk/disk.ts";
 import { keepOwnerOf, realDisk } from "../../lib/volume/disk/real_disk.ts";
-import { requireKnownFormat, UnknownFormatError } from "../../lib/volume/state/format_version.ts";
+import { clusterFolderOf } from "../../lib/volume/layout.ts";
+import { UnknownFormatError } from "../../lib/volume/state/format_version.ts";
 import type { CommandContext } from "../command_context.ts";
 
 /** Returns the folder that `--data` or the environment names, after {@link checkFormat}. @throws {CommandFailure} */
@@ -21,7 +22,7 @@ export async function dataFolderOf(
 /** Like {@link dataFolderOf}, for a command that needs an existing cluster. @throws {CommandFailure} */
 export async function usedDataFolderOf(...args: Parameters<typeof dataFolderOf>): Promise<string> {
   const folder = await dataFolderOf(...args);
-  if (await Deno.stat(`${folder}/__cluster`).catch((error) => error) instanceof Deno.errors.NotFound) {
+  if (await Deno.stat(clusterFolderOf(folder)).catch((error) => error) instanceof Deno.errors.NotFound) {
     throw new CommandFailure(
       `there is no cluster in ${resolve(folder)}; name the brokers' data folder with --data DIR`,
     );
@@ -30,13 +31,14 @@ export async function usedDataFolderOf(...args: Parameters<typeof dataFolderOf>)
 }
 
 /**
- * Refuses a data folder of an unknown format. Also makes the files that this command creates from now on belong to the
+ * Refuses a data folder that this version cannot read. Also makes the files that this command creates from now on belong to the
  * brokers' user.
  * @throws {CommandFailure}
  */
 export async function checkFormat(dataFolder: string): Promise<void> {
+  const { requireReadableVolume } = await import("../../lib/cluster/topics/readable_volume.ts");
   try {
-    await requireKnownFormat(realDisk, dataFolder);
+    await requireReadableVolume(realDisk, [dataFolder]);
     await keepOwnerOf(dataFolder);
   } catch (error) {
     if (!(error instanceof UnknownFormatError || error instanceof DiskError)) throw error;

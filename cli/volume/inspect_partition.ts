@@ -12,7 +12,7 @@ import { lastAssignment } from "../../lib/cluster/membership/assignment_file.ts"
 import { nodeIdOf } from "../../lib/cluster/membership/broker_record.ts";
 import { DataFolders } from "../../lib/cluster/topics/data_folders.ts";
 import { idFile } from "../../lib/cluster/topics/topic_store.ts";
-import { parsePartitionKey } from "../../lib/partition_state.ts";
+import { parsePartitionKey, segmentFileName } from "../../lib/partition_state.ts";
 import { inspectPartition, type PartitionInspection } from "../../lib/storage/inspection/partition_inspection.ts";
 import {
   type FlawedBatch,
@@ -117,7 +117,11 @@ async function directoryOf(homeDirectory: string): Promise<string> {
 async function verifyWithProgress(inspection: PartitionInspection, terminal: Terminal): Promise<PartitionVerification> {
   const bar = new ProgressBar(terminal, systemClock, inspection.liveBytes);
   try {
-    return await verifyPartition(realDisk, inspection, (bytes, segment) => bar.advance(bytes, `${segment.stem}.log`));
+    return await verifyPartition(
+      realDisk,
+      inspection,
+      (bytes, segment) => bar.advance(bytes, segmentFileName(segment.stem, "log")),
+    );
   } finally {
     bar.end();
   }

@@ -22,6 +22,7 @@ import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import { clusterFolderOf, entryPath } from "../volume/layout.ts";
 import { Witness } from "../volume/state/witness.ts";
 import type { Damage } from "./damage.ts";
 import { findWalDamage } from "./wal_damage.ts";
@@ -47,7 +48,7 @@ const JOURNAL_LOSSES = {
 
 /** Changes nothing. @throws {DiskError} also if the folder is not a data folder */
 export async function findDamage(search: Search): Promise<Damage[]> {
-  await search.disk.stat(`${search.dataFolder}/__cluster`);
+  await search.disk.stat(clusterFolderOf(search.dataFolder));
   return [
     ...await lostClusterId(search),
     ...await lostStateFiles(search),
@@ -58,11 +59,11 @@ export async function findDamage(search: Search): Promise<Damage[]> {
 }
 
 async function lostClusterId({ disk, random, dataFolder, clusterId }: Search): Promise<Damage[]> {
-  const folder = `${dataFolder}/__cluster`;
+  const folder = clusterFolderOf(dataFolder);
   const { isFileDamaged, inName } = await readClusterId(disk, folder);
   if (!isFileDamaged || inName !== null) return [];
   return [{
-    files: [`${folder}/cluster.json`],
+    files: [entryPath(folder, "cluster.json")],
     effect: clusterId === undefined
       ? "The cluster gets a new id. With several data folders, pass the id from their .kaas-folder.json as --cluster-id."
       : `The cluster id becomes ${clusterId}.`,
@@ -75,7 +76,7 @@ async function lostStateFiles({ disk, dataFolder }: Search): Promise<Damage[]> {
   for (const { subject, path } of await Witness.all(disk, dataFolder)) {
     if (!subject.endsWith(".json")) continue;
     const options = { hasCopy: true, isPrivate: !subject.includes("/") };
-    const file = new JsonFile(disk, `${dataFolder}/__cluster/${subject}`, Object, options);
+    const file = new JsonFile(disk, `${clusterFolderOf(dataFolder)}/${subject}`, Object, options);
     const { value: substitute } = await new JsonFile(disk, path, Object).read();
     if (substitute !== undefined) damages.push(...await lostSettings(disk, file, substitute));
   }

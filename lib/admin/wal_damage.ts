@@ -3,13 +3,7 @@
 import type { DataFolders } from "../cluster/topics/data_folders.ts";
 import { deletedFolderName } from "../cluster/topics/deleted_topics.ts";
 import { idFile, tombstoneOf } from "../cluster/topics/topic_store.ts";
-import {
-  type AwaitedWal,
-  awaitedWalName,
-  partitionStateOf,
-  pendingWalPointers,
-  WAL_FOLDER,
-} from "../partition_state.ts";
+import { type AwaitedWal, awaitedWalName, partitionStateOf, pendingWalPointers } from "../partition_state.ts";
 import { examineAwaited, examinePending, lostOffsetsText, type WalLoss } from "../storage/takeover/wal_examination.ts";
 import { allFilesOf, readSet, readWalFolder, setsOf } from "../storage/wal/wal_files.ts";
 import { WalReader } from "../storage/wal/wal_reader.ts";
@@ -17,7 +11,7 @@ import { folderOf } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
-import { DELETED_FOLDER } from "../volume/state/change_lock.ts";
+import { DELETED_FOLDER, WAL_FOLDER } from "../volume/layout.ts";
 import type { Damage } from "./damage.ts";
 
 const PUT_BACK = "If you have a good copy, put it back and restart the partitions' brokers: the records then return.";

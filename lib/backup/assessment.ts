@@ -8,6 +8,7 @@
  */
 
 import { ignoreLost } from "../storage/remote/object_store.ts";
+import { CLUSTER_FOLDER, journalEntries } from "../volume/layout.ts";
 import { Chain } from "./increments/chain.ts";
 import { type FoundTimeline, readHistory } from "./increments/history.ts";
 import { findPoint, type Point, type PointQuery } from "./increments/point.ts";
@@ -18,7 +19,7 @@ import { type Backup, backupKey, type FoundBackup, type Repository, timeOfBackup
 import { type Loss, type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
 
 /** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
-const JOURNAL = /^__cluster\/(groups|transactions|schemas)(\/\d+)?/;
+const JOURNAL = new RegExp(`^${CLUSTER_FOLDER}/(${journalEntries().join("|")})(/\\d+)?`);
 
 export interface PointChoice {
   /** The ID of a base backup. Without a time, no incremental backup is added to that base backup. */
@@ -263,7 +264,7 @@ class Search {
 }
 
 function isVital(path: string): boolean {
-  return path === "/" || (/^__cluster(\/|$)/.test(path) && !JOURNAL.test(path));
+  return path === "/" || (path.split("/")[0] === CLUSTER_FOLDER && !JOURNAL.test(path));
 }
 
 function omissionsOf({ gaps, losses }: Verification): Omissions {

@@ -25,6 +25,7 @@ import { DiskError, ignoreDiskError } from "../volume/disk/disk.ts";
 import { makeDurableFolder } from "../volume/disk/durable_folder.ts";
 import { exists } from "../volume/disk/exists.ts";
 import { Fence } from "../volume/fence.ts";
+import { clusterFolderOf, SNAPSHOTS_FOLDER } from "../volume/layout.ts";
 import type { Platform } from "../volume/platform.ts";
 import {
   type BackupState,
@@ -56,7 +57,7 @@ import {
   summarySchema,
 } from "./repository/repository.ts";
 import type { Suspect, UploadResult } from "./snapshot_upload.ts";
-import { isListed, type Snapshot, SNAPSHOTS_FOLDER, type SnapshotStore } from "./snapshots/snapshot_store.ts";
+import { isListed, type Snapshot, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
 
 /** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
@@ -101,8 +102,7 @@ export interface BackupLeaderOptions extends Platform {
   readonly clusterId: string;
   /** The home folder first. */
   readonly dataFolders: readonly string[];
-  /** Set if there may be several data folders. */
-  readonly folders?: Pick<DataFolders, "isUsable"> | undefined;
+  readonly folders: Pick<DataFolders, "isUsable">;
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
   /** Whether this process is the one that should make backups. */
   isBackupLeader(): boolean;
@@ -382,7 +382,7 @@ export class BackupLeader {
       partitions: await store.partitionsOf(snapshot),
       unchanged: snapshot.unchanged,
       copies: Object.fromEntries(this.copies),
-      clusterFolder: `${store.folderOf(snapshot.id)}/__cluster`,
+      clusterFolder: clusterFolderOf(store.folderOf(snapshot.id)),
       // Version 0.1.0 kept tombstones for only an hour, and deleted topics for a day.
       deletedIds: [
         ...await topicStore.deletedIds(),
@@ -515,7 +515,7 @@ export class BackupLeader {
     const { folders, dataFolders } = this.options;
     const requireAll = async () => {
       for (const path of dataFolders) {
-        if (await folders?.isUsable(path) === false) throw new DiskError("not-found", "use data folder", path);
+        if (!await folders.isUsable(path)) throw new DiskError("not-found", "use data folder", path);
       }
     };
     await requireAll();

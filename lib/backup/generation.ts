@@ -29,12 +29,14 @@ import { hasOffsetsTopicRecord } from "../coordinator/groups/offsets_topic_recor
 import { changesAfterRestore, offsetsMovedBack } from "../coordinator/groups/restored_groups.ts";
 import { moveProducerIds } from "../coordinator/transactions/producer_id_space.ts";
 import { readTransaction } from "../coordinator/transactions/transaction_store.ts";
+import { CommitBarrier } from "../storage/commit_barrier.ts";
 import type { DetachOptions } from "../storage/image/log_image.ts";
 import { Journal, type JournalEntry } from "../storage/journal/journal.ts";
 import { findJournalFiles } from "../storage/journal/journal_files.ts";
 import { folderOf } from "../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreDiskError } from "../volume/disk/disk.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
+import { clusterPath } from "../volume/layout.ts";
 import type { Stores } from "./store_work.ts";
 
 /** How often a partition may change its leader in a generation, on top of once per {@link MS_PER_EPOCH}. */
@@ -81,7 +83,7 @@ export async function beginGeneration(options: GenerationOptions, repository: st
   const generation = await nextGeneration(options, parent, repository);
   const problem = await record(options.stores, generation);
   await generationFile(disk, dataFolder).write(unfenced(disk), generation);
-  await moveProducerIds({ disk, random, folder: `${dataFolder}/__cluster/producer_ids` }, generation.number);
+  await moveProducerIds({ disk, random, folder: clusterPath(dataFolder, "producer_ids") }, generation.number);
 
   const nowMs = clock.wallMs();
   const committing = new Set<number>();
@@ -168,7 +170,16 @@ async function changeJournals(
     const folder = `${dataFolder}/${kind}/${shard}`;
     const { highest } = await findJournalFiles({ disk, folder, epoch: Infinity }, false);
     if (highest === undefined) continue;
-    const journal = await Journal.open({ disk, folder, epoch: highest.epoch, isInFeed, wallMs: () => clock.wallMs() });
+    const journal = await Journal.open({
+      disk,
+      folder,
+      epoch: highest.epoch,
+      witness: null,
+      barrier: CommitBarrier.withoutSession(clock),
+      mayAcknowledge: () => true,
+      isInFeed,
+      wallMs: () => clock.wallMs(),
+    });
     try {
       await journal.append(changesOf([...journal.entries()]));
     } finally {

@@ -1,7 +1,9 @@
 /** The names that backups and restores use in a data folder. */
 
+import { clusterPath } from "../volume/layout.ts";
+
 export function backupFolder(dataFolder: string): string {
-  return `${dataFolder}/__cluster/backup`;
+  return clusterPath(dataFolder, "backup");
 }
 
 const DEMOTION_PREFIX = "demoted-";

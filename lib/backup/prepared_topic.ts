@@ -3,18 +3,18 @@
  * like a restored topic. The files are in the topic's folder under `DATA/.import@kaas/topics/`.
  *
  *     prepared.json               the topic's settings, its groups' offsets, and an image of each partition
- *     published-<topic id>.json   where each partition ended. Written just before a topic with that ID appears
+ *     published-<topic id>.json   where partitions and groups stood. Written just before a topic with that ID appears
  */
 
 import * as z from "zod";
 import { ErrorCode, KafkaError } from "../base/errors.ts";
-import { IMPORT_FOLDER } from "../cluster/controller/startup_checks.ts";
 import type { GroupOffset } from "../cluster/topics/deleted_topics.ts";
 import { type DetachOptions, type LogImage, type SegmentImage, writeLog } from "../storage/image/log_image.ts";
 import type { Replacement } from "../volume/disk/atomic_replace.ts";
 import { linkOrCopy } from "../volume/disk/copy_file.ts";
 import type { Disk, ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../volume/disk/json_file.ts";
+import { importedTopicsFolder } from "../volume/layout.ts";
 import type { GivenSettings } from "./restored_settings.ts";
 
 export interface PreparedLog extends LogImage {
@@ -24,6 +24,8 @@ export interface PreparedLog extends LogImage {
 
 /** The IDs that the source has, and the time from which its records were copied; null for all records. */
 const origin = z.object({ clusterId: z.string(), topicId: z.string(), sinceMs: z.number().nullable() });
+/** Where the groups of all types stood at the source. Version 0.3.0 did not record that. */
+const positions = z.array(z.object({ groupId: z.string(), partition: z.int(), offset: z.number() })).optional();
 
 export interface Preparation {
   readonly origin: z.infer<typeof origin>;
@@ -31,7 +33,8 @@ export interface Preparation {
   readonly configs: GivenSettings;
   readonly offsets: readonly GroupOffset[];
   readonly logs: readonly PreparedLog[];
-  /** Whether the source was expected to get no more records. */
+  readonly positions?: z.infer<typeof positions>;
+  /** False for a sample, and in version 0.3.0 also for a forced cut-over. */
   readonly isFinal: boolean;
 }
 
@@ -41,18 +44,21 @@ const preparation = z.object({
   configs: z.array(z.object({ name: z.string(), value: z.string() })),
   offsets: z.custom<readonly GroupOffset[]>(Array.isArray),
   logs: z.custom<readonly PreparedLog[]>(Array.isArray),
+  positions,
   isFinal: z.boolean(),
 });
-const publication = z.object({ origin, endOffsets: z.array(z.int()), isFinal: z.boolean() });
+const publication = z.object({
+  origin,
+  endOffsets: z.array(z.int()),
+  /** Where the oldest open transaction of each partition began, or else its end. Version 0.3.0 did not record that. */
+  stableOffsets: z.array(z.int()).optional(),
+  positions,
+  isFinal: z.boolean(),
+});
 export type Publication = z.infer<typeof publication>;
 
 export const PREPARED_NAME = "prepared.json";
 export const PUBLISHED_PREFIX = "published-";
-
-/** Returns the folder that has a folder for each topic of an import. */
-export function importedTopicsFolder(dataFolder: string): string {
-  return `${dataFolder}/${IMPORT_FOLDER}/topics`;
-}
 
 /** Returns `prepared.json` for the topic's folder. */
 export function preparedFiles(disk: ReadOnlyDisk, folder: string, value: Preparation): Replacement[] {
@@ -96,9 +102,12 @@ export class PreparedTopic {
 
   /** Lets an import that was interrupted distinguish its own topic from another topic of that name. */
   recordPublication(topicId: string): Promise<void> {
-    const { origin, logs, isFinal } = this.content;
+    const { origin, logs, positions, isFinal } = this.content;
     const endOffsets = logs.map(({ logEndOffset }) => logEndOffset);
+    const stableOffsets = logs.map(({ logEndOffset, producers }) =>
+      Math.min(logEndOffset, ...producers.map(({ transactionFirstOffset }) => transactionFirstOffset))
+    );
     const file = publicationFile(this.disk, this.folder, topicId);
-    return file.write(unfenced(this.disk), { origin, endOffsets, isFinal });
+    return file.write(unfenced(this.disk), { origin, endOffsets, stableOffsets, positions, isFinal });
   }
 }

@@ -11,7 +11,7 @@ import type { Clock, Random } from "../base/clock.ts";
 import { CommandFailure } from "../base/command_errors.ts";
 import { silentLogger } from "../base/observability/logger.ts";
 import { storedBrokerConfigs } from "../cluster/broker_config_store.ts";
-import { STANDBY_FOLDER, STANDBY_STATE, UNFINISHED_RESTORE } from "../cluster/controller/startup_checks.ts";
+import { STANDBY_STATE } from "../cluster/controller/startup_checks.ts";
 import { clusterIdOf } from "../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../cluster/membership/membership.ts";
 import { backedUpOffsetsFile } from "../cluster/topics/backed_up_offsets.ts";
@@ -26,6 +26,7 @@ import { exists } from "../volume/disk/exists.ts";
 import { unfenced } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
 import { createMarker } from "../volume/disk/marker_file.ts";
+import { clusterFolderOf, STANDBY_FOLDER, UNFINISHED_RESTORE } from "../volume/layout.ts";
 import type { Omissions, RecoveryPoint } from "./assessment.ts";
 import { type BackupState, backupStateFile, newBackupState } from "./backup_state.ts";
 import { beginGeneration, moveOffsetsBack } from "./generation.ts";
@@ -91,7 +92,7 @@ export async function restoreCluster(options: RestoreOptions): Promise<RestoreRe
   const pins = takeOver ? [] : [{ url, key: `pins/${attempt}`, backup }];
   const [pinProblem = null] = await renewPins(options, pins);
 
-  const clusterFolder = `${dataFolder}/__cluster`;
+  const clusterFolder = clusterFolderOf(dataFolder);
   await source.writeClusterFiles(dataFolder);
   const { detachment, problem: generationProblem } = await beginGeneration(options, url);
   if (lacks.gaps.length > 0) await moveOffsetsBack(options, (topic, index) => source.endOfOlder(topic, index));

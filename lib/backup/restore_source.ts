@@ -3,8 +3,10 @@
 import { intersection } from "../base/offset_range.ts";
 import { type BackedUpOffsets, rangeIn } from "../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { partitionKey } from "../partition_state.ts";
 import { type DetachOptions, EMPTY_IMAGE, isInTransaction, linkingFrom, writeLog } from "../storage/image/log_image.ts";
 import type { Disk } from "../volume/disk/disk.ts";
+import { CLUSTER_FOLDER, clusterFolderOf, TAILS_FOLDER } from "../volume/layout.ts";
 import type { RecoveryPoint } from "./assessment.ts";
 import { logKey } from "./increments/increment.ts";
 import type { Replayed } from "./increments/replay.ts";
@@ -12,9 +14,6 @@ import { type Gap, isHole, partitionPath } from "./repository/layout.ts";
 import type { LogEnd } from "./repository/promotions.ts";
 import { linkPrefix } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
-
-/** Below the root of a restore. No topic can have this name. */
-const TAILS_FOLDER = ".tails@kaas";
 
 /** Every method throws `DiskError`. */
 export class RestoreSource {
@@ -47,9 +46,9 @@ export class RestoreSource {
   async writeClusterFiles(root: string): Promise<void> {
     const { disk, stores } = this.options;
     const { backup, lineage, topics, increment: last, lacks } = this.point;
-    const skipped = lacks.lostJournals.map((path) => path.slice("__cluster".length));
-    await disk.makeFolder(`${root}/__cluster`);
-    await stores.downloadClusterFiles(backup, `${root}/__cluster`, skipped);
+    const skipped = lacks.lostJournals.map((path) => path.slice(CLUSTER_FOLDER.length));
+    await disk.makeFolder(clusterFolderOf(root));
+    await stores.downloadClusterFiles(backup, clusterFolderOf(root), skipped);
     if (last === (backup.chain?.after ?? 0)) return;
     const tailsFolder = this.#tailsFolder = `${root}/${TAILS_FOLDER}`;
     await disk.makeFolder(tailsFolder);
@@ -75,7 +74,7 @@ export class RestoreSource {
     const key = logKey(topicId, index);
     const tail = this.#tails.get(key);
     const selection = { path: partitionPath(topicId, index), startOffset: tail?.logStartOffset ?? 0, holes };
-    const downloaded = this.#lostPaths.has(`${name}/${index}`)
+    const downloaded = this.#lostPaths.has(partitionKey({ topic: name, partition: index }))
       ? undefined
       : await stores.downloadLog(this.point.backup, folder, selection);
     const endOffset = rangeIn(this.offsets, topicId, index)?.endOffset ?? 0;

@@ -1,6 +1,7 @@
 /** Lets a leader find its segments in the cluster's latest backup. Every function throws `DiskError`. */
 
 import type { BrokerConfig } from "../config/broker_config.ts";
+import { segmentFileName } from "../partition_state.ts";
 import type { BackedUpLog } from "../storage/image/healing.ts";
 import type { SegmentCopies } from "../storage/log/tiering.ts";
 import { ignoreLost } from "../storage/remote/object_store.ts";
@@ -69,7 +70,7 @@ export async function* backedUpLogs(
         image: log.image,
         isLatest,
         async stub(stem) {
-          const node = log.files.get(`${stem}.remote`);
+          const node = log.files.get(segmentFileName(stem, "remote"));
           return node && await stores.stub(url, node).catch(noteLoss);
         },
         async file(name) {

@@ -7,6 +7,7 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import { exactJson } from "../base/int64.ts";
 import { intersection } from "../base/offset_range.ts";
 import type { TopicDefinition } from "../cluster/topics/deleted_topics.ts";
+import { segmentFileName } from "../partition_state.ts";
 import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../storage/image/log_image.ts";
 import { ignoreLost, isLost, StoreError } from "../storage/remote/object_store.ts";
 import { isStubName, stubFile } from "../storage/remote/stub.ts";
@@ -213,7 +214,7 @@ export class SnapshotUpload {
     if (log === undefined) return undefined;
     for (const range of gapsOfLog(log)) this.#gaps.push({ ...named, ...range, cause: "damaged" });
     for (const { stem, baseOffset: firstOffset, endOffset } of boundedSegments(log.image)) {
-      const keys = this.options.upload.stillLost.get(log.files.get(`${stem}.remote`)!) ?? [];
+      const keys = this.options.upload.stillLost.get(log.files.get(segmentFileName(stem, "remote"))!) ?? [];
       for (const key of keys) this.#lost.add(key);
       const [range] = intersection([{ firstOffset, endOffset }], offsetsOf(log.image));
       if (keys.length > 0 && range) this.#gaps.push({ ...named, ...range, cause: "lost" });
@@ -254,13 +255,13 @@ export class SnapshotUpload {
   /** Finds nothing if the segment's file is empty, or its stub is damaged. */
   async #examine(place: Place, segment: BoundedSegment, prefix: string): Promise<ExaminedSegment | undefined> {
     const { disk, upload, snapshot } = this.options;
-    const name = `${segment.stem}.remote`;
+    const name = segmentFileName(segment.stem, "remote");
     const path = `${place.path}/${name}`;
     const previous = place.shared?.files.get(name);
     if (segment.bytes === 0) return undefined;
     if (segment.files.some(isLogName)) {
       const known = previous ?? await this.#copiedNode(place, name);
-      const examined = await upload.examine(path, `${prefix}${segment.stem}.log`, segment, known);
+      const examined = await upload.examine(path, `${prefix}${segmentFileName(segment.stem, "log")}`, segment, known);
       return previous ? examined : { ...examined, differs: false };
     }
     const { value: stub } = await stubFile(disk, prefix + name).read();
@@ -301,7 +302,7 @@ export class SnapshotUpload {
     for (const name of files.filter((name) => name.endsWith("index"))) {
       nodes.push(await upload.linkedFile(name, prefix + name, shared?.files.get(name)));
     }
-    const name = `${stem}.index`;
+    const name = segmentFileName(stem, "index");
     if (sparseIndex) {
       nodes.push(await upload.content({ name }, Uint8Array.fromBase64(sparseIndex), shared?.files.get(name)));
     }

@@ -207,13 +207,16 @@ export function afterMicrotasks(): Promise<void> {
 
 /** While the event loop is busy, the runtime polls its sockets only once every 61 iterations. */
 const TURNS_PER_SOCKET_POLL = 64;
+/** Turns are long while the broker has much work of its own. Work that yields still keeps its part of the thread. */
+const MAX_YIELD_MS = 10;
 
 /**
  * Yields to the event loop until ready tasks and socket events have run. Takes a fraction of the 2 ms of the shortest
  * timer. For long work that would otherwise block the process.
  */
 export async function yieldToEventLoop(): Promise<void> {
-  for (let turn = 0; turn < TURNS_PER_SOCKET_POLL; turn++) await nextTurn();
+  const deadlineMs = performance.now() + MAX_YIELD_MS;
+  for (let turn = 0; turn < TURNS_PER_SOCKET_POLL && performance.now() < deadlineMs; turn++) await nextTurn();
 }
 
 /** With a longer delay, `setTimeout` fires at once. */

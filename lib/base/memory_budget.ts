@@ -55,7 +55,7 @@ export class MemoryPool {
   /** How often a client had to wait, or was refused. */
   shortages = 0;
   /** Called at each shortage. */
-  onShortage: ((client: string) => void) | null = null;
+  readonly shortageListeners = new Set<(client: string) => void>();
   /** Each frees some state that a client has long left idle, and returns whether there was any. */
   readonly reclaimers = new Set<(client: string) => boolean>();
   readonly #held = new Map<string, number>();
@@ -80,8 +80,12 @@ export class MemoryPool {
   admits(client: string, bytes: number): boolean {
     if (bytes <= 0 || bytes <= this.roomFor(client)) return true;
     this.shortages++;
-    this.onShortage?.(client);
+    this.reportShortage(client);
     return this.#reclaim(client) && bytes <= this.roomFor(client);
+  }
+
+  reportShortage(client: string): void {
+    for (const listener of this.shortageListeners) listener(client);
   }
 
   /** Idle state is taken from the largest client, so that a greedy client cannot displace that of a modest client. */
@@ -89,7 +93,7 @@ export class MemoryPool {
     if (this.reclaimers.size === 0) return false;
     const [largest] = this.#held.entries().reduce((a, b) => b[1] > a[1] ? b : a, [client, MODEST * this.limitBytes]);
     const payer = [largest, client].find((one) => [...this.reclaimers].filter((reclaim) => reclaim(one)).length > 0);
-    if (payer && payer !== client) this.onShortage?.(payer);
+    if (payer && payer !== client) this.reportShortage(payer);
     return payer !== undefined;
   }
 

@@ -14,8 +14,9 @@ export function clientMemoryBudget(config: BrokerConfig, reportLimit: ReportLimi
   for (const [name, pool] of Object.entries(memory)) {
     const hasOwnSetting = name === "requests" && config.get("queued.max.request.bytes") > 0;
     const setting = hasOwnSetting ? "queued.max.request.bytes" : "client.memory.max.bytes";
-    pool.onShortage = (client) =>
-      reportLimit(setting, client, { pool: name, heldBytes: pool.held.get(client) ?? 0, poolBytes: pool.limitBytes });
+    pool.shortageListeners.add((client) =>
+      reportLimit(setting, client, { pool: name, heldBytes: pool.held.get(client) ?? 0, poolBytes: pool.limitBytes })
+    );
   }
   return memory;
 }

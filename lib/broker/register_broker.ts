@@ -1,6 +1,7 @@
 /** Registers a broker on the volume: its session, and the record that other brokers and the operator read. */
 
 import { healthNeedsLogin } from "../cluster/controller/health_access.ts";
+import { rebalanceIntervalMs } from "../cluster/membership/balance_policy.ts";
 import type { BrokerRegistration } from "../cluster/membership/broker_record.ts";
 import { Membership } from "../cluster/membership/membership.ts";
 import { awaitRejoin } from "../cluster/membership/rejoin_delay.ts";
@@ -18,7 +19,7 @@ export interface RegistrationOptions {
   readonly locks: MachineLocks;
   readonly listeners: BrokerRegistration["listeners"];
   readonly authorizer: Authorizer;
-  readonly healthUrl?: string | null;
+  readonly healthUrl: string | null;
   /** Returns why no partition can be created, or null. */
   noRoom(): string | null;
 }
@@ -48,7 +49,6 @@ export async function registerBroker(
     machine,
     locks,
     nodeId,
-    preferredNodeId: ordinalOf(machine.host),
     rack: config.get("broker.rack"),
     listeners,
     workers: config.workers,
@@ -58,15 +58,10 @@ export async function registerBroker(
     healthNeedsLogin: healthNeedsLogin(config),
     keepsDeletedTopics: config.get("delete.topic.retention.ms") > 0,
     deletesTopics: config.get("delete.topic.enable"),
+    rebalanceIntervalMs: rebalanceIntervalMs(config),
     durationMs: sessionMs,
     newIncarnation: () => random.uuid(),
   });
-}
-
-/** Returns the StatefulSet ordinal at the end of a host name (`kaas-2`), or null. */
-function ordinalOf(hostname: string): number | null {
-  const ordinal = /-(\d{1,4})$/.exec(hostname);
-  return ordinal === null ? null : Number(ordinal[1]);
 }
 
 /** Returns what the operator needs to tell whether a KafkaUser is enforced. */

@@ -29,18 +29,18 @@ export interface SocketServerOptions {
   readonly counters: NetworkCounters;
   readonly requests: RequestMetrics;
   readonly reportLimit: ReportLimit;
-  readonly exported: MetricExport;
+  readonly metricExport: MetricExport;
   /** Set if the broker has several workers. */
   readonly usage?: SharedUsage;
   readonly instruments?: Instruments;
 }
 
-/** Returns the registry to which listeners hand their connections. Adds its metrics to `exported`. */
+/** Returns the registry to which listeners hand their connections. Adds its metrics to `metricExport`. */
 export function createSocketServer(
   broker: Broker,
   options: SocketServerOptions,
 ): ConnectionRegistry {
-  const { guardedDisk, membership, authentication, counters, requests, reportLimit, exported, usage, instruments } =
+  const { guardedDisk, membership, authentication, counters, requests, reportLimit, metricExport, usage, instruments } =
     options;
   const { nodeId, clock, logger, config, quotas, memory, yielder } = broker;
   const handlers = handlersOf(broker).map((handler) => instruments?.wrap(handler, broker) ?? handler);
@@ -65,8 +65,8 @@ export function createSocketServer(
     }),
     { ...connectionLimitsOf(config), ...connectionRates(broker, reportLimit), sharedCount: usage?.count },
   );
-  exported.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
-  exported.add(() => [brokerInfo(nodeId, broker.listeners)]);
+  metricExport.add(() => connectionMetrics(registry.connections, broker.listeners, counters));
+  metricExport.add(() => [brokerInfo(nodeId, broker.listeners)]);
   membership.listen({ sessionLost: () => void closeIfVolumeHangs(broker, guardedDisk, registry) });
   guardedDisk.descriptors.clients = registry;
   return registry;

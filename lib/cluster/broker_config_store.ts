@@ -14,6 +14,7 @@ import { type BrokerSettingName, brokerSettings, isBrokerSettingName } from "../
 import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import { compactJson, JsonFile } from "../volume/disk/json_file.ts";
 import { listIfExists } from "../volume/disk/list_if_exists.ts";
+import { clusterPath } from "../volume/layout.ts";
 import { StateFile, type StateOptions } from "../volume/state/state_file.ts";
 
 const fileSchema = z.looseObject({ version: z.literal(1), settings: z.record(z.string(), z.string()) });
@@ -180,7 +181,7 @@ export async function storedBrokerConfigs(
   dataFolder: string,
   base: BrokerConfig,
 ): Promise<BrokerConfig[]> {
-  const folder = `${dataFolder}/__cluster/configs`;
+  const folder = clusterPath(dataFolder, "configs");
   async function valuesIn(name: string): Promise<Values> {
     const { value } = await new JsonFile(disk, `${folder}/${name}`, fileSchema.parse, { hasCopy: true }).read();
     return value === undefined ? new Map() : parseStored(value).values;

@@ -84,6 +84,8 @@ export interface WatchOptions extends ListOptions {
   /** The version to resume from; see {@link KubeList}. */
   readonly resourceVersion: string;
   readonly signal?: AbortSignal;
+  /** Called when the API server has accepted the watch. */
+  onOpen?(): void;
 }
 
 /** Values that an object must still have for the deletion to proceed. */

@@ -138,6 +138,7 @@ class KubeClient implements KubeApi {
     try {
       const answer = await this.#send({ method: "GET", path: this.#path(kind), query }, giveUp.signal);
       if (answer.status !== 200) throw errorOf(answer.status, await textOf(answer));
+      options.onOpen?.();
       for await (const line of linesOf(answer)) {
         if (signal?.aborted) return;
         clearTimeout(silence);

@@ -58,7 +58,7 @@ export class ResourceWatch {
     return this.#isSynced;
   }
 
-  /** Why the cache is not kept current; null if it is. */
+  /** Why the cache is stale, from a failure until the next watch is open; otherwise null. */
   get problem(): string | null {
     return this.#problem;
   }
@@ -85,6 +85,7 @@ export class ResourceWatch {
   async #run(): Promise<void> {
     const { signal } = this.#stopping;
     while (!signal.aborted) {
+      const startedMs = this.options.clock.monotonicMs();
       try {
         if (this.#version === null) await this.#list();
         else await this.#watch(this.#version);
@@ -92,7 +93,7 @@ export class ResourceWatch {
         if (signal.aborted) return;
         if (error instanceof KubeError && error.isExpired) this.#version = null;
         else this.#failed(error);
-        await this.#pause();
+        await this.#pause(startedMs);
       }
     }
   }
@@ -103,7 +104,6 @@ export class ResourceWatch {
     const before = this.#items;
     this.#items = new Map(items.map((item) => [item.metadata.name, item]));
     this.#version = resourceVersion;
-    this.#problem = null;
     this.#isSynced = true;
     this.#synced.resolve();
     for (const [name, item] of this.#items) {
@@ -116,7 +116,8 @@ export class ResourceWatch {
     const { api, kind, labelSelector, fieldSelector, onChange, clock } = this.options;
     const { signal } = this.#stopping;
     const startedMs = clock.monotonicMs();
-    await api.watch(kind, { labelSelector, fieldSelector, resourceVersion: version, signal }, (event) => {
+    const onOpen = () => this.#problem = null;
+    await api.watch(kind, { labelSelector, fieldSelector, resourceVersion: version, signal, onOpen }, (event) => {
       if (event.type === "BOOKMARK") {
         this.#version = event.resourceVersion;
         return this.#succeeded();
@@ -131,7 +132,7 @@ export class ResourceWatch {
       this.#succeeded();
     });
     // Back off if the watch ended immediately.
-    if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause();
+    if (clock.monotonicMs() - startedMs < MIN_PAUSE_MS && !signal.aborted) await this.#pause(startedMs);
     else this.#succeeded();
   }
 
@@ -142,7 +143,7 @@ export class ResourceWatch {
       isUnknown ? `: unknown resource type; are the CRDs of ${group} installed?` : ""
     }`;
     if (this.#backoff.failures >= RESUMES) this.#version = null;
-    if (this.#version === null) this.#problem = `${problem}: ${errorText(error)}`;
+    this.#problem = `${problem}: ${errorText(error)}`;
     this.#tried.resolve();
     if (causeOf(error) !== this.#lastCause) this.options.onProblem(problem, error);
     this.#lastCause = causeOf(error);
@@ -153,8 +154,11 @@ export class ResourceWatch {
     this.#lastCause = "";
   }
 
-  async #pause(): Promise<void> {
+  /** The time of the attempt counts towards the pause, so a watch that has lasted long resumes at once. */
+  async #pause(startedMs: number): Promise<void> {
+    const { clock } = this.options;
+    const leftMs = Math.max(0, startedMs + this.#backoff.nextMs() - clock.monotonicMs());
     // The sleep rejects only when the watch is stopped.
-    await sleep(this.options.clock, this.#backoff.nextMs(), this.#stopping.signal).catch(() => {});
+    await sleep(clock, leftMs, this.#stopping.signal).catch(() => {});
   }
 }

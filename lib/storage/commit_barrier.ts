@@ -40,9 +40,14 @@ export class CommitBarrier {
   /** @param confirmSession see `Session.confirm` @param verifySession see `Session.verify` */
   constructor(
     private readonly clock: Clock,
-    readonly confirmSession: () => boolean | Promise<boolean> = () => true,
-    readonly verifySession = confirmSession,
+    readonly confirmSession: () => boolean | Promise<boolean>,
+    readonly verifySession: () => boolean | Promise<boolean>,
   ) {}
+
+  /** Returns a barrier that checks no session, for a writer that acknowledges nothing to clients, such as an offline tool. */
+  static withoutSession(clock: Clock): CommitBarrier {
+    return new CommitBarrier(clock, () => true, () => true);
+  }
 
   get isFrozen(): boolean {
     return this.#frozen !== null;

@@ -3,6 +3,7 @@
 import { retry } from "../base/async/retry.ts";
 import { FencedError } from "../volume/fence.ts";
 import type { Platform } from "../volume/platform.ts";
+import { CommitBarrier } from "./commit_barrier.ts";
 import { defaultLogConfig } from "./log/log_config.ts";
 import type { FolderResources } from "./log/resources.ts";
 import { PartitionLog } from "./partition_log.ts";
@@ -28,6 +29,7 @@ export function withUnservedLog<T>(
     const log = await PartitionLog.takeOver(disk, directory, {
       clock,
       logger,
+      barrier: CommitBarrier.withoutSession(clock),
       config: defaultLogConfig,
       resources: resources?.shared,
       leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,

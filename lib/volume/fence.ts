@@ -22,6 +22,7 @@
 import { basename, dirname } from "node:path";
 import { settleAll } from "../base/async/settle_all.ts";
 import { assert } from "../base/errors.ts";
+import { temporaryFileName } from "../partition_state.ts";
 import { type Replacement, writeSynced } from "./disk/atomic_replace.ts";
 import { type CopiedRange, copyInto } from "./disk/copy_file.ts";
 import {
@@ -33,6 +34,7 @@ import {
   ignoreGone,
   ignoreNotFound,
   isGone,
+  type OpenHints,
   type ReadOnlyDisk,
 } from "./disk/disk.ts";
 
@@ -72,8 +74,20 @@ export type TemporaryPath = string & { readonly isTemporary: true };
 
 /** The disk operations that are safe without a fence check: reading, and creating temporary files. */
 export type UnfencedDisk = ReadOnlyDisk & Pick<Disk, "space" | "writerId"> & {
-  open(path: TemporaryPath, mode: "create"): Promise<FileHandle>;
+  open(path: TemporaryPath, mode: "create", hints?: OpenHints): Promise<FileHandle>;
 };
+
+/** A file that {@link Fence.stage} creates under a temporary name. */
+export interface NewFile {
+  readonly path: string;
+  create(temporary: TemporaryPath, disk: UnfencedDisk): Promise<void>;
+  /** Called after a failure, if `create` keeps the file open. */
+  close?(): Promise<void>;
+}
+
+export function emptyFile(path: string): NewFile {
+  return { path, create: async (temporary, disk) => await (await disk.open(temporary, "create")).close() };
+}
 
 let names = 0;
 
@@ -163,8 +177,8 @@ export class Fence implements AsyncDisposable {
   }
 
   /** Opens a file. The handle is never that of a successor's file, or of the next topic's. */
-  async open(path: string, mode: "read" | "write"): Promise<FileHandle> {
-    const handle = await this.#own.explaining(this.#disk.open(path, mode));
+  async open(path: string, mode: "read" | "write", hints?: OpenHints): Promise<FileHandle> {
+    const handle = await this.#own.explaining(this.#disk.open(path, mode, hints));
     try {
       await this.check();
       return handle;
@@ -174,9 +188,17 @@ export class Fence implements AsyncDisposable {
     }
   }
 
+  /**
+   * Like {@link open}, for a caller that checks the fence later, once for several files. Until that check, the caller must
+   * neither write to the file nor act on what it has read.
+   */
+  openUnchecked(path: string, mode: "read" | "write"): Promise<FileHandle> {
+    return this.#own.explaining(this.#disk.open(path, mode));
+  }
+
   /** Puts an empty file at `path`, in place of any other. Durable after {@link sync}. */
   create(path: string): Promise<void> {
-    return this.write([path], async (temporary) => await (await this.#disk.open(temporary, "create")).close());
+    return this.add([emptyFile(path)]);
   }
 
   /** Replaces or creates files; durable when it resolves. After a failure or crash, each is either old or new. */
@@ -205,13 +227,35 @@ export class Fence implements AsyncDisposable {
   }
 
   /** Has `fill` create a temporary for each path, concurrently, and renames them in order. Durable after {@link sync}. */
-  async write(paths: readonly string[], fill: (temporary: TemporaryPath, at: number) => Promise<void>): Promise<void> {
-    const files = paths.map((path) => ({ path, temporary: this.temporaryFor(path) }));
+  write(paths: readonly string[], fill: (temporary: TemporaryPath, at: number) => Promise<void>): Promise<void> {
+    return this.add(paths.map((path, at) => ({ path, create: (temporary) => fill(temporary, at) })));
+  }
+
+  /** Creates files concurrently, and gives them their names in order. Durable after {@link sync}. */
+  add(files: readonly NewFile[]): Promise<void> {
+    return this.stage(files, async (install) => {
+      for (const file of files) await install(file);
+    });
+  }
+
+  /**
+   * Creates the temporaries of `files`, checks the fence once, and runs `apply`, which installs each file when its time
+   * has come. However late that is, no further check is needed: a successor removes the temporaries.
+   */
+  async stage<T>(
+    files: readonly NewFile[],
+    apply: (install: (file: NewFile) => Promise<void>) => Promise<T>,
+  ): Promise<T> {
+    const temporaries = new Map(files.map((file) => [file, this.temporaryFor(file.path)]));
     try {
-      await this.#own.explaining(settleAll(files.map(({ temporary }, at) => fill(temporary, at))));
-      await this.install(files);
+      await this.#own.explaining(settleAll(files.map((file) => file.create(temporaries.get(file)!, this.#disk))));
+      await this.check();
+      return await apply((file) => this.#own.explaining(this.#disk.rename(temporaries.get(file)!, file.path)));
     } catch (error) {
-      for (const { temporary } of files) await this.discard(temporary);
+      for (const [file, temporary] of temporaries) {
+        await file.close?.();
+        await this.discard(temporary);
+      }
       throw error;
     }
   }
@@ -221,7 +265,8 @@ export class Fence implements AsyncDisposable {
     const name = basename(path);
     assert(path === `${this.folder}/${name}`, `${path} is outside the fence of ${this.folder}`);
     // 64 characters take at most 192 of the 255 bytes that a name may have.
-    return `${this.folder}/.${name.slice(0, 64)}.${this.#role}.${uniqueSuffix(this.#disk)}.tmp` as TemporaryPath;
+    const temporary = temporaryFileName(`${name.slice(0, 64)}.${this.#role}`, uniqueSuffix(this.#disk));
+    return `${this.folder}/${temporary}` as TemporaryPath;
   }
 
   /** Renames existing temporaries over their targets, in order. Durable after {@link sync}. */
@@ -249,6 +294,14 @@ export class Fence implements AsyncDisposable {
     }
   }
 
+  /**
+   * Removes a file whose name no other owner uses, and that nobody needs any more. That is right however late it happens,
+   * and so takes no fence. Skips a missing file. Durable after {@link sync}.
+   */
+  removeObsolete(path: string): Promise<void> {
+    return this.#disk.remove(path).catch(ignoreGone);
+  }
+
   /** Makes the folder's names durable. */
   sync(): Promise<void> {
     return this.#own.explaining(this.#disk.syncFolder(this.folder));
@@ -271,7 +324,7 @@ export class OwnerFolder {
   /** @throws {FencedError} if the folder has been removed */
   async check(): Promise<void> {
     try {
-      await this.disk.list(this.path);
+      await this.disk.refresh(this.path);
     } catch (error) {
       throw isGone(error) ? new FencedError(dirname(this.path)) : error;
     }

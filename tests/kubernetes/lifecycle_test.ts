@@ -17,7 +17,6 @@ import {
   deployedController,
   deployments,
   patchObject,
-  scratchFolder,
   writeOverlay,
 } from "../support/kubernetes/installation.ts";
 import { bareKube, type KubeServer, startKube } from "../support/kubernetes/kube.ts";
@@ -26,6 +25,7 @@ import { applyResource, conditionOf, objectWhen, says } from "../support/kuberne
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../support/processes/broker_process.ts";
 import { healthSays } from "../support/processes/health_checks.ts";
+import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 const options = {
   ignore: !hasKubeTools() || !brokersAreOwned || !brokerIsKaas,
@@ -43,7 +43,7 @@ interface World {
 
 /** Runs steps that build on each other, with one broker. Stops at the first failure. */
 async function story(t: Deno.TestContext, kube: KubeServer, steps: (world: World) => Record<string, () => unknown>) {
-  using folder = scratchFolder();
+  using folder = temporaryFolder();
   const cluster = await TestCluster.start(1);
   await using cleanup = new AsyncDisposableStack();
   cleanup.defer(() => cluster.stop());

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { kafkaUsers, secrets, statefulSets } from "../../lib/kubernetes/operator/shared/kinds.ts";
 import { dataOf } from "../../lib/kubernetes/operator/shared/secrets.ts";
-import { commandOf, deployedController, scratchFolder } from "../support/kubernetes/installation.ts";
+import { commandOf, deployedController } from "../support/kubernetes/installation.ts";
 import { startKube } from "../support/kubernetes/kube.ts";
 import { deployFolder, parseManifests, renderChart } from "../support/kubernetes/manifests.ts";
 import { applyResource, conditionOf, objectWhen, says } from "../support/kubernetes/resources.ts";
@@ -11,6 +11,7 @@ import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
 import { brokerCommand, start } from "../support/processes/broker_task.ts";
 import { run } from "../support/processes/command_line.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 const options = { ignore: !hasKubeTools() };
 
@@ -30,7 +31,7 @@ Deno.test("The controller's rights to Secrets follow from the features", options
 });
 
 Deno.test("One switch gives TLS, an administrator and ACLs to an open cluster, whose notes warn", options, async () => {
-  using folder = scratchFolder();
+  using folder = temporaryFolder();
   const kube = await startKube("secured");
   const data = `${folder.path}/data`;
   const port = freePort();

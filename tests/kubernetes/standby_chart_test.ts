@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { denoArguments } from "../../deploy/build/deno_flags.ts";
 import { startCommand } from "../support/clients/record_commands.ts";
-import { scratchFolder } from "../support/kubernetes/installation.ts";
 import { startKube } from "../support/kubernetes/kube.ts";
 import { deployFolder, type Manifest, renderChart, withOperatorsObjects } from "../support/kubernetes/manifests.ts";
 import { hasKubeTools, outputOf } from "../support/kubernetes/tools.ts";
@@ -12,6 +11,7 @@ import { run } from "../support/processes/command_line.ts";
 import { startController } from "../support/processes/controller_process.ts";
 import { ask, healthPortOf, healthSays } from "../support/processes/health_checks.ts";
 import { spawnStandby } from "../support/processes/standby_process.ts";
+import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 const options = { ignore: !hasKubeTools() };
 
@@ -84,7 +84,7 @@ Deno.test(
   "An old site's pod stays up for an export, and follows only with standby.acceptDataLoss",
   options,
   async () => {
-    using folder = scratchFolder();
+    using folder = temporaryFolder();
     const old = `${folder.path}/old`;
     const second = `${folder.path}/second`;
     const store = `file://${folder.path}`;

@@ -3,6 +3,7 @@ import { clientCommand, installedFolder } from "../support/clients/toolchain.ts"
 import { forGroupTypes } from "../support/groups/group_requests.ts";
 import { type BrokerOptions, type BrokerProcess, startBroker } from "../support/processes/broker_process.ts";
 import { freePort } from "../support/processes/ports.ts";
+import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 /** For each setup: its brokers, its share of the time of a run, and how many of its scripts are recorded. */
 export const setups = {
@@ -33,7 +34,6 @@ const commonSettings = {
   ...forGroupTypes("assignor.offload.enable", "false"),
   "group.streams.topology.description.plugin.class":
     "org.apache.kafka.server.streams.InMemoryTopologyDescriptionPlugin",
-  "auto.leader.rebalance.enable": "false",
   // The rest only saves time.
   "offsets.topic.num.partitions": "3",
   "transaction.state.log.num.partitions": "3",
@@ -88,8 +88,7 @@ export async function runOracle(setup: Setup, flags: readonly string[], signal?:
     const broker = cleanup.adopt(await startBroker(sasl ? secured(options, sasl) : options), (one) => one.stop());
     return sasl ? { ...broker, bootstrap: `${broker.bootstrap}+${sasl}` } : broker;
   };
-  const dataFolder = await Deno.makeTempDir({ prefix: "kaas-test-" });
-  cleanup.defer(() => Deno.remove(dataFolder, { recursive: true }));
+  const dataFolder = cleanup.use(temporaryFolder()).path;
   const kafka: BrokerProcess[] = [];
   const kaas: BrokerProcess[] = [];
   for (let id = 1; id <= setups[setup].brokers; id++) {
@@ -136,7 +135,9 @@ function kafkaOptions(setup: Setup, id: number, first: BrokerProcess | undefined
   // By default, a kill undoes the DeleteRecords of the last minute.
   const saving = setup === "kill" && { "log.flush.start.offset.checkpoint.interval.ms": "200" };
   const prompt = (setup === "kill" || setup === "cleaned") && { "log.initial.task.delay.ms": "0" };
-  const settings = { ...commonSettings, ...setupSettings(setup), ...joining, ...saving, ...prompt };
+  // Kafka's periodic rebalance would move leaders in the middle of a script.
+  const steady = setup === "cluster" && { "auto.leader.rebalance.enable": "false" };
+  const settings = { ...commonSettings, ...setupSettings(setup), ...steady, ...joining, ...saving, ...prompt };
   return { apacheKafka: true, port, environment, settings };
 }
 

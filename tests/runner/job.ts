@@ -1,5 +1,6 @@
 /** Runs one test file with `deno test`. */
 
+import denoJson from "../../deno.json" with { type: "json" };
 import { killAll, pauseAtRandom } from "./signals.ts";
 import { type Outcome, outcomeOf } from "./test_output.ts";
 
@@ -8,6 +9,8 @@ export interface Job {
   readonly environment: Readonly<Record<string, string>>;
   /** A simulation needs much CPU and no real time, so it runs at the lowest priority and is never paused. */
   readonly isBackground: boolean;
+  /** Whether a test fails if it leaves a file, socket or timer open. */
+  readonly checksLeaks?: boolean;
 }
 
 export interface Result extends Outcome {
@@ -25,7 +28,7 @@ export interface JobOptions {
 }
 
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
-const rights = ["read", "write", "net", "env", "run", "sys"].map((right) => `--allow-${right}`);
+const rights = Object.keys(denoJson.test.permissions).map((right) => `--allow-${right}`);
 
 /** A file that prints nothing for this long is killed, so that the run ends and names the file. */
 const HUNG_MINUTES = 15;
@@ -35,7 +38,7 @@ const HUNG_MINUTES = 15;
  * @param target the module for `deno test`, with its arguments
  */
 export async function runJob(
-  { file, environment, isBackground }: Job,
+  { file, environment, isBackground, checksLeaks }: Job,
   options: JobOptions,
   target = [file],
 ): Promise<Result> {
@@ -45,6 +48,7 @@ export async function runJob(
     ...isBackground && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [],
     // `deno task check` checks the types.
     ...[Deno.execPath(), "test", "--no-check", "--no-prompt", ...rights],
+    ...checksLeaks ? ["--sanitize-resources"] : [],
     ...options.flags.filter((flag) => flag !== "--no-check"),
     ...target,
   ];

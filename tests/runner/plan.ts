@@ -9,25 +9,21 @@ export type Tier = "quick" | "rest" | "full" | "release" | "soak";
 /** The one lab that is also part of `full`, with fewer cases. */
 const DEFAULT_NFS = "tests/labs/nfs/default_mount_test.ts";
 
-const CLUSTER_SWARM = "tests/quick/cluster/simulation/cluster_swarm_test.ts";
-
 /** Quick files that are long, use hooks such as `beforeAll`, or measure or change their whole process. */
 export const UNBATCHED = [
-  CLUSTER_SWARM,
   "tests/quick/cluster/kafkajs_test.ts",
   "tests/quick/volume/disk/contract_test.ts",
-  "tests/quick/wire/volume_test.ts",
-  "tests/quick/wire/large_batches_test.ts",
   "tests/quick/wire/quotas_test.ts",
-  "tests/quick/wire/hung_volume_memory_test.ts",
   // Their commands with `--data` make the real disk keep the owner of that folder from then on.
   "tests/quick/wire/admin_transactions_test.ts",
   "tests/quick/wire/authorization_test.ts",
 ];
 
+/** These run with Deno's leak check. */
+export const LEAK_CHECKED = ["tests/quick/storage", "tests/quick/volume", "tests/quick/broker"];
+
 /** The quick tier runs round 0 of each test's seeds. The rest runs round 1 of these simulations. */
 export const SECOND_ROUND = [
-  CLUSTER_SWARM,
   "tests/quick/storage/simulation/storage_swarm_test.ts",
   "tests/quick/storage/simulation/storage_damage_test.ts",
   "tests/quick/storage/simulation/compaction_test.ts",
@@ -42,7 +38,7 @@ const LABS_OF_MACHINES = ["tests/labs/nfs", "tests/labs/nodes"];
 
 /** These start first, in this order, so that no long file runs alone at the end. */
 export const LONGEST = [
-  CLUSTER_SWARM,
+  "tests/slow/cluster/simulation",
   "tests/quick/cluster/simulation",
   "tests/quick/storage/simulation",
   "tests/quick/coordinator/simulation/transactions",
@@ -113,7 +109,12 @@ function isIn(tier: Tier, file: string): boolean {
 }
 
 function jobsOf(tier: Tier, file: string): Job[] {
-  const job = (environment = {}): Job => ({ file, environment, isBackground: file.includes("/simulation/") });
+  const job = (environment = {}): Job => ({
+    file,
+    environment,
+    isBackground: file.includes("/simulation/"),
+    checksLeaks: LEAK_CHECKED.some((path) => isUnder(file, path)),
+  });
   const secondRound = SECOND_ROUND.includes(file) ? [job({ KAAS_TEST_ROUNDS: "1" })] : [];
   switch (tier) {
     case "quick":

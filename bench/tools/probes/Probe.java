@@ -5,8 +5,8 @@ import java.util.Map;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
-import org.apache.kafka.common.serialization.VoidDeserializer;
-import org.apache.kafka.common.serialization.VoidSerializer;
+import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.StringSerializer;
 
 /** The probe for Java; see bench/support/probe.ts. */
 class Probe {
@@ -16,25 +16,24 @@ class Probe {
         new HashMap<>(Map.of("bootstrap.servers", args[0], "group.id", name, "auto.offset.reset", "earliest"));
     for (String setting : List.of(args).subList(2, args.length)) config.put(setting.split("=")[0], setting.split("=")[1]);
     Thread.setDefaultUncaughtExceptionHandler((thread, error) -> fail(error));
-    new Thread(() -> read(config, name)).start();
-    var producer = new KafkaProducer<>(config, new VoidSerializer(), new VoidSerializer());
+    new Thread(() -> read(config, System.getenv().getOrDefault("PROBE_SOURCE", name))).start();
+    var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
     while (true) {
       for (int partition = 0; partition < 12; partition++) {
-        producer.send(new ProducerRecord<>(name, partition, null, null), (record, error) -> {
-          if (error != null) fail(error);
-          System.out.println("write " + record.partition() + " " + record.timestamp());
-        });
+        var record = new ProducerRecord<String, String>(name, partition, null, "" + System.currentTimeMillis());
+        producer.send(record, (metadata, error) ->
+            System.out.println((error == null ? "write " : "fail ") + record.partition() + " " + record.value()));
       }
       Thread.sleep(200);
     }
   }
 
   static void read(Map<String, Object> config, String topic) {
-    var consumer = new KafkaConsumer<>(config, new VoidDeserializer(), new VoidDeserializer());
+    var consumer = new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
     consumer.subscribe(List.of(topic));
     while (true) {
       for (var record : consumer.poll(Duration.ofSeconds(1))) {
-        System.out.println("read " + record.partition() + " " + record.timestamp());
+        System.out.println("read " + record.partition() + " " + record.value());
       }
     }
   }

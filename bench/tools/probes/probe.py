@@ -1,5 +1,6 @@
 """The probe for librdkafka; see bench/support/probe.ts."""
 
+import os
 import sys
 import time
 
@@ -10,24 +11,26 @@ config = {"bootstrap.servers": bootstrap, "log_level": 2} | dict(setting.split("
 
 
 def report(operation, message):
-    print(operation, message.partition(), message.timestamp()[1], flush=True)
+    print(operation, message.partition(), int(message.value()), flush=True)
 
 
 def delivered(error, message):
-    if error:
-        sys.exit(str(error))
-    report("write", message)
+    report("fail" if error else "write", message)
 
 
 producer = Producer(config | {"enable.idempotence": True})
 consumer = Consumer(config | {"group.id": name, "auto.offset.reset": "earliest"})
-consumer.subscribe([name])
+consumer.subscribe([os.environ.get("PROBE_SOURCE", name)])
 while True:
     for partition in range(12):
-        producer.produce(name, partition=partition, on_delivery=delivered)
+        producer.produce(name, str(time.time_ns() // 1_000_000), partition=partition, on_delivery=delivered)
     next_round = time.monotonic() + 0.2
     while time.monotonic() < next_round:
         producer.poll(0)
         message = consumer.poll(0.05)
-        if message is not None and not message.error():
+        if message is None:
+            continue
+        if message.error():
+            print("error", message.error(), flush=True)
+        else:
             report("read", message)

@@ -20,6 +20,7 @@ import type { Placement } from "../../../lib/cluster/controller/placement.ts";
 import { type BrokerRow, brokerRows, stateOfBroker } from "../../../lib/cluster/membership/cluster_report.ts";
 import { brokerIdOf } from "../../../lib/cluster/membership/worker_ids.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { partitionKey } from "../../../lib/partition_state.ts";
 import { healthHeader } from "../../../lib/security/authentication/cluster_secret.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import type { CommandContext } from "../../command_context.ts";
@@ -235,15 +236,15 @@ async function servedStates(client: ClusterClient): Promise<ReportedPartition[]>
   return (await Promise.all((await client.nodeIds()).map(ask))).flatMap((answer) => answer?.partitions ?? []);
 }
 
-/** Adds the states that brokers report. Any other state takes precedence over `follower`. */
+/** Adds the states that brokers report. A broker of 0.3.0 also reports the partitions of others, as `follower`. */
 function withStates(rows: readonly PartitionRow[], told: readonly ReportedPartition[]): StatedRow[] {
   const states = new Map<string, (typeof told)[number]>();
   for (const one of told) {
-    const key = `${one.topic}/${one.partition}`;
-    if (one.state !== "follower" || !states.has(key)) states.set(key, one);
+    const key = partitionKey(one);
+    if (one.state !== "follower") states.set(key, one);
   }
   return rows.map((row) => {
-    const one = states.get(`${row.topic}/${row.partition}`);
+    const one = states.get(partitionKey(row));
     return { ...row, state: one?.state ?? null, since: one?.since ?? null, why: one?.why ?? null };
   });
 }

@@ -9,6 +9,7 @@ import { counted } from "../../../lib/base/counted.ts";
 import { ErrorCode, errorName } from "../../../lib/base/errors.ts";
 import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { BrokerRefusal } from "../../../lib/network/client/broker_refusal.ts";
+import { partitionKey } from "../../../lib/partition_state.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../lib/protocol/messages/offset_delete.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
@@ -160,7 +161,7 @@ export async function deleteOffsets(
         error: errorCode === ErrorCode.NONE ? null : errorName(errorCode),
         refusal: errorCode === ErrorCode.NONE
           ? null
-          : new BrokerRefusal(`${name}/${partitionIndex}`, errorCode).message,
+          : new BrokerRefusal(partitionKey({ topic: name, partition: partitionIndex }), errorCode).message,
       }))
     );
     const shown = outcomes.map(({ refusal: _, ...outcome }) => outcome);

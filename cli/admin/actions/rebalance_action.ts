@@ -51,8 +51,8 @@ async function watch(
   let done = 0;
   let reason = "";
   const isBalanced = await until(systemClock, async () => {
-    const { isObeyed, moves: { length: moving } } = await placement.rebalance({ dryRun: true });
-    if (isObeyed && moving === 0) return true;
+    const { isObeyed, isFinished, moves: { length: moving } } = await placement.rebalance({ dryRun: true });
+    if (isFinished || (isObeyed && moving === 0)) return true;
     reason = isObeyed ? `${counted(moving, "partition")} still moving` : "no controller has applied the policy yet";
     bar.advance(Math.max(0, Math.min(total, total - moving) - done), `${counted(moving, "partition")} moving`);
     done = Math.max(done, total - moving);

@@ -131,7 +131,14 @@ async function fromBackup(
 ): Promise<void> {
   const { from, backup = null, acceptDataLoss: acceptsLosses } = options;
   const url = from === "backup" ? null : from!;
-  const params = { ...target, url, backup, timeMs: timeOf(options), configs: configsOf(options), acceptsLosses };
+  const params = {
+    ...target,
+    url,
+    backup,
+    timeMs: timeOf(context, options),
+    configs: configsOf(options),
+    acceptsLosses,
+  };
   const report = await withJob(context, options, (client, show) => restoreBackedUpTopic(client, params, show));
   const isWhole = omissionLines(report.lacks).length === 0;
   const verdict = `Topic ${target.newName} ${target.validateOnly ? "can be" : "was"} restored`;
@@ -140,8 +147,8 @@ async function fromBackup(
   printResult(context, options, report, () => reportText(verdict, report, advice));
 }
 
-function timeOf({ toDatetime }: CloneOptions): number {
-  return toDatetime === undefined ? -1 : parsePastTime("--to-datetime", toDatetime, Date.now());
+function timeOf({ terminal }: CommandContext, { toDatetime }: CloneOptions): number {
+  return toDatetime === undefined ? -1 : parsePastTime(terminal, "--to-datetime", toDatetime, Date.now());
 }
 
 function run(
@@ -150,7 +157,7 @@ function run(
   target: { topic: string; newName: string; validateOnly?: boolean },
 ): Promise<CloneReport> {
   const { snapshot = null, groups = [] } = options;
-  const params = { ...target, snapshot, groups, timeMs: timeOf(options), configs: configsOf(options) };
+  const params = { ...target, snapshot, groups, timeMs: timeOf(context, options), configs: configsOf(options) };
   return withJob(context, options, (client, show) => cloneTopic(client, params, show));
 }
 

@@ -13,11 +13,13 @@ import {
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import { counted } from "../../../lib/base/counted.ts";
 import type { Int64 } from "../../../lib/base/int64.ts";
-import { parsePartitionKey, type TopicPartition } from "../../../lib/base/topic_partition.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { parseDurationMs } from "../../../lib/base/units.ts";
 import { isoDurationMs } from "../../../lib/config/group_config.ts";
 import type { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
+import { parsePartitionKey } from "../../../lib/partition_state.ts";
 import type { CommandContext } from "../../command_context.ts";
+import { parseTime, printInstant } from "../../records/position.ts";
 import { type ConnectedOptions, printResult, table, withCluster } from "../cluster_options.ts";
 import { topicsAndPartitions } from "../topic_arguments.ts";
 
@@ -71,12 +73,14 @@ async function chosen(
   committed: ReadonlyMap<string, Int64>,
 ): Promise<TopicPartition[]> {
   if (options.allTopics !== true) return await topicsAndPartitions(client, options.topic ?? [], "--topic");
-  const keys = [...committed.keys()].map(parsePartitionKey);
+  const keys = [...committed.keys()].flatMap((key) => parsePartitionKey(key) ?? []);
   if (keys.length === 0) throw new CommandFailure("the group has no offsets; name topics with --topic");
   return keys;
 }
 
 async function targetOf(options: ResetOptions, context: CommandContext): Promise<OffsetResetTarget> {
+  const { terminal } = context;
+  const nowMs = Date.now();
   const given: [flag: string, target: () => OffsetResetTarget | Promise<OffsetResetTarget>][] = [];
   if (options.toEarliest) given.push(["--to-earliest", () => ({ kind: "earliest" })]);
   if (options.toLatest) given.push(["--to-latest", () => ({ kind: "latest" })]);
@@ -84,9 +88,15 @@ async function targetOf(options: ResetOptions, context: CommandContext): Promise
   const { toOffset, shiftBy, toDatetime, byDuration, fromFile } = options;
   if (toOffset !== undefined) given.push(["--to-offset", () => ({ kind: "offset", offset: toOffset })]);
   if (shiftBy !== undefined) given.push(["--shift-by", () => ({ kind: "shift", by: shiftBy })]);
-  if (toDatetime !== undefined) given.push(["--to-datetime", () => ({ kind: "time", ms: parseTime(toDatetime) })]);
+  if (toDatetime !== undefined) {
+    given.push([
+      "--to-datetime",
+      () => ({ kind: "time", ms: parseTime(terminal, "--to-datetime", toDatetime, nowMs) }),
+    ]);
+  }
   if (byDuration !== undefined) {
-    given.push(["--by-duration", () => ({ kind: "time", ms: Date.now() - parseDuration(byDuration) })]);
+    const ms = Math.max(0, nowMs - parseDuration(byDuration));
+    given.push(["--by-duration", () => ({ kind: "time", ms: printInstant(terminal, "--by-duration", ms) })]);
   }
   if (fromFile !== undefined) given.push(["--from-file", () => readOffsets(fromFile, context)]);
   if (given.length === 1) return await given[0][1]();
@@ -97,16 +107,6 @@ async function targetOf(options: ResetOptions, context: CommandContext): Promise
       ? `no target specified: use one of ${all}`
       : `${given.map(([flag]) => flag).join(" and ")} are mutually exclusive`,
   ]);
-}
-
-/** Parses an ISO 8601 timestamp. The default time zone is UTC. @throws {UsageError} */
-function parseTime(text: string): number {
-  const [, day, time = "00:00", zone = "Z"] = /^(\d{4}-\d\d-\d\d)(?:[T ]([\d:.]+)(Z|[+-]\d\d:?\d\d)?)?$/i.exec(text) ??
-    [];
-  const ms = Date.parse(`${day}T${time}${zone}`);
-  // Date.parse takes 31 February for a day in March.
-  if (!Number.isNaN(ms) && new Date(day).toISOString().startsWith(day)) return ms;
-  throw new UsageError([`--to-datetime: ${JSON.stringify(text)} is not accepted, expected 2026-01-31T12:00:00Z`]);
 }
 
 /** Parses a duration into ms, also in ISO 8601 with units up to days. @throws {UsageError} */

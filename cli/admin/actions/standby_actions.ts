@@ -21,12 +21,12 @@ import { sleep, systemClock, systemRandom, until } from "../../../lib/base/clock
 import { CommandFailure, UsageError } from "../../../lib/base/command_errors.ts";
 import type { HealthAddress } from "../../../lib/base/observability/health_server.ts";
 import { createLogger, errorText, silentLogger } from "../../../lib/base/observability/logger.ts";
-import { STANDBY_FOLDER } from "../../../lib/cluster/controller/startup_checks.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { RecordsFault } from "../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../lib/protocol/records/record.ts";
 import { exists } from "../../../lib/volume/disk/exists.ts";
 import { keepOwnerOf, realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { STANDBY_FOLDER } from "../../../lib/volume/layout.ts";
 import type { CommandContext } from "../../command_context.ts";
 import { DIVERGED, jsonPrinter } from "../../records/json_lines.ts";
 import { parseInterval, parsePastTime } from "../../records/position.ts";
@@ -152,7 +152,9 @@ export async function restoreCluster(
   options: SwitchOptions & Options<"backup" | "toDatetime", "drill"> & { readonly beforeNode?: number },
 ): Promise<void> {
   const { toDatetime, backup: id, beforeNode: nodeId, drill: isDrill = false } = options;
-  const timeMs = toDatetime === undefined ? undefined : parsePastTime("--to-datetime", toDatetime, Date.now());
+  const timeMs = toDatetime === undefined
+    ? undefined
+    : parsePastTime(context.terminal, "--to-datetime", toDatetime, Date.now());
   const dataFolder = absolute(options.data!);
   await keepOwnerOf(dataFolder);
   const report = await withSwitch(context, options, dataFolder, (given) => {

@@ -1,20 +1,18 @@
-// deno test -A deno.test.ts (the types of KafkaJS need @types/node)
+// deno test -A deno.test.ts (the client's types need @types/node)
 import assert from "node:assert/strict";
 import { startKaas } from "kaas/testing";
-import { Kafka } from "kafkajs";
+import { Consumer, Producer } from "@platformatic/kafka";
 
 Deno.test("records expire after their retention", async () => {
   await using kaas = await startKaas({ topics: [{ name: "orders", config: { "retention.ms": 3600_000 } }] });
-  const kafka = new Kafka({ brokers: kaas.brokers });
-  const producer = kafka.producer();
-  await producer.connect();
-  await producer.send({ topic: "orders", messages: [{ value: "cheese" }] });
-  await producer.disconnect();
+  const producer = new Producer({ clientId: "shop", bootstrapBrokers: kaas.brokers, idempotent: true });
+  await producer.send({ messages: [{ topic: "orders", value: Buffer.from("cheese") }] });
+  await producer.close();
 
   await kaas.advanceClock(2 * 3600_000);
 
-  const admin = kafka.admin();
-  const [{ low, high }] = await admin.fetchTopicOffsets("orders");
-  await admin.disconnect();
-  assert.deepEqual([low, high], ["1", "1"]);
+  const consumer = new Consumer({ clientId: "billing", groupId: "billing", bootstrapBrokers: kaas.brokers });
+  const earliest = await consumer.listOffsets({ topics: ["orders"], timestamp: -2n });
+  await consumer.close();
+  assert.deepEqual(earliest.get("orders"), [1n]);
 });

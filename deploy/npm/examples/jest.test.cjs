@@ -1,6 +1,5 @@
-// npx jest jest.test.cjs
+// NODE_OPTIONS=--experimental-vm-modules npx jest jest.test.cjs
 const { startKaas } = require("kaas/testing");
-const { Kafka } = require("kafkajs");
 
 let kaas;
 beforeAll(async () => {
@@ -9,13 +8,14 @@ beforeAll(async () => {
 afterAll(() => kaas.stop());
 
 test("a refused write is reported, and is not stored", async () => {
-  const producer = new Kafka({ brokers: kaas.brokers }).producer();
-  await producer.connect();
-  const send = () => producer.send({ topic: "orders", messages: [{ value: "cheese" }] });
+  const { Producer } = await import("@platformatic/kafka");
+  const producer = new Producer({ clientId: "shop", bootstrapBrokers: kaas.brokers, idempotent: true });
+  const send = () => producer.send({ messages: [{ topic: "orders", value: Buffer.from("cheese") }] });
 
   await kaas.refuseWrites({ error: "TOPIC_AUTHORIZATION_FAILED" });
-  await expect(send()).rejects.toMatchObject({ type: "TOPIC_AUTHORIZATION_FAILED" });
+  const error = await send().catch((error) => error);
+  expect(error.findBy("apiId", "TOPIC_AUTHORIZATION_FAILED")).toBeTruthy();
   await kaas.acceptWrites();
-  await expect(send()).resolves.toMatchObject([{ baseOffset: "0" }]);
-  await producer.disconnect();
+  await expect(send()).resolves.toMatchObject({ offsets: [{ offset: 0n }] });
+  await producer.close();
 });

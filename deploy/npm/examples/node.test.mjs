@@ -1,22 +1,21 @@
 // node --test node.test.mjs
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { startKaas } from "kaas/testing";
-import { Kafka } from "kafkajs";
+import { Consumer, Producer } from "@platformatic/kafka";
 
 test("a consumer gets what a producer sent", async (t) => {
   const kaas = await startKaas({ topics: ["orders"] });
   t.after(kaas.stop);
-  const kafka = new Kafka({ brokers: kaas.brokers });
 
-  const producer = kafka.producer();
-  await producer.connect();
-  await producer.send({ topic: "orders", messages: [{ value: "cheese" }] });
-  await producer.disconnect();
+  const producer = new Producer({ clientId: "shop", bootstrapBrokers: kaas.brokers, idempotent: true });
+  await producer.send({ messages: [{ topic: "orders", value: Buffer.from("cheese") }] });
+  await producer.close();
 
-  const consumer = kafka.consumer({ groupId: "billing", maxWaitTimeInMs: 100 });
-  await consumer.subscribe({ topic: "orders", fromBeginning: true });
-  const { message } = await new Promise((resolve) => consumer.run({ eachMessage: resolve }));
-  await consumer.disconnect();
+  const consumer = new Consumer({ clientId: "billing", groupId: "billing", bootstrapBrokers: kaas.brokers });
+  const stream = await consumer.consume({ topics: ["orders"], mode: "earliest", maxWaitTime: 100 });
+  const [message] = await once(stream, "data");
+  await consumer.close(true);
   assert.equal(String(message.value), "cheese");
 });

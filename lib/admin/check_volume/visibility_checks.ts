@@ -118,22 +118,28 @@ export const removedFolderCheck: Check = {
   async run(context) {
     const { own, other: { disk, folder } } = context;
     await writeNew(disk, `${folder}/file`, contentOf(0));
+    const uses = Object.entries({
+      "opened": (owner: string) => disk.refresh(owner),
+      "listed": (owner: string) => disk.list(owner),
+      "renamed into": (owner: string) => disk.rename(`${folder}/file`, `${owner}/file`),
+    });
     let rounds = 0;
     for (; context.hasRound(rounds, LEAST_ROUNDS); rounds++) {
       const owner = `${folder}/owner-${rounds}`;
       await disk.makeFolder(owner, { parents: false });
       await disk.list(owner);
+      await disk.refresh(owner);
       await own.disk.remove(`${own.folder}/owner-${rounds}`);
       // Try only one operation on each removed folder, since a failed operation may refresh the client's cache.
-      const lists = rounds % 2 === 0;
+      const [used, use] = uses[rounds % uses.length];
       try {
-        await (lists ? disk.list(owner) : disk.rename(`${folder}/file`, `${owner}/file`));
-        return { verdict: "fail", finding: `a removed folder could still be ${lists ? "listed" : "renamed into"}` };
+        await use(owner);
+        return { verdict: "fail", finding: `a removed folder could still be ${used}` };
       } catch (error) {
         if (!isGone(error)) throw error;
       }
     }
-    const finding = `${counted(rounds, "removed folder")} could neither be listed nor renamed into`;
+    const finding = `${counted(rounds, "removed folder")} could not be opened, listed or renamed into`;
     return { verdict: "pass", finding: finding + mountsSuffix(context), counts: { rounds } };
   },
 };

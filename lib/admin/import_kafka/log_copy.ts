@@ -9,7 +9,7 @@
 import * as z from "zod";
 import type { PreparedLog } from "../../backup/prepared_topic.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
-import { segmentStem } from "../../partition_state.ts";
+import { segmentFileName, segmentStem, type SegmentSuffix } from "../../partition_state.ts";
 import {
   baseOffset,
   crc,
@@ -315,7 +315,7 @@ export class LogCopy {
     const { disk, folder } = this.options;
     // Indexes are hints, which a broker checks and rebuilds.
     if (segment.hasIndexes) {
-      const stats = ["index", "timeindex"].map((suffix) => disk.stat(pathOf(folder, segment, suffix)));
+      const stats = (["index", "timeindex"] as const).map((suffix) => disk.stat(pathOf(folder, segment, suffix)));
       segment.hasIndexes = await settleAll(stats).catch(ignoreNotFound) !== undefined;
     }
     if (segment.abortedCount > 0) {
@@ -420,19 +420,21 @@ class SegmentWriter {
     this.segment.hasIndexes = true;
   }
 
-  #pathOf(suffix: string): string {
+  #pathOf(suffix: SegmentSuffix): string {
     return pathOf(this.options.folder, this.segment, suffix);
   }
 }
 
-function pathOf(folder: string, { prefix, epoch, baseOffset }: CopiedSegment, suffix: string): string {
-  return `${folder}/${prefix}${segmentStem(epoch, baseOffset)}.${suffix}`;
+function pathOf(folder: string, { prefix, epoch, baseOffset }: CopiedSegment, suffix: SegmentSuffix): string {
+  return `${folder}/${prefix}${segmentFileName(segmentStem(epoch, baseOffset), suffix)}`;
 }
 
 /** Returns the names of a segment's files, without the prefix. */
 function filesOf({ epoch, baseOffset, hasIndexes, abortedCount }: CopiedSegment): string[] {
-  const suffixes = ["log", ...hasIndexes ? ["index", "timeindex"] : [], ...abortedCount > 0 ? ["txnindex"] : []];
-  return suffixes.map((suffix) => `${segmentStem(epoch, baseOffset)}.${suffix}`);
+  const suffixes: SegmentSuffix[] = ["log"];
+  if (hasIndexes) suffixes.push("index", "timeindex");
+  if (abortedCount > 0) suffixes.push("txnindex");
+  return suffixes.map((suffix) => segmentFileName(segmentStem(epoch, baseOffset), suffix));
 }
 
 function prefixedFilesOf(segment: CopiedSegment): string[] {

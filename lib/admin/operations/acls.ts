@@ -15,7 +15,7 @@ import { type Acl, type AclFilter, matchesAclFilter } from "../../security/autho
 import type { AclStore } from "../../security/authorization/acl_store.ts";
 import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
 import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
-import { describeConfigs, ResourceType } from "./configs.ts";
+import { describeBrokerConfigs } from "./configs.ts";
 
 /** Changes are durable when they resolve. Every method throws {@link BrokerRefusal}. */
 export interface AclSource {
@@ -47,10 +47,9 @@ export function servedAcls(client: ClusterClient): AclSource {
       );
     },
     async policy() {
-      const [nodeId] = await client.nodeIds();
       try {
-        const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.broker, name: String(nodeId) }]);
-        const valueOf = (setting: string) => configs.find(({ name }) => name === setting)?.value ?? null;
+        const configs = await describeBrokerConfigs(client);
+        const valueOf = (setting: string) => configs.get(setting)?.value ?? null;
         return {
           superUsers: superUsersOf(valueOf("super.users")),
           allowsWithoutAcl: valueOf("allow.everyone.if.no.acl.found") === "true",

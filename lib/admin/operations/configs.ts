@@ -78,6 +78,13 @@ export async function describeConfigs(
   return described;
 }
 
+/** Returns the settings of the broker with the lowest ID, by name. @throws {BrokerRefusal} */
+export async function describeBrokerConfigs(client: ClusterClient): Promise<Map<string, DescribedConfig>> {
+  const [nodeId] = await client.nodeIds();
+  const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.broker, name: String(nodeId) }]);
+  return new Map(configs.map((config) => [config.name, config]));
+}
+
 /** Alters the settings of a resource. A null value removes the override. @throws {BrokerRefusal} */
 export async function alterConfigs(
   client: ClusterClient,

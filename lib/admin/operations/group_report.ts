@@ -1,9 +1,10 @@
 /** Joins the members of a group with its committed offsets and its lag. */
 
 import type { Int64 } from "../../base/int64.ts";
-import { parsePartitionKey, partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import { parsePartitionKey, partitionKey } from "../../partition_state.ts";
 import { committedOffsets, type DescribedGroup, describeGroup } from "./groups.ts";
 import { existingPartitions } from "./partitions.ts";
 import { type Backlog, type SharePosition, sharePositions } from "./queues/share_offsets.ts";
@@ -30,12 +31,13 @@ export async function groupReport(client: ClusterClient, groupId: string): Promi
   const group = await describeGroup(client, groupId);
   const owners = new Map<string, string>();
   for (const { memberId, partitions } of group.members) {
-    for (const { topic, partition } of partitions) owners.set(`${topic}/${partition}`, memberId);
+    for (const { topic, partition } of partitions) owners.set(partitionKey({ topic, partition }), memberId);
   }
   const isShared = group.type === "share";
   const positions: readonly Position[] = await (isShared ? sharePositions : committedOffsets)(client, groupId);
   const committed = new Map(positions.map((one) => [partitionKey(one), one]));
-  const keys = [...new Set([...committed.keys(), ...owners.keys()])].map(parsePartitionKey).sort(byKey);
+  const keys = [...new Set([...committed.keys(), ...owners.keys()])].flatMap((key) => parsePartitionKey(key) ?? [])
+    .sort(byKey);
   const ends = await endsOf(client, keys);
   const behind = await secondsBehind(client, [...committed.values()]);
   const offsets = keys.map((key) => {

@@ -183,25 +183,36 @@ export async function isShareGroup(client: ClusterClient, groupId: string): Prom
 
 /** Returns a group's committed offsets, sorted by topic and partition. */
 export async function committedOffsets(client: ClusterClient, groupId: string): Promise<CommittedPartitionOffset[]> {
+  const fetched = await fetchOffsets(client, groupId, { requireStable: false });
+  return sorted(
+    fetched.filter(({ committedOffset }) => committedOffset >= 0).map((one) => ({
+      topic: one.topic,
+      partition: one.partition,
+      offset: one.committedOffset,
+      metadata: one.metadata ?? "",
+    })),
+  );
+}
+
+/** Returns the partitions whose committed offsets an open transaction may yet replace (KIP-447). Empty before Kafka 2.5. */
+export async function unstablePartitions(client: ClusterClient, groupId: string): Promise<TopicPartition[]> {
+  const fetched = await fetchOffsets(client, groupId, { requireStable: true });
+  return fetched.filter(({ errorCode }) => errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT);
+}
+
+async function fetchOffsets(client: ClusterClient, groupId: string, { requireStable }: { requireStable: boolean }) {
   const reply = await client.coordinator(
     groupId,
     offsetFetchRequest,
     offsetFetchResponse,
-    { groupId, topics: null, groups: [{ groupId, topics: null }], requireStable: false },
+    { groupId, topics: null, groups: [{ groupId, topics: null }], requireStable },
     ({ errorCode, groups }) => groups[0]?.errorCode ?? errorCode,
   );
   const code = reply.groups[0]?.errorCode ?? reply.errorCode;
   if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code);
   const topics = reply.groups[0]?.topics ?? reply.topics;
-  return sorted(
-    topics.flatMap(({ name, partitions }) =>
-      partitions.filter(({ committedOffset }) => committedOffset >= 0).map((one) => ({
-        topic: name,
-        partition: one.partitionIndex,
-        offset: one.committedOffset,
-        metadata: one.metadata ?? "",
-      }))
-    ),
+  return topics.flatMap(({ name, partitions }) =>
+    partitions.map((one) => ({ ...one, topic: name, partition: one.partitionIndex }))
   );
 }
 

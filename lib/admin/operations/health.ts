@@ -92,8 +92,8 @@ export async function clusterHealth(client: ClusterClient) {
   const nodes = await servedBrokers(client);
   const up = nodes.filter(({ state }) => state === "up");
   const answers = await Promise.all(up.map(({ nodeId }) => nullIfUnreachable(describeHealth(client, nodeId))));
-  const told = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
-  const answering = new Set(told.map(({ nodeId }) => nodeId));
+  const reports = answers.flatMap((answer, at) => answer === null ? [] : { ...answer, nodeId: up[at].nodeId });
+  const answering = new Set(reports.map(({ nodeId }) => nodeId));
 
   const reasons: HealthReason[] = [];
   const add = (verdict: HealthReason["verdict"], check: string, nodeId: number | null, text: string) =>
@@ -109,10 +109,12 @@ export async function clusterHealth(client: ClusterClient) {
     const unreachable = isListed
       ? "does not respond"
       : `is not advertised on this listener; it has ${addresses.join(", ")}`;
-    const what = state === "up" ? unreachable : "is down";
+    const what = state === "up"
+      ? unreachable
+      : `is down; if it is gone for good, run kaas forget ${brokerIdOf(nodeId)}`;
     add(coordinators ? "unavailable" : "degraded", "brokers", nodeId, `broker ${nodeId} ${what}`);
   }
-  for (const { nodeId, problems } of told) {
+  for (const { nodeId, problems } of reports) {
     for (const { check, isOutage, text } of problems) {
       // Any unauthenticated client can reach a limit, and must not be able to change the verdict. Settings are the
       // operator's choice.
@@ -126,7 +128,7 @@ export async function clusterHealth(client: ClusterClient) {
 
   const brokers = brokerRows(nodes).map((row) => {
     const { nodeId, partitions, addresses } = row;
-    const workers = told.filter((one) => brokerIdOf(one.nodeId) === nodeId);
+    const workers = reports.filter((one) => brokerIdOf(one.nodeId) === nodeId);
     const { version = null, uptimeMs = null } = workers.at(0) ?? {};
     const connections = workers.length === 0 ? null : workers.reduce((sum, one) => sum + one.connections, 0);
     return { nodeId, state: stateOfBroker(row), version, uptimeMs, partitions, connections, addresses };
@@ -135,7 +137,7 @@ export async function clusterHealth(client: ClusterClient) {
     if (state === "draining" || state === "drained") add("healthy", "brokers", nodeId, `broker ${nodeId} is ${state}`);
   }
   reasons.sort((a, b) => verdicts.indexOf(b.verdict) - verdicts.indexOf(a.verdict));
-  const warnings = told.flatMap(({ nodeId, warnings }) =>
+  const warnings = reports.flatMap(({ nodeId, warnings }) =>
     warnings.map((one) => ({ nodeId: brokerIdOf(nodeId), ...one }))
   );
   return {

@@ -2,11 +2,12 @@
 
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ErrorCode, isRetriable } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient, TopicMetadata } from "../../network/client/cluster_client.ts";
 import { keysOf } from "../../network/client/leaders.ts";
 import { findOffsets, LATEST } from "../../network/client/offsets.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../protocol/messages/delete_records.ts";
 
 /** Returns the given partitions that exist. */
@@ -76,6 +77,6 @@ export async function deleteRecordsBefore(client: ClusterClient, cuts: readonly 
   const done = cuts.filter((cut) => starts.has(cut))
     .map((cut) => ({ topic: cut.topic, partition: cut.partition, logStartOffset: starts.get(cut)! }));
   const failed = [...codes].filter(([, code]) => code !== ErrorCode.NONE)
-    .map(([{ topic, partition }, code]) => new BrokerRefusal(`${topic}/${partition}`, code).message);
+    .map(([{ topic, partition }, code]) => new BrokerRefusal(partitionKey({ topic, partition }), code).message);
   return { done, failure: endFailure || failure || (failed.length > 0 && new CommandFailure(failed.join("; "))) };
 }

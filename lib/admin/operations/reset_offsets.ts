@@ -8,6 +8,7 @@ import type { TopicPartition } from "../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../network/client/offsets.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../protocol/messages/offset_commit.ts";
 import { committedOffsets, describeGroup, isShareGroup } from "./groups.ts";
 import { setStartOffsets, sharePositions } from "./queues/share_offsets.ts";
@@ -47,7 +48,7 @@ export async function committedOf(client: ClusterClient, groupId: string): Promi
     if (error instanceof BrokerRefusal && error.code === ErrorCode.GROUP_ID_NOT_FOUND) return [];
     throw error;
   });
-  return new Map(offsets.map(({ topic, partition, offset }) => [`${topic}/${partition}`, offset]));
+  return new Map(offsets.map(({ topic, partition, offset }) => [partitionKey({ topic, partition }), offset]));
 }
 
 /** Returns the new offsets, which are within the logs. */
@@ -62,7 +63,7 @@ export async function planResets(
   const ends = await at(LATEST);
   const times = target.kind === "time" ? await at(target.ms) : [];
   return keys.map(({ topic, partition }, index) => {
-    const currentOffset = committed.get(`${topic}/${partition}`) ?? null;
+    const currentOffset = committed.get(partitionKey({ topic, partition })) ?? null;
     if (target.kind === "shift" && currentOffset === null) {
       throw new CommandFailure(`${topic}/${partition} has no committed offset to shift`);
     }

@@ -6,6 +6,7 @@ import { type BrokerRow, REPORT_KEY, type ReportEntry } from "../../cluster/memb
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { BrokerRefusal } from "../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../network/client/cluster_client.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../protocol/messages/describe_cluster.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../protocol/messages/describe_configs.ts";
 import {
@@ -30,15 +31,15 @@ export async function servedPartitions(client: ClusterClient): Promise<Partition
   const topics = (await client.metadata(null)).topics.filter(({ isInternal }) => !isInternal);
   const moves = await movesOf(client);
   const choices = (await reportOf(client)).flatMap(({ chosen }) => chosen ?? []);
-  const chosen = new Map(choices.map(({ topic, partition, nodeId }) => [`${topic}/${partition}`, nodeId]));
+  const chosen = new Map(choices.map(({ topic, partition, nodeId }) => [partitionKey({ topic, partition }), nodeId]));
   return topics.toSorted((a, b) => (a.name ?? "") < (b.name ?? "") ? -1 : 1).flatMap(({ name, partitions }) =>
     partitions.toSorted((a, b) => a.partitionIndex - b.partitionIndex).map((one) => ({
       topic: name ?? "",
       partition: one.partitionIndex,
       leader: one.leaderId < 0 ? null : one.leaderId,
       leaderEpoch: one.leaderEpoch,
-      movesTo: moves.get(`${name}/${one.partitionIndex}`) ?? null,
-      chosen: chosen.get(`${name}/${one.partitionIndex}`) ?? null,
+      movesTo: moves.get(partitionKey({ topic: name!, partition: one.partitionIndex })) ?? null,
+      chosen: chosen.get(partitionKey({ topic: name!, partition: one.partitionIndex })) ?? null,
     }))
   );
 }
@@ -125,7 +126,9 @@ async function movesOf(client: ClusterClient): Promise<Map<string, number>> {
   return new Map(
     reply.topics.flatMap(({ name, partitions }) =>
       partitions.flatMap(({ partitionIndex, addingReplicas }): [string, number][] =>
-        addingReplicas.length === 0 ? [] : [[`${name}/${partitionIndex}`, addingReplicas[0]]]
+        addingReplicas.length === 0
+          ? []
+          : [[partitionKey({ topic: name, partition: partitionIndex }), addingReplicas[0]]]
       )
     ),
   );

@@ -25,6 +25,7 @@ import {
   scramMechanisms,
 } from "../../security/sasl/scram.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 
 /** The users of a cluster, through its brokers or on its volume. */
@@ -51,7 +52,8 @@ export async function servedUsers(client: ClusterClient): Promise<Users> {
   const { errorCode, results } = await client.any(
     describeUserScramCredentialsRequest,
     describeUserScramCredentialsResponse,
-    { users: null },
+    // Like null, this asks for all users. But Kafka never answers null if the caller is not authorized.
+    { users: [] },
   );
   if (errorCode !== ErrorCode.NONE) throw new BrokerRefusal("users", errorCode);
   return {
@@ -87,7 +89,7 @@ export async function storedUsers(state: StateOptions): Promise<Users> {
       store.names().map((name) => [name, scramMechanismNames.filter((one) => store.credential(name, one))]),
     ),
     async alter(name, mechanism, password) {
-      await makeDurableFolder(state.disk, `${state.dataFolder}/__cluster`);
+      await makeDurableFolder(state.disk, clusterFolderOf(state.dataFolder));
       const refusal = await store.alter(
         () => [{ name, mechanism, credential: password && credentialOf(mechanism, password) }],
       );

@@ -13,6 +13,7 @@ import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
+import { clusterFolderOf, clusterPath } from "../../volume/layout.ts";
 
 /** The cluster state recorded on the volume. */
 export interface VolumeCluster {
@@ -49,7 +50,7 @@ export async function isControllerRunning(dataFolder: string): Promise<boolean> 
 }
 
 function readLease(dataFolder: string): Promise<LeaseRecord | null> {
-  return new JsonFile(realDisk, `${dataFolder}/__cluster/controller.lease`, parseLease).readOrThrow();
+  return new JsonFile(realDisk, clusterPath(dataFolder, "controller.lease"), parseLease).readOrThrow();
 }
 
 /** Runs `run` on the cluster of a data folder. Without `watch`, all brokers seem to be down. @throws {CommandFailure} */
@@ -84,11 +85,11 @@ export async function withStoredPlacement<T>(
 
 /** Reads only the assignment. @throws {DiskError} */
 export function readAssignment(dataFolder: string): Promise<Assignment | null> {
-  return new AssignmentFile(realDisk, `${dataFolder}/__cluster`).readOrThrow();
+  return new AssignmentFile(realDisk, clusterFolderOf(dataFolder)).readOrThrow();
 }
 
 async function brokerRecords(dataFolder: string): Promise<BrokerRecord[]> {
-  const folder = `${dataFolder}/__cluster/brokers`;
+  const folder = clusterPath(dataFolder, "brokers");
   const records: BrokerRecord[] = [];
   for (const { name } of await realDisk.list(folder)) {
     if (!/^\d+\.json$/.test(name)) continue;

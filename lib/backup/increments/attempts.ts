@@ -6,6 +6,7 @@
 import * as z from "zod";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 
 const attemptsSchema = z.object({
   origin: z.string(),
@@ -18,7 +19,9 @@ const attemptsSchema = z.object({
 export type Attempts = z.infer<typeof attemptsSchema>;
 
 export function attemptsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Attempts> {
-  return new JsonFile(disk, `${dataFolder}/__cluster/backup/attempts.json`, attemptsSchema.parse, { isCompact: true });
+  return new JsonFile(disk, `${clusterPath(dataFolder, "backup")}/attempts.json`, attemptsSchema.parse, {
+    isCompact: true,
+  });
 }
 
 /**

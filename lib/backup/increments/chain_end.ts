@@ -1,6 +1,8 @@
 /** What the object store has of a cluster at the end of the chain. The next incremental backup holds the difference. */
 
 import { exactJson } from "../../base/int64.ts";
+import { partitionKey } from "../../partition_state.ts";
+import { CLUSTER_FOLDER } from "../../volume/layout.ts";
 import { isHole, partitionsOf, readCoverage, readTopics } from "../repository/layout.ts";
 import { timelineOf } from "../repository/promotions.ts";
 import { isInIncrements } from "../snapshots/cluster_files.ts";
@@ -46,14 +48,14 @@ export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
     files: new Map(),
   };
   const { offsets, gaps } = await readCoverage(repository, backup);
-  const older = new Set(gaps.filter((gap) => !isHole(gap)).map(({ topic, partition }) => `${topic}/${partition}`));
+  const older = new Set(gaps.filter((gap) => !isHole(gap)).map(partitionKey));
   for (const { topic: { name, topicId }, index } of partitionsOf(topics)) {
     const [startOffset, endOffset] = offsets[topicId][index];
-    const sharesVersion = older.has(`${name}/${index}`) ? UNKNOWN : "";
+    const sharesVersion = older.has(partitionKey({ topic: name, partition: index })) ? UNKNOWN : "";
     end.logs.set(logKey(topicId, index), { ...EMPTY_LOG, startOffset, endOffset, sharesVersion });
   }
   await repository.walk((await repository.find(backup.root, "cluster"))!, (node, below) => {
-    if (isInIncrements(`__cluster${below}`)) end.files.set(`__cluster${below}`, node.hash);
+    if (isInIncrements(`${CLUSTER_FOLDER}${below}`)) end.files.set(`${CLUSTER_FOLDER}${below}`, node.hash);
     return Promise.resolve();
   });
   for await (const increment of chain.increments({ last: (await chain.list()).last })) {

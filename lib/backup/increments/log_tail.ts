@@ -3,7 +3,7 @@
  * backup's stay as they are.
  */
 
-import { type SegmentName, segmentStem } from "../../partition_state.ts";
+import { segmentFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { baseOffset, leaderEpoch, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildBatch } from "../../protocol/records/record.ts";
@@ -93,7 +93,7 @@ export class LogTail {
     this.#segments = this.#segments.filter(({ endOffset }) => endOffset > this.#startOffset);
     for (const segment of this.#segments.filter(({ unwritten }) => syncs || unwritten.length > 0)) {
       const file = await this.disk.open(
-        `${this.prefix}${stemOf(segment)}.log`,
+        `${this.prefix}${segmentFileName(stemOf(segment), "log")}`,
         segment.writtenBytes === 0 ? "create" : "write",
       );
       try {
@@ -112,9 +112,9 @@ export class LogTail {
     const segments = await Array.fromAsync(this.#segments, async (segment): Promise<SegmentImage> => {
       const { epoch, baseOffset, bytes, aborted } = segment;
       const mayHaveAborted = aborted.count > 0;
-      const files = [`${stemOf(segment)}.log`];
+      const files = [segmentFileName(stemOf(segment), "log")];
       if (mayHaveAborted) {
-        files.push(`${stemOf(segment)}.txnindex`);
+        files.push(segmentFileName(stemOf(segment), "txnindex"));
         const path = this.prefix + files[1];
         await writeSynced(this.disk, path, { path, bytes: aborted.encode() });
       }

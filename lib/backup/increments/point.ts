@@ -2,6 +2,7 @@
 
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { isLost, StoreError } from "../../storage/remote/object_store.ts";
 import {
   type Coverage,
@@ -103,13 +104,13 @@ class LogEnds {
     verified: Verification | undefined,
   ) {
     const known = [...coverage.gaps.filter((gap) => !isHole(gap)), ...verified?.gaps ?? []];
-    const gaps = Map.groupBy(known, ({ topic, partition }) => `${topic}/${partition}`);
+    const gaps = Map.groupBy(known, partitionKey);
     const lostPaths = new Set(verified?.losses.flatMap(({ paths }) => paths));
     for (const { topic: { name, topicId }, index } of partitionsOf(topics)) {
       const [startOffset, endOffset] = coverage.offsets[topicId]?.[index] ?? [0, 0];
-      const own = gaps.get(`${name}/${index}`) ?? [];
+      const own = gaps.get(partitionKey({ topic: name, partition: index })) ?? [];
       const cause = own.find((gap) => !isHole(gap))?.cause;
-      const isUnreadable = lostPaths.has(`${name}/${index}`);
+      const isUnreadable = lostPaths.has(partitionKey({ topic: name, partition: index }));
       this.#logs.set(logKey(topicId, index), {
         startOffset,
         endOffset,

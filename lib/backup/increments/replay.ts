@@ -16,6 +16,7 @@ import { ignoreLost } from "../../storage/remote/object_store.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
 import { partitionPath, partitionsOf, readLog } from "../repository/layout.ts";
 import { REQUESTS_AT_ONCE } from "../repository/repository.ts";
 import { isInIncrements, writeClusterFiles } from "../snapshots/cluster_files.ts";
@@ -143,6 +144,6 @@ export class Replay {
       pieces ? { path, bytes: concatenate(pieces), isPrivate: true } : []
     );
     await writeClusterFiles(disk, root, files);
-    await disk.syncFolder(`${root}/__cluster`);
+    await disk.syncFolder(clusterFolderOf(root));
   }
 }

@@ -2,6 +2,7 @@
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import { segmentFileName, stemOfFile } from "../../partition_state.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "../../storage/image/log_image.ts";
 import { concatenated, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
@@ -65,12 +66,12 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   }
   await mapLimited([...log.files.values()], REQUESTS_AT_ONCE, async (node) => {
     const { name } = node;
-    const segment = byStem.get(name.split(".")[0]);
+    const segment = byStem.get(stemOfFile(name));
     if (segment === undefined || (salvagedBytes.has(segment.stem) && !name.endsWith(".txnindex"))) return;
     const path = `${folder}/${name}`;
     const stub = isStubName(name) && await repository.stub(node);
     const isLinked = stub
-      ? await mirror?.linkSegment(selection.path, segment, stub, `${folder}/${segment.stem}.log`)
+      ? await mirror?.linkSegment(selection.path, segment, stub, `${folder}/${segmentFileName(segment.stem, "log")}`)
       : node.inline === undefined && await mirror?.link(fileKey(node.hash), path);
     if (isLinked) return;
     // The leader rebuilds a lost index.
@@ -88,8 +89,8 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
 
 /** Writes what is left of a segment, and resolves to its size. */
 async function downloadRemains({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
-  const stubNode = files.get(`${segment.stem}.remote`);
-  const abortedNode = files.get(`${segment.stem}.txnindex`);
+  const stubNode = files.get(segmentFileName(segment.stem, "remote"));
+  const abortedNode = files.get(segmentFileName(segment.stem, "txnindex"));
   const extents = (stubNode && await repository.stub(stubNode).catch(ignoreLost))?.extents ?? [];
   const abortedBytes = abortedNode && await repository.content(abortedNode).catch(ignoreLost);
   const aborted = (abortedBytes && AbortedTransactions.decode(abortedBytes))?.entries() ?? [];
@@ -97,6 +98,6 @@ async function downloadRemains({ disk, repository, folder }: Target, { files }: 
     extents,
     async (extent) => await readExtent(repository.store, extent).catch(ignoreLost) ?? new Uint8Array(extent.length),
   );
-  const file = await disk.open(`${folder}/${segment.stem}.log`, "create");
+  const file = await disk.open(`${folder}/${segmentFileName(segment.stem, "log")}`, "create");
   return await salvage({ segment, source, sourceBytes: lengthOf(extents), aborted }, file);
 }

@@ -16,6 +16,7 @@ import { intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { backedUpOffsetsSchema } from "../../cluster/topics/backed_up_offsets.ts";
 import { type TopicDefinition, topicDefinition } from "../../cluster/topics/deleted_topics.ts";
 import { topicNameProblem } from "../../cluster/topics/topic_name.ts";
+import { segmentFileName } from "../../partition_state.ts";
 import { type BoundedSegment, boundedSegments, type LogImage, offsetsOf } from "../../storage/image/log_image.ts";
 import type { CheckedRecords } from "../../storage/remote/stub.ts";
 import type { Backup, Repository, TreeNode } from "./repository.ts";
@@ -111,7 +112,7 @@ export async function readLog(repository: Repository, backup: Backup, path: stri
   const files = await repository.tree(tree);
   const image: LogImage = JSON.parse(decoder.decode(await repository.cached(files.get(IMAGE_NAME)!)));
   for (const { stem, endOffset } of boundedSegments(image)) {
-    const stub = files.get(`${stem}.remote`);
+    const stub = files.get(segmentFileName(stem, "remote"));
     if (stub) stub.records ??= assumedRecords(endOffset, backup.takenMs);
   }
   return { tree, image, files };
@@ -135,6 +136,8 @@ export function gapInFront(image: LogImage): OffsetRange[] {
 
 /** Returns the offsets that a partition lacked when it was uploaded. */
 export function gapsOfLog({ image, files }: StoredLog): OffsetRange[] {
-  const gaps = boundedSegments(image).flatMap((one) => gapsOfSegment(one, files.get(`${one.stem}.remote`)?.records));
+  const gaps = boundedSegments(image).flatMap((one) =>
+    gapsOfSegment(one, files.get(segmentFileName(one.stem, "remote"))?.records)
+  );
   return intersection([...gapInFront(image), ...gaps], offsetsOf(image));
 }

@@ -4,11 +4,13 @@ import { mapLimited } from "../../base/async/map_limited.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
 import { rangeIn } from "../../cluster/topics/backed_up_offsets.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
+import { segmentFileName } from "../../partition_state.ts";
 import { type BoundedSegment, boundedSegments, offsetsOf } from "../../storage/image/log_image.ts";
 import { concatenated, type Extent, lengthOf, matchesExtent, readExtent } from "../../storage/remote/extent.ts";
 import { ignoreLost, isLost } from "../../storage/remote/object_store.ts";
 import { isStubName } from "../../storage/remote/stub.ts";
 import { checkRecords, wholeSegment } from "../../storage/segment/record_check.ts";
+import { CLUSTER_FOLDER } from "../../volume/layout.ts";
 import { Inventory } from "./inventory.ts";
 import {
   type Coverage,
@@ -86,7 +88,7 @@ export class Verifier {
     await this.#checkObjects(topicId === undefined ? [backup.root] : [cluster, ...topic ? [topic] : []], listed);
     await repository.walk(cluster, async (node, path) => {
       const reading = node.isTree ? repository.tree(node) : this.#file(node);
-      return await this.#noting<unknown>(`__cluster${path}`, reading) !== undefined;
+      return await this.#noting<unknown>(`${CLUSTER_FOLDER}${path}`, reading) !== undefined;
     });
     const holes = await mapLimited(
       partitionsOf(topics),
@@ -145,14 +147,14 @@ export class Verifier {
       if (!isStubName(name)) await this.#noting(`${folder}/${name}`, this.#file(node));
     }
     const found = await mapLimited(boundedSegments(log.image), SEGMENTS_AT_ONCE, async (segment) => {
-      const node = log.files.get(`${segment.stem}.remote`);
+      const node = log.files.get(segmentFileName(segment.stem, "remote"));
       const known = gapsOfSegment(segment, node?.records);
       // A damaged object is still listed.
       const isSuspect = recorded.some((gap) =>
         gap.cause === "lost" && gap.topic === topic.name && gap.partition === index &&
         gap.endOffset === segment.endOffset
       );
-      const place = { path: `${folder}/${segment.stem}.log`, partition };
+      const place = { path: `${folder}/${segmentFileName(segment.stem, "log")}`, partition };
       const { gaps, cause } = await this.#segment(place, segment, node, isSuspect);
       return [...gapsOf(known, "damaged"), ...gapsOf(difference(gaps, known), cause)];
     });

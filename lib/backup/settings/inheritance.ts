@@ -18,6 +18,7 @@ import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { CLUSTER_FOLDER, entryPath } from "../../volume/layout.ts";
 import {
   definitionOf,
   givenTexts,
@@ -29,7 +30,7 @@ import {
   WAIVER_SETTING,
 } from "./saved_settings.ts";
 
-export const INHERITANCE_PATH = "__cluster/inherited.json";
+export const INHERITANCE_PATH = entryPath(CLUSTER_FOLDER, "inherited.json");
 
 const inheritanceSchema = z.object({
   /** Null if the settings are unknown: kaas 0.1.0 saved none, and a file can be damaged. */

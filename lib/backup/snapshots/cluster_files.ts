@@ -1,4 +1,4 @@
-/** The small files of `__cluster` that belong to a snapshot: those that describe neither running processes nor this volume. */
+/** The small files of `__cluster` that belong to a snapshot. `volume/layout.ts` says which. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { readWithoutSecrets } from "../../cluster/broker_config_store.ts";
@@ -7,22 +7,11 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { folderOf, type Replacement, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreGone } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { type BackupKind, CLUSTER_FOLDER, copiedFolders, entryPath, isCopied } from "../../volume/layout.ts";
 import { INHERITANCE_PATH, inheritanceFiles } from "../settings/inheritance.ts";
 import { type SavedSettings, settingsToSave, withOwnDynamicSettings } from "../settings/saved_settings.ts";
 
-/** The names to take, by folder. With its witness, a state file that is lost also counts as lost in the copy. */
-const TAKEN: Readonly<Record<string, RegExp>> = {
-  "__cluster": /^(acls|balance|credentials|generation|secret|tokens)\.json(\.copy)?$/,
-  "__cluster/configs": /^[^.]/,
-  "__cluster/producer_ids": /^[^.]/,
-  "__cluster/secure": /^ca\.(pem|crt)$/,
-  "__cluster/witnesses": /^[^.].*\.json$/,
-};
-
-/** A restore drops the reservations of producer IDs, so incremental backups need not follow those. */
-const FOLLOWED = Object.keys(TAKEN).filter((folder) => folder !== "__cluster/producer_ids");
-
-const DYNAMIC_BROKER_SETTINGS = /^__cluster\/configs\/broker(s|-\d+)\.json/;
+const DYNAMIC_BROKER_SETTINGS = new RegExp(`^${entryPath(CLUSTER_FOLDER, "configs")}/broker(s|-\\d+)\\.json`);
 
 /** The broker that takes a snapshot. */
 export interface ClusterFileSource {
@@ -38,7 +27,7 @@ export interface ClusterFileSource {
 export async function readClusterFiles(source: ClusterFileSource): Promise<Replacement[]> {
   const { disk, dataFolder, nodeId, config, savedSettings = settingsToSave(config) } = source;
   const files = inheritanceFiles(disk, withOwnDynamicSettings(savedSettings, config, brokerIdOf(nodeId)));
-  for (const path of await listFiles(source, Object.keys(TAKEN))) {
+  for (const path of await listFiles(source, "snapshot")) {
     const bytes = DYNAMIC_BROKER_SETTINGS.test(path)
       ? await readWithoutSecrets(disk, `${dataFolder}/${path}`)
       : await disk.readFile(`${dataFolder}/${path}`);
@@ -49,9 +38,7 @@ export async function readClusterFiles(source: ClusterFileSource): Promise<Repla
 
 /** Returns whether incremental backups follow a file. No such path leads out of `__cluster`. */
 export function isInIncrements(path: string): boolean {
-  const folder = folderOf(path);
-  const isTaken = FOLLOWED.includes(folder) && TAKEN[folder].test(path.slice(folder.length + 1));
-  return isTaken || path.replace(/\.copy$/, "") === INHERITANCE_PATH;
+  return isCopied(path, "increment") || path.replace(/\.copy$/, "") === INHERITANCE_PATH;
 }
 
 /**
@@ -59,19 +46,18 @@ export function isInIncrements(path: string): boolean {
  * @throws {DiskError}
  */
 export async function clusterFileAttributes(source: ClusterFileSource): Promise<string> {
-  const attributes = await mapLimited(await listFiles(source, FOLLOWED), 8, async (path) => {
+  const attributes = await mapLimited(await listFiles(source, "increment"), 8, async (path) => {
     const found = await source.disk.stat(`${source.dataFolder}/${path}`).catch(ignoreGone);
     return `${path} ${found?.size} ${found?.modifiedMs}`;
   });
   return attributes.join();
 }
 
-async function listFiles({ disk, dataFolder }: ClusterFileSource, folders: readonly string[]): Promise<string[]> {
-  const listings = await Array.fromAsync(folders, async (folder) => {
+async function listFiles({ disk, dataFolder }: ClusterFileSource, kind: BackupKind): Promise<string[]> {
+  const listings = await Array.fromAsync(copiedFolders(kind), async (folder) => {
     const entries = await listIfExists(disk, `${dataFolder}/${folder}`);
-    return entries.filter(({ name, isFile }) => isFile && TAKEN[folder].test(name)).map(({ name }) =>
-      `${folder}/${name}`
-    );
+    const paths = entries.filter(({ isFile }) => isFile).map(({ name }) => `${folder}/${name}`);
+    return paths.filter((path) => isCopied(path, kind));
   });
   return listings.flat();
 }

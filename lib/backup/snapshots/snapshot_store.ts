@@ -21,9 +21,7 @@ import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.t
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { DamagedFileError, JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-
-/** No topic can have this name. Several file systems use `.snapshots` themselves. */
-export const SNAPSHOTS_FOLDER = ".snapshots@kaas";
+import { CLUSTER_FOLDER, SNAPSHOTS_FOLDER } from "../../volume/layout.ts";
 
 const snapshotSchema = z.object({
   id: z.string(),
@@ -69,7 +67,8 @@ export interface SnapshotStoreOptions {
   readonly disk: Disk;
   readonly clock: Clock;
   readonly dataFolder: string;
-  readonly folders?: DataFolders | undefined;
+  /** Undefined for a tool that uses only the home folder. */
+  readonly folders: DataFolders | undefined;
 }
 
 /** Every asynchronous method throws `DiskError`. Changes are durable when they resolve. */
@@ -103,7 +102,7 @@ export class SnapshotStore {
   async commit(snapshot: Snapshot): Promise<void> {
     const { disk, dataFolder } = this.options;
     const folder = this.folderOf(snapshot.id);
-    const inner = ["__cluster", ...journalKinds.map(({ name }) => name)].map((name) => `${folder}/${name}`);
+    const inner = [CLUSTER_FOLDER, ...journalKinds.map(({ name }) => name)].map((name) => `${folder}/${name}`);
     await settleAll(
       [dataFolder, `${dataFolder}/${SNAPSHOTS_FOLDER}`, folder, ...inner].map((one) => disk.syncFolder(one)),
     );

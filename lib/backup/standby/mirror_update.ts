@@ -5,6 +5,7 @@
 
 import { Buffer } from "node:buffer";
 import { mapLimited } from "../../base/async/map_limited.ts";
+import { segmentFileName } from "../../partition_state.ts";
 import { boundedSegments } from "../../storage/image/log_image.ts";
 import { type Block, blocksOf, hasBlocks, lengthOf, readExtent } from "../../storage/remote/extent.ts";
 import { isLost, StoreError } from "../../storage/remote/object_store.ts";
@@ -103,7 +104,7 @@ export class MirrorUpdate {
       const path = partitionPath(topic.topicId, index);
       const log = await this.#noting(readLog(repository, backup, path));
       for (const segment of log ? boundedSegments(log.image) : []) {
-        const node = log!.files.get(`${segment.stem}.remote`);
+        const node = log!.files.get(segmentFileName(segment.stem, "remote"));
         const stub = node && await this.#noting(repository.stub(node));
         if (!stub || stub.tiered) continue;
         wanted.push({ node, prefix: mirroredPrefix(path, segment.stem), name: mirroredName(path, segment, stub) });

@@ -7,13 +7,12 @@
 import { sleep, until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { watchControllers } from "../../cluster/controller/create_controller.ts";
-import { UNFINISHED_RESTORE } from "../../cluster/controller/startup_checks.ts";
 import { brokersFolder } from "../../cluster/membership/membership.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { CLUSTER_FOLDER, clusterFolderOf, DELETED_FOLDER, UNFINISHED_RESTORE } from "../../volume/layout.ts";
 import { findBackups } from "../catalog.ts";
 import { StoreWork } from "../store_work.ts";
 import { drill, type PromotionOptions, type PromotionReport, restore } from "./promotion.ts";
@@ -59,8 +58,8 @@ export async function restoreAtStart(
     await disk.remove(`${dataFolder}/${UNFINISHED_RESTORE}`);
     throw new CommandFailure(`a broker has started on ${dataFolder}`);
   }
-  if ((await disk.list(dataFolder)).some(({ name }) => name === "__cluster")) {
-    await disk.remove(`${dataFolder}/__cluster`, { recursive: true });
+  if ((await disk.list(dataFolder)).some(({ name }) => name === CLUSTER_FOLDER)) {
+    await disk.remove(clusterFolderOf(dataFolder), { recursive: true });
   }
   return await run();
 }
@@ -77,11 +76,11 @@ export async function restoreBegins(folder: DataFolder): Promise<boolean> {
 async function stateOf(folder: DataFolder): Promise<"unused" | "restoring" | "used"> {
   const { disk, dataFolder } = folder;
   const namesIn = async (path: string) => (await listIfExists(disk, path)).map(({ name }) => name);
-  const wasRestored = (await namesIn(`${dataFolder}/__cluster`)).includes("generation.json");
+  const wasRestored = (await namesIn(clusterFolderOf(dataFolder))).includes("generation.json");
   const names = await namesIn(dataFolder);
   if (await hasBrokers(folder)) return "used";
   if (names.includes(UNFINISHED_RESTORE) || await isInterrupted(folder)) return "restoring";
-  const hasData = names.some((name) => name !== "__cluster" && name !== DELETED_FOLDER) ||
+  const hasData = names.some((name) => name !== CLUSTER_FOLDER && name !== DELETED_FOLDER) ||
     (await namesIn(`${dataFolder}/${DELETED_FOLDER}`)).length > 0;
   return hasData || wasRestored ? "used" : "unused";
 }

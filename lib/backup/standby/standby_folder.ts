@@ -4,13 +4,12 @@ import { basename } from "node:path";
 import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { counted } from "../../base/counted.ts";
-import { STANDBY_FOLDER } from "../../cluster/controller/startup_checks.ts";
 import { idFile } from "../../cluster/topics/topic_store.ts";
-import { parseSegmentFileName } from "../../partition_state.ts";
+import { parseSegmentFileName, stemOfFile } from "../../partition_state.ts";
 import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { CLUSTER_FOLDER, DELETED_FOLDER, STANDBY_FOLDER } from "../../volume/layout.ts";
 import { isRepositoryName } from "../backup_state.ts";
 import { findBackups } from "../catalog.ts";
 import { mirroredPrefix } from "../repository/mirror.ts";
@@ -83,7 +82,7 @@ async function firstState(options: StandbyFolderOptions): Promise<StandbyState> 
   const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
     name !== STANDBY_FOLDER
   );
-  if (names.includes("__cluster")) {
+  if (names.includes(CLUSTER_FOLDER)) {
     const site = await OldSite.open(options, options.url);
     await options.requireStopped();
     if (!options.acceptsLosses) await refuseLosses(options, site);
@@ -111,7 +110,7 @@ async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite)
 
 /** Snapshots and deleted topics belong to one site, and are in no backup. */
 async function reportRemovals(volume: StandbyVolume): Promise<void> {
-  const snapshots = (await new SnapshotStore(volume).list()).filter(isListed).length;
+  const snapshots = (await new SnapshotStore({ ...volume, folders: undefined }).list()).filter(isListed).length;
   const deletedTopics = (await listIfExists(volume.disk, `${volume.dataFolder}/${DELETED_FOLDER}`)).length;
   if (snapshots + deletedTopics === 0) return;
   volume.logger.warn("removing the snapshots and deleted topics of the old site", { snapshots, deletedTopics });
@@ -146,7 +145,7 @@ async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): P
         adopted.add(identity);
         await disk.rename(
           path,
-          `${mirrorFolder(volume)}/${mirroredPrefix(`${topicId}/${partition.name}`, name.split(".")[0])}.partial`,
+          `${mirrorFolder(volume)}/${mirroredPrefix(`${topicId}/${partition.name}`, stemOfFile(name))}.partial`,
         );
       }
     }

@@ -25,10 +25,10 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   const silent = () => status().owner?.state === "silent" && status().owner!.text;
   // The lines after the first name topics.
   const problem = () => status().problem?.split("\n")[0].replace(/:$/, "; the log has the details") ?? null;
-  const exported = new MetricExport(clock, logger);
+  const metricExport = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
-  exported.add(() => limitHits.metrics());
-  exported.add(function* () {
+  metricExport.add(() => limitHits.metrics());
+  metricExport.add(function* () {
     const { pointMs, progress } = status();
     yield gauge(
       "kaas_standby_lag_seconds",
@@ -57,5 +57,9 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
         lagMs() > BEHIND_MS && `${Math.round(lagMs() / 1000)} s behind the object store`,
       ),
     details: () => ({ pointMs: status().pointMs, lagMs: Math.round(lagMs()), cluster: status().owner?.state }),
-  }, { access: () => Promise.resolve("allowed"), metrics: () => exported.metrics(), reportLimit: limitHits.report });
+  }, {
+    access: () => Promise.resolve("allowed"),
+    metrics: () => metricExport.metrics(),
+    reportLimit: limitHits.report,
+  });
 }

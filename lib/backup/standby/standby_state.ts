@@ -1,9 +1,10 @@
 /** `DATA/.standby@kaas/standby.json`. No broker starts on the data folder while this file exists. */
 
 import * as z from "zod";
-import { STANDBY_FOLDER, STANDBY_STATE } from "../../cluster/controller/startup_checks.ts";
+import { STANDBY_STATE } from "../../cluster/controller/startup_checks.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { Fence } from "../../volume/fence.ts";
+import { STANDBY_FOLDER } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { StoreAccess } from "../store_work.ts";
 

@@ -41,12 +41,13 @@ export interface RetryOptions {
 
 /** Calls `run` until it succeeds. @throws its first error that is not retriable, or its last after the timeout */
 export async function retry<T>(clock: Clock, run: () => Promise<T>, options: RetryOptions): Promise<T> {
-  const backoff = new Backoff(options.backoff);
+  let backoff: Backoff | undefined;
   let deadlineMs: number | undefined;
   for (;;) {
     try {
       return await run();
     } catch (error) {
+      backoff ??= new Backoff(options.backoff);
       deadlineMs ??= clock.monotonicMs() + (options.timeoutMs ?? Infinity);
       if (clock.monotonicMs() >= deadlineMs || !await options.isRetriable(error, backoff.failures + 1)) throw error;
       await sleep(clock, backoff.nextMs());

@@ -24,6 +24,8 @@ export interface BrokerHealthState {
   /** Time since the session was last renewed, or since startup. */
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
+  /** For how long no controller has reached the broker. */
+  readonly controllerUnheardMs: number;
   /** Partitions assigned at startup that the broker has not yet tried to open. */
   readonly toOpen: number;
   /** Set once shutdown was requested. */
@@ -34,6 +36,8 @@ export interface BrokerHealthState {
   readonly isDraining: boolean;
   /** One line per stalled partition, with the reason. */
   readonly stalled: readonly string[];
+  /** The assertions about logs, leases and the assignment that have failed in this process. */
+  readonly violations: readonly string[];
   /** Full data folders and hung operations. */
   readonly volumeProblems: readonly string[];
 }
@@ -44,10 +48,14 @@ export interface ControllerHealthState {
   readonly isActive: boolean;
   /** Whether the controller's presence lease on the volume is renewed in time. */
   readonly isPresent: boolean;
+  /** The assertions about leases and the assignment that have failed in this process. */
+  readonly violations: readonly string[];
   /** Why the controller cannot take part in the election on Kubernetes. */
   readonly electionProblem?: string | null;
   /** The watches and reconcile loops that are failing. */
   readonly operatorProblems?: readonly string[];
+  /** The live brokers that do not answer the active controller. */
+  readonly unreachedBrokers?: readonly number[];
   readonly sinceRenewalMs: number;
   readonly sessionMs: number;
 }
@@ -89,7 +97,9 @@ export function brokerIsHealthy(state: BrokerHealthState): HealthReport {
   return verdict([
     ...brokerIsReady(state).reasons,
     volumeProblem(state),
+    heartbeatProblem(state),
     ...state.volumeProblems,
+    ...state.violations.map(violationText),
     ...stalled.slice(0, LISTED_PARTITIONS),
     more > 0 ? `and ${counted(more, "partition")} more` : null,
   ]);
@@ -109,8 +119,12 @@ export interface FolderHealth {
 
 const SLOW_SYNC_MS = 250;
 const LOW_FREE_FRACTION = 0.05;
-/** How long a session expiry is reported, so that a broker with recurring expiries does not look healthy in between. */
-const EXPIRY_COUNTS_MS = 10 * 60_000;
+/** How long a lost session is reported, so that a broker with recurring losses does not look healthy in between. */
+const LOSS_COUNTS_MS = 10 * 60_000;
+const LOSS_CAUSES = {
+  "session expired": "the volume or the machine was unresponsive",
+  "session revoked": "the controller took this broker for dead",
+};
 
 export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, syncP99Ms }: FolderHealth) {
   if (hungOperations > 0) return "hung";
@@ -122,7 +136,9 @@ export function stateOfFolder({ hungOperations, isFull, totalBytes, freeBytes, s
 /** Lists what an operator should see to. Unlike {@link brokerIsHealthy}, this includes risks and recent trouble. */
 export function brokerProblems(
   state: BrokerHealthState & {
-    readonly sinceExpiryMs: number;
+    readonly lostSession: { readonly how: keyof typeof LOSS_CAUSES; readonly agoMs: number } | null;
+    /** What a dedicated controller reports of itself. */
+    readonly controllerProblems: readonly string[];
     readonly lostFiles: number;
     readonly damagedSegments: number;
     /** The number of partitions that lack records of a damaged write-ahead log. */
@@ -133,16 +149,22 @@ export function brokerProblems(
   },
   withDetails: boolean,
 ) {
-  const { stalled, sinceExpiryMs, lostFiles, damagedSegments, awaitingWal, storeFailures } = state;
+  const { stalled, lostSession, lostFiles, damagedSegments, awaitingWal, storeFailures } = state;
   const problems: { check: string; isOutage: boolean; text: string }[] = [];
   const add = (check: string, text: string | null | false, isOutage = false) =>
     text && problems.push({ check, isOutage, text });
   for (const reason of brokerIsReady(state).reasons) add("ready", reason);
+  // An assertion may name a topic.
+  for (const text of state.violations) add("invariant", violationText(withDetails ? text : "see the log"));
+  add("controller", heartbeatProblem(state));
+  for (const text of state.controllerProblems) {
+    add("controller", `the controller reports a problem${withDetails ? `: ${text}` : ""}`);
+  }
   add("session", volumeProblem(state));
   add(
     "session",
-    sinceExpiryMs < EXPIRY_COUNTS_MS &&
-      `session expired ${Math.round(sinceExpiryMs / 1000)} s ago: the volume or the machine was unresponsive`,
+    lostSession !== null && lostSession.agoMs < LOSS_COUNTS_MS &&
+      `${lostSession.how} ${Math.round(lostSession.agoMs / 1000)} s ago: ${LOSS_CAUSES[lostSession.how]}`,
   );
   add(
     "partitions",
@@ -197,7 +219,24 @@ export function controllerIsReady(
 }
 
 export function controllerIsHealthy(state: ControllerHealthState): HealthReport {
-  return verdict([...controllerIsReady(state).reasons, volumeProblem(state), ...state.operatorProblems ?? []]);
+  return verdict([
+    ...controllerIsReady(state).reasons,
+    volumeProblem(state),
+    ...state.violations.map(violationText),
+    ...state.operatorProblems ?? [],
+    ...state.unreachedBrokers?.map((nodeId) => `cannot connect to broker ${nodeId}`) ?? [],
+  ]);
+}
+
+/** Without heartbeats, clients are still served, but a failover takes a whole session timeout. */
+function heartbeatProblem({ controllerUnheardMs, sessionMs, isStopping }: BrokerHealthState): string | null {
+  if (controllerUnheardMs < sessionMs || isStopping) return null;
+  return `no heartbeat from a controller for ${Math.round(controllerUnheardMs / 1000)} s: ` +
+    "none is active, or it cannot connect to this broker";
+}
+
+function violationText(detail: string): string {
+  return `an invariant was violated, which is a bug in kaas: ${detail}`;
 }
 
 /** Reports an overdue renewal. A session is renewed every quarter of its duration. */

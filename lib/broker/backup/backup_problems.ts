@@ -2,11 +2,10 @@
 
 import type { BackupState } from "../../backup/backup_state.ts";
 import { type Gap, gapText } from "../../backup/repository/layout.ts";
-import { SNAPSHOTS_FOLDER } from "../../backup/snapshots/snapshot_store.ts";
 import { omissionLines, unreadLines } from "../../backup/verdict.ts";
 import { ACCEPT_DATA_LOSS } from "../../base/advice.ts";
 import { counted } from "../../base/counted.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { DELETED_FOLDER, SNAPSHOTS_FOLDER } from "../../volume/layout.ts";
 import type { Outcome } from "./store_check.ts";
 
 /** As in the alert `KaasBackupOld`. */

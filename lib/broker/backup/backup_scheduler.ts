@@ -31,7 +31,7 @@ export interface BackupSchedulerOptions extends Platform {
   readonly partitions: Partitions;
   readonly remote: RemoteReader;
   readonly healer: Healer;
-  readonly exported: MetricExport;
+  readonly metricExport: MetricExport;
   /** Imports and creates what only backups and tiering need. */
   create(): Promise<Loaded>;
 }
@@ -41,9 +41,9 @@ export interface BackupScheduler extends Component {
   backups(): Backups | null;
 }
 
-/** Creates the scheduler, and adds its metrics to `exported`. */
+/** Creates the scheduler, and adds its metrics to `metricExport`. */
 export function backupScheduler(options: BackupSchedulerOptions): BackupScheduler {
-  const { disk, clock, config, dataFolder, partitions, remote, healer, exported, create } = options;
+  const { disk, clock, config, dataFolder, partitions, remote, healer, metricExport, create } = options;
   const hasUrl = config.get("backup.url") !== null;
   const timers: Timer[] = [];
   let isStopped = false;
@@ -58,7 +58,7 @@ export function backupScheduler(options: BackupSchedulerOptions): BackupSchedule
     timers.push(repeat(clock, config.get("remote.log.manager.task.interval.ms"), () => mover.run()));
   }
 
-  exported.add(function* () {
+  metricExport.add(function* () {
     if (loaded === null) return;
     const remoteBytes = [...partitions.all()].reduce((sum, { openLog }) => sum + (openLog?.remoteBytes ?? 0), 0);
     yield gauge(

@@ -35,7 +35,7 @@ export interface BackupServicesOptions {
   readonly nodeId: number;
   readonly clusterId: string;
   readonly dataFolder: string;
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   /** Snapshots and deleted topics give way when one of these folders runs short. */
   readonly spaces: readonly FolderSpace[];
   readonly session: Session;
@@ -48,7 +48,7 @@ export interface BackupServicesOptions {
   readonly remote: RemoteReader;
   /** `stop` closes the `snapshots` and `increments` connections. */
   readonly connections: Record<"requests" | "snapshots" | "increments", InterBrokerConnections>;
-  readonly exported: MetricExport;
+  readonly metricExport: MetricExport;
 }
 
 export interface BackupServices extends BackupScheduler {
@@ -59,11 +59,11 @@ export interface BackupServices extends BackupScheduler {
   readonly demoted: Promise<string>;
 }
 
-/** Creates the services, and adds their metrics to `exported`. */
+/** Creates the services, and adds their metrics to `metricExport`. */
 export function createBackupServices(platform: Platform, options: BackupServicesOptions): BackupServices {
   const { disk, clock, logger } = platform;
   const { config, savedSettings, nodeId, clusterId, dataFolder, folders, spaces, session, cluster } = options;
-  const { topics, topicStore, storage, coordinators, stores, remote, connections, exported } = options;
+  const { topics, topicStore, storage, coordinators, stores, remote, connections, metricExport } = options;
   const { partitions, resources, suspects, changes } = storage;
   const { barrier } = changes;
   const { groups, transactions } = coordinators;
@@ -110,7 +110,7 @@ export function createBackupServices(platform: Platform, options: BackupServices
     snapshotStore,
     snapshots,
   });
-  for (const space of spaces) space.makeRoom = (isShort) => maintenance.makeRoom(space.folder, isShort);
+  for (const space of spaces) space.reclaimers.add((isShort) => maintenance.makeRoom(space.folder, isShort));
 
   // Topics that come back.
   const history = new TopicHistory({ ...platform, topics, resources, snapshotStore });
@@ -173,13 +173,13 @@ export function createBackupServices(platform: Platform, options: BackupServices
     partitions,
     remote,
     healer,
-    exported,
+    metricExport,
     create,
   });
   const handOver: Backups["handOver"] = async (...args) => await scheduler.backups()?.handOver(...args);
   const demotion = new Demotion({ ...platform, config, dataFolder, stores, barrier, handOver });
 
-  exported.add(() => maintenance.metrics());
+  metricExport.add(() => maintenance.metrics());
   const closeConnections = () => [connections.snapshots, connections.increments].forEach((one) => one.close());
   const { start, stop } = inOrder(maintenance, { stop: closeConnections }, scheduler, demotion);
   return {

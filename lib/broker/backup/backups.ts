@@ -50,8 +50,8 @@ import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
+import type { Partition } from "../partitions/partition.ts";
 import type { PartitionChanges } from "../partitions/partition_changes.ts";
-import type { Partition } from "../partitions/partitions.ts";
 import { checkedLines, lossProblems, overdueProblems, type TopicVisibility } from "./backup_problems.ts";
 import { Archiver } from "./increments/archiver.ts";
 import { IncrementParticipant } from "./increments/increment_participant.ts";
@@ -59,7 +59,7 @@ import { awaitsBackup } from "./increments/increment_plan.ts";
 import { baseIntervalMs, IncrementSchedule, isContinuous } from "./increments/increment_schedule.ts";
 import { MetadataChanges } from "./increments/metadata_changes.ts";
 import type { JournalOwners } from "./snapshots/cluster_cut.ts";
-import { isSettling, retryDuringFailover } from "./snapshots/failures.ts";
+import { isSettling, retryDuringFailover, unavailable } from "./snapshots/failures.ts";
 import type { Progress } from "./snapshots/jobs.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { TopicRecovery } from "./snapshots/topic_recovery.ts";
@@ -76,15 +76,13 @@ const MAX_ERASURE_MS = 3.2e13;
 const PROGRESS_MS = 250;
 /** A longer time between two ticks is a pause or a jump of the clock, and ages the backups only by this much. */
 const MAX_TICK_MS = 5000;
-/** How long a command waits until the object store has the topic that it has brought back. */
-const CATCH_UP_MS = 20_000;
 
 export interface BackupsOptions extends Platform {
   readonly config: BrokerConfig;
   readonly nodeId: number;
   readonly clusterId: string;
   readonly dataFolder: string;
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   readonly session: Session;
   readonly cluster: Cluster;
   readonly topics: Topics;
@@ -159,6 +157,7 @@ export class Backups {
       participant: this.participant,
       metadata: new MetadataChanges({ clock, topics, topicStore, clusterFiles }),
       state: () => this.#backupLeader.state!,
+      isCopy: (topicId) => this.#backupLeader.copies.has(topicId),
     });
     this.#increments = new IncrementSchedule({ clock, config, logger, archiver, mayRun: () => this.#mayArchive });
     this.#backupLeader = new BackupLeader({
@@ -175,7 +174,7 @@ export class Backups {
         heal: (suspects, acceptsLosses) => snapshots.heal(suspects, acceptsLosses),
       },
       chain: archiver,
-      dataFolders: folders?.paths ?? [dataFolder],
+      dataFolders: folders.paths,
       folders,
       topicStore,
       isBackupLeader,
@@ -240,12 +239,21 @@ export class Backups {
     if (this.#isLoaded && this.#url !== null) copies.set(topicId, copies.get(sourceId) ?? sourceId);
   }
 
-  /** Resolves when the object store has a topic that has just come back, or when that takes too long. Never rejects. */
-  async catchUp(): Promise<void> {
+  /**
+   * Resolves when the object store has topics that have just appeared, however slow the uploads are. Does nothing in a
+   * cluster without incremental backups.
+   */
+  async catchUp(topicIds: readonly string[]): Promise<void> {
     const { clock, config, session } = this.options;
-    if (!this.#mayArchive || !isContinuous(config)) return;
-    const catchingUp = retryDuringFailover({ clock, config, session }, () => this.#backUpIfNeeded([]));
-    await finishesWithin(clock, CATCH_UP_MS, catchingUp.catch(() => {}));
+    if (config.get("backup.url") === null || !isContinuous(config)) return;
+    await retryDuringFailover({ clock, config, session }, async () => {
+      await this.#load();
+      await this.#backUpIfNeeded([]);
+      if (!this.#mayArchive) throw unavailable("this broker cannot make incremental backups now");
+      const { gaps } = await this.#archiver.archive();
+      const gap = Object.keys(gaps).find((key) => topicIds.some((topicId) => key.startsWith(topicId)));
+      if (gap !== undefined) throw unavailable(`a partition is ${gaps[gap]}`);
+    });
   }
 
   /** Starts the work that is due. */
@@ -452,12 +460,14 @@ export class Backups {
         replaces,
         progress,
         offsets: name === topic.name ? offsets : [],
-        folders: await folders?.choose(topic.partitionCount) ?? new Array(topic.partitionCount).fill(null),
+        folders: await folders.choose(topic.partitionCount),
         write: (index, folder, ending) =>
           source.writePartition(topic, index, folder, { ...ending, committing, groups }),
+        async afterCommit() {
+          // Backups keep a vanished topic so that it can be restored. That is done, so record the old topic as deleted.
+          if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
+        },
       });
-      // Backups keep a vanished topic so that it can be restored. That is done, so record the old topic as deleted.
-      if (lacks.gaps.some(({ cause }) => cause === "vanished")) await topicStore.recordDeletion(topic);
       return report(retention, pinProblem);
     });
   }

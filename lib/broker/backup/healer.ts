@@ -8,7 +8,7 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { counter, type Metric } from "../../base/observability/metric.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
-import type { Partition } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
 import { hasFreeSpace } from "./download_space.ts";
 
 interface HealerOptions extends CopiesOptions {
@@ -43,7 +43,7 @@ export class Healer {
   async #attempt(partition: Partition, acceptsLosses: boolean): Promise<void> {
     const { disk, clock, config, logger, stores, suspects } = this.options;
     const named = { topic: partition.topic, partition: partition.index };
-    if (partition.state === "unopened" || partition.state === "opening") await partition.opened();
+    if (partition.openLog === null) await partition.opened();
     suspects.delete(partition);
     try {
       const files = await partition.heal({

@@ -14,7 +14,8 @@ import { DueTimes } from "../../storage/due_times.ts";
 import { logConfigOf } from "../../storage/log/log_config.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { Partition, type Partitions } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
+import { type Partitions } from "../partitions/partitions.ts";
 import { hasFreeSpace } from "./download_space.ts";
 
 const PARTITIONS_AT_ONCE = 2;

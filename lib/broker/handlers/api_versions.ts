@@ -1,6 +1,7 @@
 /** ApiVersions (KIP-35, KIP-511, KIP-584): the supported APIs, versions and features, from the handler table. */
 
 import { ErrorCode } from "../../base/errors.ts";
+import { libraryOf } from "../../network/server/client_library.ts";
 import type { AnyHandler, Handler, RequestContext } from "../../network/server/handler.ts";
 import { apiVersionsRequest, apiVersionsResponse } from "../../protocol/messages/api_versions.ts";
 import type { InputOf, ValueOf } from "../../protocol/schema.ts";
@@ -48,6 +49,7 @@ export function apiVersionsHandler(
       }
       connectionState.softwareName = clientSoftwareName;
       connectionState.softwareVersion = clientSoftwareVersion;
+      connectionState.library = libraryOf(clientSoftwareName, clientSoftwareVersion);
       return { ...answer, apiKeys };
     },
   };

@@ -10,6 +10,7 @@ import {
 } from "../../base/observability/health.ts";
 import type { HealthSource } from "../../base/observability/health_server.ts";
 import type { LimitHits } from "../../base/observability/limit_hits.ts";
+import type { EmbeddedController } from "../../cluster/controller/embedded_controller.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { Connection } from "../../network/server/connection.ts";
@@ -18,7 +19,7 @@ import { folderStatus } from "../metrics/folder_metrics.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { Leadership } from "../partitions/leadership.ts";
-import type { RecordedState } from "../partitions/partition_states.ts";
+import type { PartitionStatus } from "../partitions/partition_status.ts";
 
 /** A partition as `/partitions` shows it. */
 export interface PartitionHealth {
@@ -26,7 +27,7 @@ export interface PartitionHealth {
   readonly partition: number;
   readonly leader: string;
   readonly leaderEpoch: number;
-  readonly state: RecordedState["state"];
+  readonly state: PartitionStatus["state"];
   /** ISO 8601. */
   readonly since: string;
   readonly why: string;
@@ -35,6 +36,7 @@ export interface PartitionHealth {
 /** What the checks read of a broker that has a session. */
 export interface MonitoredNode {
   readonly membership: Membership;
+  readonly controller: EmbeddedController;
   readonly assignment: AssignmentView;
   readonly leadership: Leadership;
   readonly topics: Topics;
@@ -123,7 +125,8 @@ export class BrokerHealth implements HealthSource {
     const nowMs = this.clock.monotonicMs();
     const problems = brokerProblems({
       ...this.#healthState(),
-      sinceExpiryMs: nowMs - membership.expiredAtMs,
+      lostSession: membership.lastLoss && { how: membership.lastLoss.how, agoMs: nowMs - membership.lastLoss.atMs },
+      controllerProblems: this.#node!.controller.reportedProblems,
       lostFiles: lostFiles.size + topics.lostConfigCount,
       damagedSegments: [...partitions.all()].reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0),
       awaitingWal: [...partitions.all()].filter(({ openLog }) => openLog?.awaitsWal).length,
@@ -155,30 +158,37 @@ export class BrokerHealth implements HealthSource {
       hasSession: node?.membership.isValid() === true,
       sinceRenewalMs: node?.membership.sinceRenewalMs() ?? this.clock.monotonicMs() - this.#startedMs,
       sessionMs: this.sessionMs,
+      controllerUnheardMs: node?.controller.unheardMs ?? 0,
       toOpen: this.#isOpening ? toOpen : 0,
       isStopping: this.#isStopping,
       duties: node?.assignment.dutyCount ?? 0,
-      isDraining: node?.membership.isDraining === true,
+      isDraining: node?.membership.report.isDraining === true,
       stalled: this.#stalled(),
+      violations: [
+        node?.membership.violation,
+        node?.controller.violation,
+        node?.storage.partitions.violation,
+        node?.storage.wals.violations,
+      ].flatMap((text) => text ?? []),
       volumeProblems: [this.disk.hang, ...this.disk.spaces.map(({ refusal }) => refusal)].filter((one) => one !== null),
     };
   }
 
   #stalled(): string[] {
     if (this.#node === null) return [];
-    const { partitions, states } = this.#node.storage;
-    for (const partition of partitions.all()) partition.recordStall();
-    return states.stalls();
+    const stalled = Iterator.from(this.#node.storage.partitions.all()).filter(({ failure }) => failure !== null);
+    return Array.from(stalled, ({ topic, index, failure }) => `${topic}/${index} is stalled: ${failure}`);
   }
 
-  /** Lists the partitions of a topic, or of all. */
+  /** Lists the partitions that are assigned to this broker: those of a topic, or all. */
   *partitions(topic: string | null): Iterable<PartitionHealth> {
     if (this.#node === null) return;
-    this.#stalled();
-    const { assignment, storage: { states } } = this.#node;
+    const { assignment, storage: { partitions } } = this.#node;
     for (const entry of assignment.partitions.entries) {
       if (topic !== null && entry.topic !== topic) continue;
-      const { state, sinceMs, why } = states.of(entry.topic, entry.partition);
+      const led = partitions.get(entry.topic, entry.partition);
+      if (led === undefined) continue;
+      const { state, sinceMs, why } = led.status;
       yield {
         topic: entry.topic,
         partition: entry.partition,

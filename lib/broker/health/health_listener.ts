@@ -19,7 +19,7 @@ export interface HealthListenerOptions {
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
   readonly health: BrokerHealth;
-  readonly exported: MetricExport;
+  readonly metricExport: MetricExport;
   readonly reportLimit: ReportLimit;
   readonly workers?: OtherWorkers;
   /** The TLS files of the Kafka listeners. */
@@ -69,13 +69,13 @@ export class HealthListener implements Component {
   }
 
   #serve(address: Parameters<typeof serveHealth>[0]) {
-    const { config, authorizer, health, exported, workers, reportLimit } = this.options;
+    const { config, authorizer, health, metricExport, workers, reportLimit } = this.options;
     const needsLogin = healthNeedsLogin(config);
     const access = healthAccess({ config, authorizer, needsLogin: () => needsLogin, principalOf: this.#principalOf });
     const server = serveHealth(address, workers ? healthOfAll(health, workers) : health, {
       access,
       reportLimit,
-      metrics: () => exported.metrics(),
+      metrics: () => metricExport.metrics(),
       workerMetrics: workers && ((isOpenMetrics) => workers.ask("metrics", isOpenMetrics)),
     });
     this.#servers.add(server);

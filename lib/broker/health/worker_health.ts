@@ -2,7 +2,6 @@
 
 import { HANDED_OVER } from "../../base/observability/health.ts";
 import type { HealthSource } from "../../base/observability/health_server.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
 import type { OtherWorkers } from "../workers/other_workers.ts";
 import type { BrokerHealth } from "./broker_health.ts";
 
@@ -31,8 +30,8 @@ export function healthOfAll(first: BrokerHealth, others: OtherWorkers): HealthSo
     lists: {
       async "/partitions"(query) {
         const theirs = (await others.ask("partitions")).flatMap((rows) => rows ?? []);
-        const held = new Map(theirs.map((row) => [partitionKey(row), row]));
-        return Array.from(first.partitions(query.get("topic")), (row) => held.get(partitionKey(row)) ?? row);
+        const topic = query.get("topic");
+        return [...first.partitions(topic), ...theirs.filter((row) => topic === null || row.topic === topic)];
       },
     },
   };

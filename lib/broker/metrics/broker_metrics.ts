@@ -19,6 +19,7 @@ import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
 import type { FinishedMove } from "../partitions/partition_moves.ts";
+import type { RefreshPrompts } from "../partitions/refresh_prompts.ts";
 import type { GroupCoordinators } from "../shards/group_coordinators.ts";
 import type { SharePartitions } from "../shares/share_partitions.ts";
 import { BrokerStates } from "./broker_states.ts";
@@ -48,12 +49,13 @@ export interface BrokerMetricsOptions {
   readonly storage: PartitionStorage;
   readonly groups: GroupCoordinators;
   readonly shares: SharePartitions;
+  readonly prompts: RefreshPrompts;
   readonly lostFiles: Set<string>;
   readonly memory: MemoryBudget;
   readonly yielder: Yielder;
   /** Connections for measuring consumer lag. `stop` closes them. */
   readonly connections: InterBrokerConnections;
-  readonly exported: MetricExport;
+  readonly metricExport: MetricExport;
 }
 
 /** The latest measurements of partitions, groups and data folders. */
@@ -71,16 +73,16 @@ export interface BrokerMetrics extends Component {
   readonly measurements: Measurements;
 }
 
-/** Adds the broker's metrics to `exported`. */
+/** Adds the broker's metrics to `metricExport`. */
 export function createBrokerMetrics(
   { disk, clock, random, logger }: Platform,
   options: BrokerMetricsOptions,
 ): BrokerMetrics {
   const { config, guardedDisk, membership, brokers, assignment, cluster, controller, topics, storage } = options;
-  const { traffic, groups, shares, lostFiles, memory, yielder, connections, exported } = options;
+  const { traffic, groups, shares, prompts, lostFiles, memory, yielder, connections, metricExport } = options;
   const { partitions, resources, wals, moves } = storage;
   const { nodeId } = membership;
-  const { otlp } = exported;
+  const { otlp } = metricExport;
   const probe = new LogProbe({ disk, clock, partitions, findByTime: resources.findByTime });
   const requests = new RequestMetrics(clock, requestTracer(otlp, { clock, random, topics }));
   const led = new PartitionMetrics({ nodeId, clock, config, cluster, topics, partitions, probe });
@@ -88,7 +90,7 @@ export function createBrokerMetrics(
   const states = new BrokerStates(cluster, assignment, logger);
   const lag = new GroupLag({ nodeId, clock, config, cluster, probe, groups, shares, connections });
 
-  exported.add(function* (): Iterable<Metric> {
+  metricExport.add(function* (): Iterable<Metric> {
     const maxTopics = config.get("metrics.max.topics");
     yield gauge(
       "kaas_session_valid",
@@ -101,7 +103,7 @@ export function createBrokerMetrics(
     yield* controllerMetrics(controller.isActive, assignment.latest, brokers);
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
-    for (const source of [requests, led, lag, shares, moves, states]) yield* source.metrics();
+    for (const source of [requests, led, lag, shares, moves, prompts, states]) yield* source.metrics();
     yield* folderMetrics(guardedDisk, resources, wals);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))

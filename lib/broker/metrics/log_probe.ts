@@ -9,7 +9,8 @@ import { RecordsFault } from "../../protocol/records/fault.ts";
 import type { StorageResources } from "../../storage/log/resources.ts";
 import { type ClosedExtent, closedExtent } from "../../storage/unopened_log.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
-import type { Partition, Partitions } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
+import type { Partitions } from "../partitions/partitions.ts";
 
 /** An offset in a partition. */
 export interface LogPosition {

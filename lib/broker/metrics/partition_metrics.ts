@@ -1,13 +1,15 @@
 /** The metrics of the partitions that this broker leads. Replicas are as in Metadata: the live ones are in sync. */
 
 import type { Clock } from "../../base/clock.ts";
-import { counter, gauge, Labels, type Metric, metricBuilders, metricsBy } from "../../base/observability/metric.ts";
+import { counter, gauge, Labels, type Metric, metricBuilders } from "../../base/observability/metric.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import type { ClosedExtent } from "../../storage/unopened_log.ts";
 import { replicasOf } from "../partitions/assignment_view.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
-import type { Partition, Partitions } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
+import { SHOWN_STATES } from "../partitions/partition_status.ts";
+import type { Partitions } from "../partitions/partitions.ts";
 import type { LogProbe } from "./log_probe.ts";
 import { OnDemandMeasurement } from "./on_demand_measurement.ts";
 
@@ -55,10 +57,9 @@ export class PartitionMetrics {
     const { config, partitions, topics } = this.options;
     this.#measure.read();
     const all = [...partitions.all()];
-    const states = { unopened: 0, opening: 0, leading: 0, stalled: 0, hung: 0, closed: 0 };
-    for (const one of all) states[one.isHung ? "hung" : one.failedToOpen ? "stalled" : one.state]++;
-    yield metricsBy("state", Object.entries(states))
-      .gauge("kaas_partitions", "Partitions assigned to this broker.", ([, count]) => count);
+    const byState = Map.groupBy(all, ({ status }) => status.state);
+    yield metricBuilders(SHOWN_STATES, (state) => ({ state }))
+      .gauge("kaas_partitions", "Partitions assigned to this broker.", (state) => byState.get(state)?.length ?? 0);
     const damaged = all.reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0);
     yield gauge("kaas_damaged_segments", "Segments in which synced records were found damaged or missing.", damaged);
     yield counter(

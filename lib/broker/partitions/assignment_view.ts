@@ -35,6 +35,8 @@ export function reassignedTo({ replicas, nodeId, movesTo }: PartitionLeadership)
 
 /** An assignment, indexed by partition and shard. Only `Leadership` updates it. */
 export class AssignmentView {
+  /** Called with the version of an assignment that has taken the last duties from another broker that does not respond. */
+  readonly silenceListeners = new Set<(version: number) => void>();
   #assignment: Assignment | null = null;
   #entries = indexOf([]);
   #shards = indexOf([]);
@@ -58,12 +60,18 @@ export class AssignmentView {
   }
 
   update(assignment: Assignment): void {
+    const listed = this.#assignment?.brokers.filter(({ id, health }) =>
+      health !== "dead" && !this.isCutOff(nodeIdOf(id))
+    );
     this.#assignment = assignment;
     this.#topics = Map.groupBy(assignment.topics ?? [], ({ name }) => name.toLowerCase());
     this.#entries = indexOf(assignment.partitions);
     this.#shards = indexOf(assignment.coordinators ?? []);
-    this.#cutOff = assignment.brokers.filter(({ id, unreachable }) => unreachable && this.#dutyCountOf(id) === 0)
+    this.#cutOff = assignment.brokers
+      .filter(({ id, unreachable, silent }) => (unreachable || silent) && this.#dutyCountOf(id) === 0)
       .map(({ id }) => nodeIdOf(id));
+    if (!listed?.some(({ id }) => id !== this.broker && this.isCutOff(nodeIdOf(id)))) return;
+    for (const listener of this.silenceListeners) listener(assignment.assignmentVersion);
   }
 
   /** Returns the entry of a topic. */
@@ -87,7 +95,7 @@ export class AssignmentView {
     if (entry === undefined) return null;
     const { broker, epoch, moveTo, preferred } = entry;
     const isWanted = preferred !== undefined && preferred !== broker && this.#isAliveByName(preferred) &&
-      !avoidsBroker(entry, preferred);
+      !avoidsBroker(entry, preferred) && !entry.displaced;
     const target = moveTo ?? (isWanted ? preferred : undefined);
     return {
       nodeId: nodeIdOf(broker),
@@ -116,7 +124,7 @@ export class AssignmentView {
       brokers.some(({ health }) => health === "alive");
   }
 
-  /** Returns whether a broker has given up all its duties because it cannot be reached. */
+  /** Returns whether a broker has lost all its duties because it does not respond. */
   isCutOff(nodeId: number): boolean {
     return this.#cutOff.includes(nodeId);
   }

@@ -8,10 +8,15 @@
  *
  * A log that knows the producer would answer OUT_OF_ORDER_SEQUENCE_NUMBER. librdkafka then begins a new epoch, in which
  * it sends its unanswered batches of all partitions again, and those are no longer recognized as duplicates.
+ *
+ * librdkafka can also send a later batch first when another leader has refused the earlier one, or when that was lost
+ * with a connection. This broker cannot know of the earlier batch then. So any gap of librdkafka gets a retriable error
+ * at first, after which it starts over from its oldest unacknowledged batch. Only a gap that it repeats is real.
  */
 import { FairCache } from "../../base/client.ts";
 import type { Clock } from "../../base/clock.ts";
 import { MAX_TOPIC_NAME_LENGTH } from "../../cluster/topics/topic_name.ts";
+import type { ClientLibrary } from "../../network/server/client_library.ts";
 import { baseSequence, HEADER_BYTES, magic, producerEpoch, producerId } from "../../protocol/records/batch.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { expectedSequence, type ProducerEntry } from "../../storage/side_files/producer_state.ts";
@@ -20,6 +25,8 @@ import { expectedSequence, type ProducerEntry } from "../../storage/side_files/p
 const MEMORY_MS = 120_000;
 /** Maximum number of (partition, producer) entries. */
 const KEPT = 10_000;
+/** How often librdkafka must repeat a batch that leaves a gap. It backs off for about 100 ms each time. */
+const GAP_RETRIES = 3;
 
 /** Identifies a batch by producer and sequence number. */
 export interface BatchOrigin {
@@ -30,6 +37,8 @@ export interface BatchOrigin {
 
 interface RefusedBatch extends BatchOrigin {
   readonly untilMs: number;
+  /** How often the batch was refused for the gap before it. */
+  readonly gapRefusals: number;
 }
 
 /** A batch's target partition. */
@@ -61,20 +70,32 @@ export class AwaitedRetries {
     // Keep the earliest batch, which may fail after its successors if it waited for a sync.
     const isKept = before !== undefined && before.untilMs > nowMs && before.producerEpoch >= batch.producerEpoch;
     if (isKept && !follows(before, batch)) return;
-    this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS });
+    this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS, gapRefusals: 0 });
   }
 
   /** Returns whether a valid batch must wait for the retry of an earlier one. */
-  mustWait(destination: BatchTarget, bytes: Uint8Array, log: Pick<PartitionLog, "producer">): boolean {
-    if (this.#refused.size === 0 || producerId(bytes) < 0) return false;
-    const key = keyOf(destination, producerId(bytes));
+  mustWait(
+    destination: BatchTarget,
+    bytes: Uint8Array,
+    log: Pick<PartitionLog, "producer">,
+    library?: ClientLibrary | null,
+  ): boolean {
+    const mayReorder = library?.name === "librdkafka";
+    const batch = mayReorder || this.#refused.size > 0 ? originOf(bytes) : null;
+    if (batch === null) return false;
+    const leavesGap = mayLeaveGap(batch, log.producer(batch.producerId));
+    if (!leavesGap && this.#refused.size === 0) return false;
+    const key = keyOf(destination, batch.producerId);
     const first = this.#refused.get(key);
-    if (first === undefined) return false;
-    const batch = originOf(bytes)!;
-    const isBehind = follows(batch, first) && this.clock.monotonicMs() < first.untilMs &&
-      mayLeaveGap(batch, log.producer(batch.producerId));
-    if (!isBehind) this.#refused.delete(key);
-    return isBehind;
+    const nowMs = this.clock.monotonicMs();
+    if (leavesGap && first !== undefined && follows(batch, first) && nowMs < first.untilMs) return true;
+    const gapRefusals = first?.baseSequence === batch.baseSequence ? first.gapRefusals : 0;
+    if (leavesGap && mayReorder && batch.baseSequence > 0 && gapRefusals < GAP_RETRIES) {
+      this.#refused.set(key, { ...batch, untilMs: nowMs + MEMORY_MS, gapRefusals: gapRefusals + 1 });
+      return true;
+    }
+    this.#refused.delete(key);
+    return false;
   }
 }
 
@@ -84,13 +105,17 @@ export class AwaitedRetries {
  */
 function mayLeaveGap(batch: BatchOrigin, known: Readonly<ProducerEntry> | undefined): boolean {
   if (known === undefined) return true;
-  const expected = { ...batch, baseSequence: expectedSequence(batch, known) };
-  return batch.producerEpoch >= known.producerEpoch && follows(batch, expected);
+  return batch.producerEpoch >= known.producerEpoch && isLater(batch.baseSequence, expectedSequence(batch, known));
 }
 
-/** Whether a batch comes after another one in the same epoch. Sequence numbers wrap around at 2^31. */
+/** Whether a batch comes after another one in the same epoch. */
 function follows(batch: BatchOrigin, other: BatchOrigin): boolean {
-  return batch.producerEpoch === other.producerEpoch && (batch.baseSequence - other.baseSequence) << 1 > 0;
+  return batch.producerEpoch === other.producerEpoch && isLater(batch.baseSequence, other.baseSequence);
+}
+
+/** Sequence numbers wrap around at 2^31. */
+function isLater(sequence: number, other: number): boolean {
+  return (sequence - other) << 1 > 0;
 }
 
 function keyOf({ topic, index }: BatchTarget, producerId: number): string {

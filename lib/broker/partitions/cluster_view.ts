@@ -6,10 +6,13 @@
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { LeaseWatch, Observation } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
+import type { ChosenLeader } from "../../cluster/membership/broker_report.ts";
 import { clusterReport, type ReportEntry } from "../../cluster/membership/cluster_report.ts";
 import type { ExternalAddress } from "../../cluster/membership/external_addresses.ts";
-import { type ChosenLeader, Membership } from "../../cluster/membership/membership.ts";
+import { Membership } from "../../cluster/membership/membership.ts";
+import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
 import { retiredWorkers } from "../../cluster/membership/worker_ids.ts";
+import { OFFSETS_TOPIC } from "../../cluster/topics/topic_name.ts";
 import type { AssignmentView, PartitionLeadership } from "./assignment_view.ts";
 
 /** Maximum leader choices sent at once. They are part of the broker's record. */
@@ -28,8 +31,8 @@ export interface BrokerAddress {
 
 /** Cluster metadata for request handlers. */
 export interface Cluster {
-  /** Returns the advertised addresses of the live brokers that have this listener. */
-  addresses(listener: string): BrokerAddress[];
+  /** Returns the advertised addresses of the brokers that have this listener; by default, of the live ones. */
+  addresses(listener: string, among?: "live" | "registered"): BrokerAddress[];
   /** Returns the node ids of the live brokers, ascending. */
   nodeIds(): number[];
   isAlive(nodeId: number): boolean;
@@ -69,9 +72,10 @@ export class ClusterView implements Cluster {
     private readonly clock: Clock,
   ) {}
 
-  addresses(listener: string): BrokerAddress[] {
+  addresses(listener: string, among: "live" | "registered" = "live"): BrokerAddress[] {
+    const records = among === "live" ? this.#liveBrokers() : this.registered().map(({ record }) => record);
     const addresses: BrokerAddress[] = [];
-    for (const { nodeId, listeners, rack } of this.#liveBrokers()) {
+    for (const { nodeId, listeners, rack } of records) {
       const own = listeners.find(({ name }) => name === listener);
       if (own === undefined) continue;
       const { host, port } = this.#external.get(`${listener} ${nodeId}`) ?? own;
@@ -107,7 +111,7 @@ export class ClusterView implements Cluster {
   }
 
   async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
-    const isFull = () => this.membership.pendingChoices >= CHOICES_AT_ONCE;
+    const isFull = () => this.membership.report.pendingChoices >= CHOICES_AT_ONCE;
     let isAnswered = true;
     for (let at = 0; at < chosen.length; at += CHOICES_AT_ONCE) {
       while (isAnswered && isFull()) isAnswered = await this.eventually(() => !isFull(), PORTION_WAIT_MS);
@@ -116,16 +120,18 @@ export class ClusterView implements Cluster {
   }
 
   async #choose(chosen: readonly ChosenLeader[]): Promise<void> {
-    await this.membership.chooseLeaders(chosen);
+    await this.membership.report.chooseLeaders(
+      chosen.map((choice) => choice.topic === OFFSETS_TOPIC ? { ...choice, topic: GROUP_SHARDS } : choice),
+    );
     // Only a new assignment clears a choice from the lease, so force one for choices that may change nothing.
     const repeated = chosen.filter(({ topic, partition, replicas }) =>
       this.leadershipOf(topic, partition)?.chosen === replicas[0]
     );
     const topics = new Set(repeated.map(({ topic }) => topic));
-    await Promise.all(Array.from(topics, (topic) => this.membership.topicChanged(topic)));
+    await Promise.all(Array.from(topics, (topic) => this.membership.report.topicChanged(topic)));
     // The next assignment makes the choices durable, which saves two writes of the lease.
-    const isDurable = () => this.membership.isStored || this.membership.pendingChoices === 0;
-    if (!await this.eventually(isDurable, ASSIGNMENT_WAIT_MS)) await this.membership.store();
+    const isDurable = () => this.membership.report.isStored || this.membership.report.pendingChoices === 0;
+    if (!await this.eventually(isDurable, ASSIGNMENT_WAIT_MS)) await this.membership.report.store();
   }
 
   async eventually(condition: () => boolean, timeoutMs: number): Promise<boolean> {

@@ -2,11 +2,11 @@
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import { brokerName, type BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
+import { partitionKey } from "../../partition_state.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
 import type { Partitions } from "./partitions.ts";
@@ -18,7 +18,7 @@ const FINISH_MOVES_MS = 3000;
 export interface ControlledShutdownOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly guardedDisk?: GuardedDisk;
+  readonly guardedDisk: GuardedDisk;
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
@@ -53,9 +53,9 @@ export class ControlledShutdown {
   async finishMoves(): Promise<void> {
     const { clock, logger, guardedDisk, membership, assignment } = this.options;
     if (!this.#expectsMoves()) return;
-    void membership.drain(true);
+    void membership.report.drain(true);
     const deadline = clock.monotonicMs() + FINISH_MOVES_MS;
-    while (this.#expectsMoves() && membership.isValid() && !guardedDisk?.hang && clock.monotonicMs() < deadline) {
+    while (this.#expectsMoves() && membership.isValid() && !guardedDisk.hang && clock.monotonicMs() < deadline) {
       await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
     }
     if (this.#expectsMoves()) logger.info("stopping before the controller has confirmed that all moves are finished");
@@ -78,14 +78,14 @@ export class ControlledShutdown {
     logger.info("draining", { partitions: total, to: others().join(",") });
     const deadline = clock.monotonicMs() + timeoutMs;
     // A drain releases unopened partitions as they are, and their successors may be stopping too.
-    if (!guardedDisk?.hang) await finishesWithin(clock, timeoutMs / 4, walSweeper.sweepNow());
-    await membership.drain(true);
+    if (!guardedDisk.hang) await finishesWithin(clock, timeoutMs / 4, walSweeper.sweepNow());
+    await membership.report.drain(true);
     while (
       assignment.dutyCount > 0 && others().length > 0 && await membership.confirm() &&
       clock.monotonicMs() < deadline
     ) {
       // Few partitions move at a time, so hung ones would hold up the rest.
-      if (guardedDisk?.hang) break;
+      if (guardedDisk.hang) break;
       await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
     }
     const left = assignment.duties();

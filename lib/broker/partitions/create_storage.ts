@@ -3,6 +3,7 @@
 import type { Yielder } from "../../base/async/yielding.ts";
 import type { Clock } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
+import type { BrokerReport } from "../../cluster/membership/broker_report.ts";
 import { readGeneration } from "../../cluster/membership/generation_file.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { backedUpOffsetsReader } from "../../cluster/topics/backed_up_offsets.ts";
@@ -19,25 +20,25 @@ import { DiskError } from "../../volume/disk/disk.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { BatchThread } from "./batch_thread.ts";
+import type { Partition } from "./partition.ts";
 import { PartitionChanges } from "./partition_changes.ts";
 import { PartitionMoves } from "./partition_moves.ts";
-import { PartitionStates } from "./partition_states.ts";
-import { type Partition, Partitions } from "./partitions.ts";
+import { Partitions } from "./partitions.ts";
 import { StallBackoff } from "./stall_backoff.ts";
-import { WriteAheadLogs } from "./write_ahead_logs.ts";
+import { type WalOwner, WriteAheadLogs } from "./write_ahead_logs.ts";
 
 export interface CreateStorageOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
-  readonly folders?: DataFolders;
-  readonly guardedDisk?: GuardedDisk;
-  readonly membership: Membership;
+  readonly folders: DataFolders;
+  readonly guardedDisk: GuardedDisk;
+  readonly membership: WalOwner & Pick<Membership, "isValid"> & { readonly report: Pick<BrokerReport, "release"> };
   readonly topicStore: FolderTopicStore;
   readonly topics: Topics;
   readonly barrier: CommitBarrier;
   readonly batchThread: BatchThread;
   readonly yielder: Yielder;
-  readonly remote?: RemoteReader;
+  readonly remote: RemoteReader;
 }
 
 /** The partitions that a broker leads, and what they share. */
@@ -45,7 +46,6 @@ export interface PartitionStorage {
   readonly partitions: Partitions;
   readonly resources: FolderResources;
   readonly wals: WriteAheadLogs;
-  readonly states: PartitionStates;
   readonly moves: PartitionMoves;
   /** The partitions that wait to be healed. */
   readonly suspects: Set<Partition>;
@@ -58,22 +58,20 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const { config, dataFolder, folders, guardedDisk, membership, topicStore, topics } = options;
   const { barrier, batchThread, yielder, remote } = options;
   // Each data folder has its own tails and write-ahead log.
-  const sizes = bufferSizes(config, folders?.paths.length);
+  const sizes = bufferSizes(config, folders.paths.length);
   const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
   const maxSetBytes = sizes.walSetBytes;
   const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, maxSetBytes });
-  const states = new PartitionStates(clock);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
   const changes = new PartitionChanges<Partition>(clock, barrier);
-  const stalls = new StallBackoff(clock, membership);
-  if (guardedDisk) guardedDisk.descriptors.cache = resources.handles;
+  const stalls = new StallBackoff(clock, membership.report);
+  guardedDisk.descriptors.cache = resources.handles;
   const partitions = new Partitions({
     backup: config.get("backup.url") === null
-      ? undefined
+      ? null
       : { suspects, changes, offsetsOf: backedUpOffsetsReader(disk, clock, dataFolder) },
-    states,
-    steps: moves.steps,
+    moves,
     disk,
     clock,
     logger,
@@ -87,7 +85,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return { partitions, resources, wals, states, moves, suspects, changes };
+  return { partitions, resources, wals, moves, suspects, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

@@ -11,10 +11,12 @@ import type { Session } from "../../cluster/membership/session.ts";
 import { type DataFolders, directoryBelow } from "../../cluster/topics/data_folders.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { isCordoned, isSameFolder } from "../../config/data_folder_settings.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import { MoveAbandoned, moveToFolder } from "./folder_move.ts";
-import type { Partition, Partitions } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
+import type { Partitions } from "./partitions.ts";
 
 export interface FolderMovesOptions {
   readonly disk: Disk;
@@ -24,13 +26,11 @@ export interface FolderMovesOptions {
   readonly folders: DataFolders;
   readonly partitions: Partitions;
   readonly session: Session;
-  readonly guardedDisk?:
-    | { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(directory: string): boolean }
-    | undefined;
+  readonly guardedDisk: { spaceAt(path: string): Pick<FolderSpace, "admit">; isHung(directory: string): boolean };
   /** Returns whether the topic of this name still has this id. @throws {DiskError} */
   isPresent(topic: string, topicId: string): Promise<boolean>;
   /** Called when the broker resumes leading a partition that it closed for a move. */
-  onResumed?(topic: string, index: number): void;
+  onResumed(topic: string, index: number): void;
 }
 
 /** A running or queued move. */
@@ -64,7 +64,7 @@ export class FolderMoves {
     const path = folders.paths.find((one) => isSameFolder(one, target));
     if (path === undefined) return ErrorCode.LOG_DIR_NOT_FOUND;
     if (!await folders.isUsable(path)) return ErrorCode.KAFKA_STORAGE_ERROR;
-    const key = `${topic}/${index}`;
+    const key = partitionKey({ topic, partition: index });
     const isMoving = this.#current !== null && keyOf(this.#current) === key;
     const partition = partitions.get(topic, index);
     if (partition !== undefined && !isMoving && await this.#isIn(partition, path)) {
@@ -136,10 +136,10 @@ export class FolderMoves {
     const { disk, clock, logger, config, folders, guardedDisk, partitions, session } = this.options;
     const { topic, index, target } = move;
     const partition = partitions.get(topic, index);
-    if (partition?.topicId == null) return;
+    if (partition === undefined) return;
     const { topicId, folder, leaderEpoch } = partition;
     const directories = [folder, directoryBelow(target, folder, topicId)];
-    const isHung = () => partition.isHung || directories.some((directory) => guardedDisk?.isHung(directory));
+    const isHung = () => partition.isHung || directories.some((directory) => guardedDisk.isHung(directory));
     let closing = null as Promise<void> | null;
     // Stops a hung move that resumes after it was abandoned.
     let isOver = false;
@@ -180,7 +180,7 @@ export class FolderMoves {
           }),
         paced: (bytes) => {
           // Like records, the copy must leave the target's reserve alone.
-          const refusal = guardedDisk?.spaceAt(target).admit(bytes);
+          const refusal = guardedDisk.spaceAt(target).admit(bytes);
           if (refusal) throw new MoveAbandoned(refusal);
           return this.#pace(bytes);
         },
@@ -194,8 +194,8 @@ export class FolderMoves {
     isOver = true;
     const resume = async () => {
       if (!await session.confirm() || !isStillOurs()) return;
-      partitions.lead(topic, index, folder, leaderEpoch, topicId);
-      this.options.onResumed?.(topic, index);
+      partitions.lead({ topic, topicId, index, folder, leaderEpoch });
+      this.options.onResumed(topic, index);
     };
     if (closing !== null) await unlessHung(clock, isHung, closing.then(resume, resume)).catch(ignoreDiskError);
   }
@@ -209,5 +209,5 @@ export class FolderMoves {
 }
 
 function keyOf({ topic, index }: RequestedMove): string {
-  return `${topic}/${index}`;
+  return partitionKey({ topic, partition: index });
 }

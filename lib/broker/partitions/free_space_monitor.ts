@@ -15,7 +15,7 @@ export interface FreeSpaceMonitorOptions {
   readonly workers: number;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly spaces: readonly FolderSpace[];
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   readonly partitions: Partitions;
   readonly resources: FolderResources;
 }
@@ -28,7 +28,7 @@ export function freeSpaceMonitor(
       nodeId,
       isRetired: (other) => brokerIdOf(other) === nodeId && workerOf(other) >= workers,
       downNodeIds: () => brokers.observations().filter(({ alive }) => !alive).map(({ record }) => record.nodeId),
-      isMounted: async () => await folders?.isUsable(space.folder) ?? true,
+      isMounted: () => folders.isUsable(space.folder),
       unwrittenBytes: () => resources.unwrittenBytes(space.folder),
       loggedBytes: () => resources.loggedBytes(space.folder),
       flush: () =>

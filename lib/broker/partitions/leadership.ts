@@ -15,23 +15,25 @@ import {
   hasManualReplicas,
   leadershipKey,
   type PartitionAssignment,
+  type Vacancy,
 } from "../../cluster/membership/assignment.ts";
 import { isOfOtherTopic, type PartitionAtEpoch } from "../../cluster/membership/broker_record.ts";
 import type { Membership, MembershipListener } from "../../cluster/membership/membership.ts";
 import type { PartitionIndex } from "../../cluster/membership/partition_index.ts";
 import { PartitionMap } from "../../cluster/membership/partition_map.ts";
-import { hash } from "../../cluster/membership/shard_layout.ts";
+import { GROUP_SHARDS, hash } from "../../cluster/membership/shard_layout.ts";
 import type { ManualLeaders } from "../../cluster/topics/topic_plan.ts";
 import { stateOf, type Topic, type TopicListener, type Topics } from "../../cluster/topics/topic_registry.ts";
+import { parsePartitionKey, partitionKey } from "../../partition_state.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
-import type { PartitionMoves } from "./partition_moves.ts";
-import type { PartitionStates } from "./partition_states.ts";
-import type { Partition, Partitions } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
+import type { Arrival } from "./partition_moves.ts";
+import type { Partitions } from "./partitions.ts";
 import type { TopicPropagation } from "./topic_propagation.ts";
 
 /** Limit of concurrent takeovers of partitions that no client has requested yet. */
-const TAKEN_OVER_AT_ONCE = 8;
+const TAKEN_OVER_AT_ONCE = 32;
 /** The number of incoming handovers that are pending here is reported to the controller in steps of this size. */
 const REPORTED_TAKEOVERS = 8;
 /** Pause before an assignment is applied again after an error. */
@@ -54,8 +56,6 @@ export interface LeadershipOptions {
   readonly coordinators: CoordinatorListener;
   readonly assignment: AssignmentView;
   readonly propagation: TopicPropagation;
-  readonly states?: PartitionStates;
-  readonly moves?: PartitionMoves;
   folderOf(topic: string, partition: number): string;
 }
 
@@ -80,7 +80,7 @@ export class Leadership implements TopicListener, MembershipListener {
   constructor(private readonly options: LeadershipOptions) {
     options.topics.subscribe(this);
     options.membership.listen(this);
-    options.membership.takeovers = () => this.#handovers - this.#handovers % REPORTED_TAKEOVERS;
+    options.membership.report.addSource(() => ({ takeovers: this.#handovers - this.#handovers % REPORTED_TAKEOVERS }));
   }
 
   /** Number of queued and running takeovers. */
@@ -108,7 +108,7 @@ export class Leadership implements TopicListener, MembershipListener {
 
   async partitionsAdded(topic: Topic, firstPartition: number, leaders: ManualLeaders): Promise<void> {
     if (leaders.size > 0) {
-      await this.options.membership.chooseLeaders(
+      await this.options.membership.report.chooseLeaders(
         Array.from(leaders, ([partition, replicas]) => ({ topic: topic.name, partition, replicas })),
       );
     }
@@ -124,7 +124,6 @@ export class Leadership implements TopicListener, MembershipListener {
     this.#followed = null;
     this.options.assignment.notify();
     await this.options.partitions.abandonTopic(topic.name);
-    this.options.states?.forgetTopic(topic.name, topic.partitionCount);
   }
 
   topicConfigured(topic: Topic): void {
@@ -132,7 +131,7 @@ export class Leadership implements TopicListener, MembershipListener {
   }
 
   topicAltered(name: string): void {
-    void this.options.membership.topicChanged(name);
+    void this.options.membership.report.topicChanged(name);
   }
 
   nameFreed(name: string, timeoutMs: number): Promise<void> {
@@ -148,7 +147,7 @@ export class Leadership implements TopicListener, MembershipListener {
     // This comes first: nothing may be written after the session is lost.
     const closing = [this.options.partitions.abandonAll()];
     for (const key of this.#ledShards.keys()) {
-      const { kind, shard } = shardOf(key);
+      const { topic: kind, partition: shard } = parsePartitionKey(key)!;
       closing.push(this.options.coordinators.resign(kind, shard));
     }
     this.#led = new PartitionMap();
@@ -180,15 +179,15 @@ export class Leadership implements TopicListener, MembershipListener {
       this.#follow(known, before);
       this.#followShards(assignment.coordinators ?? []);
       if (this.options.assignment.isDrained(membership.nodeId)) this.#releaseUnused(assignment.partitions);
-      const isFirst = membership.assignmentVersion === 0;
+      const isFirst = membership.report.assignmentVersion === 0;
       const acted = { version: assignment.assignmentVersion, changesSeen };
-      membership.assigned(acted, (released) => this.#isSettled(released), (choice) => {
+      membership.report.assigned(acted, (released) => this.#isSettled(released), (choice) => {
         const entry = this.options.assignment.entryOf(choice.topic, choice.partition);
         const isGranted = entry !== undefined && hasManualReplicas(entry, choice.replicas ?? [choice.broker]);
-        return isGranted || topics.get(choice.topic) === undefined;
+        return isGranted || (choice.topic !== GROUP_SHARDS && topics.get(choice.topic) === undefined);
       });
       // The broker that changed a topic waits for this, and so do the moves to a broker that is starting.
-      if (changed.size > 0 || isFirst) void membership.publish();
+      if (changed.size > 0 || isFirst) void membership.report.publish();
       this.#firstApplied.resolve();
     }
     this.options.assignment.notify();
@@ -210,7 +209,7 @@ export class Leadership implements TopicListener, MembershipListener {
     // New topics that this process has just created or read. Topics that the controller has not seen yet are checked
     // against the assignment that follows their report.
     const current = new Set(
-      membership.changesAfter(changesSeen).filter((name) => topics.isAsCreated(name) && !view.topicOf(name)),
+      membership.report.changesAfter(changesSeen).filter((name) => topics.isAsCreated(name) && !view.topicOf(name)),
     );
     for (const { name, topicId, revision, digest } of assignment.topics) {
       const before = view.topicOf(name);
@@ -227,7 +226,7 @@ export class Leadership implements TopicListener, MembershipListener {
 
   /** @param known the topics that have the same id here and in the assignment */
   #follow(known: ReadonlySet<string>, before: PartitionIndex): void {
-    const { membership: { name, released }, partitions, topics, assignment, moves } = this.options;
+    const { membership: { name, report: { released } }, partitions, topics, assignment } = this.options;
     const index = assignment.partitions;
     const changes = this.#followed && index.changesSince(this.#followed);
     this.#followed = null;
@@ -247,22 +246,13 @@ export class Leadership implements TopicListener, MembershipListener {
       if (this.#led.get(topic, partition)?.epoch !== epoch) {
         this.#led.set(entry);
         const { topicId } = topics.get(topic)!;
-        const led = partitions.lead(topic, partition, this.options.folderOf(topic, partition), epoch, topicId);
-        // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
-        led.isReleased = releasedEpochs.get(topic, partition)?.epoch === epoch;
+        const folder = this.options.folderOf(topic, partition);
         const former = before.get(topic, partition);
-        const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
-        const vacancy = vacancies.get(ended);
-        // A handover that finds no successor brings the partition back to this broker.
-        if (former !== undefined && (former.broker !== name || vacancy?.cause === "handover")) {
-          // Without a higher epoch, the topic was recreated and the partition has not moved.
-          if (epoch > former.epoch) {
-            led.onOpen = () => moves?.finished(led, former.broker, vacancy);
-            const syncedOffset = vacancy?.syncedOffsets?.[ended];
-            if (syncedOffset !== undefined) led.handover = { syncedOffset };
-          }
-          this.#takeOverSoon(led);
-        }
+        const arrival = former && arrivalOf(entry, former, vacancies);
+        const led = partitions.lead({ topic, topicId, index: partition, folder, leaderEpoch: epoch, arrival });
+        // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
+        if (releasedEpochs.get(topic, partition)?.epoch === epoch) void led.abandon();
+        else if (arrival !== undefined || (former !== undefined && former.broker !== name)) this.#takeOverSoon(led);
       }
       if (moveTo !== undefined) this.#handOver(entry);
     }
@@ -281,14 +271,10 @@ export class Leadership implements TopicListener, MembershipListener {
     const unused = entries.filter(({ broker, topic, partition, epoch, moveTo }) => {
       if (broker !== membership.name || moveTo !== undefined) return false;
       const led = partitions.get(topic, partition);
-      return led?.state === "unopened" && led.leaderEpoch === epoch && led.handover === undefined;
+      return led?.state === "unopened" && led.leaderEpoch === epoch && led.arrival?.handover === undefined;
     });
     if (unused.length === 0) return;
-    for (const { topic, partition } of unused) {
-      const led = partitions.get(topic, partition)!;
-      led.isReleased = true;
-      void led.abandon();
-    }
+    for (const { topic, partition } of unused) void partitions.get(topic, partition)!.abandon();
     const endedMs = this.options.clock.wallMs();
     const released = unused.map(({ topic, partition, epoch }) => ({
       topic,
@@ -297,7 +283,7 @@ export class Leadership implements TopicListener, MembershipListener {
       epoch,
       endedMs,
     }));
-    void membership.release(released, "closed");
+    void membership.report.release(released, "closed");
   }
 
   /** Called when a partition is led again after a folder move. Starts a handover requested in the meantime. */
@@ -321,7 +307,7 @@ export class Leadership implements TopicListener, MembershipListener {
       if (!isClosed) void led.abandon();
       const syncedOffset = isClosed ? led.syncedOffset : undefined;
       const { closedMs: endedMs, topicId } = led;
-      return membership.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
+      return membership.report.release([{ topic, topicId, partition, epoch, endedMs, syncedOffset }], "closed");
     });
   }
 
@@ -330,7 +316,7 @@ export class Leadership implements TopicListener, MembershipListener {
     const mine = new Set<string>();
     for (const { broker, topic: kind, partition: shard, epoch, moveTo } of entries) {
       if (broker !== membership.name) continue;
-      const key = `${kind}/${shard}`;
+      const key = partitionKey({ topic: kind, partition: shard });
       mine.add(key);
       if (this.#ledShards.get(key)?.epoch !== epoch) {
         this.#ledShards.set(key, { epoch, handedOver: false });
@@ -340,19 +326,19 @@ export class Leadership implements TopicListener, MembershipListener {
       if (moveTo === undefined || led === undefined || led.handedOver) continue;
       led.handedOver = true;
       void coordinators.resign(kind, shard)
-        .then(() => membership.release([{ topic: kind, partition: shard, epoch }], "closed"));
+        .then(() => membership.report.release([{ topic: kind, partition: shard, epoch }], "closed"));
     }
     for (const key of [...this.#ledShards.keys()]) {
       if (mine.has(key)) continue;
       this.#ledShards.delete(key);
-      const { kind, shard } = shardOf(key);
+      const { topic: kind, partition: shard } = parsePartitionKey(key)!;
       void coordinators.resign(kind, shard);
     }
   }
 
   #takeOverSoon(partition: Partition): void {
-    if (partition.handover) this.#handovers++;
-    this.#queues[partition.handover ? "handedOver" : "others"].push(partition);
+    if (partition.arrival?.handover) this.#handovers++;
+    this.#queues[partition.arrival?.handover ? "handedOver" : "others"].push(partition);
     if (this.#takingOver < TAKEN_OVER_AT_ONCE) void this.#takeOverQueued();
   }
 
@@ -364,7 +350,7 @@ export class Leadership implements TopicListener, MembershipListener {
         const next = handedOver ?? this.#queues.others.shift();
         if (next === undefined) return;
         await next.opened();
-        if (handedOver && this.#handovers-- % REPORTED_TAKEOVERS === 0) void this.options.membership.publish();
+        if (handedOver && this.#handovers-- % REPORTED_TAKEOVERS === 0) void this.options.membership.report.publish();
       }
     } finally {
       this.#takingOver--;
@@ -384,7 +370,18 @@ export class Leadership implements TopicListener, MembershipListener {
   }
 }
 
-function shardOf(key: string): { kind: string; shard: number } {
-  const slash = key.lastIndexOf("/");
-  return { kind: key.slice(0, slash), shard: Number(key.slice(slash + 1)) };
+/** Returns how a partition has moved between two assignments; undefined if it has not. @param vacancies by leadership */
+function arrivalOf(
+  { topic, partition, broker, epoch }: PartitionAssignment,
+  former: PartitionAssignment,
+  vacancies: ReadonlyMap<string, Vacancy>,
+): Arrival | undefined {
+  // Without a higher epoch, the topic was recreated.
+  if (epoch <= former.epoch) return undefined;
+  const ended = leadershipKey({ topic, partition, epoch: epoch - 1 });
+  const vacancy = vacancies.get(ended);
+  // A handover that finds no successor brings the partition back to the same broker.
+  if (former.broker === broker && vacancy?.cause !== "handover") return undefined;
+  const syncedOffset = vacancy?.syncedOffsets?.[ended];
+  return { from: former.broker, vacancy, handover: syncedOffset === undefined ? undefined : { syncedOffset } };
 }

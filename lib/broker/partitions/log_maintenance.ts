@@ -22,7 +22,8 @@ import type { LogConfig } from "../../storage/log/log_config.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { rotateRandomly, verifyLog } from "./log_verification.ts";
-import type { Partition, Partitions } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
+import type { Partitions } from "./partitions.ts";
 
 export interface LogMaintenanceOptions {
   readonly disk: ReadOnlyDisk;

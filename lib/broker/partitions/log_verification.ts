@@ -3,12 +3,12 @@
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
-import { partitionStateOf } from "../../partition_state.ts";
+import { partitionStateOf, segmentFileName } from "../../partition_state.ts";
 import { type VerifiableSegment, verifySealed } from "../../storage/log/sealed_verification.ts";
 import { readManifest } from "../../storage/side_files/manifest.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
-import type { Partition } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
 
 export interface VerificationOptions {
   readonly disk: ReadOnlyDisk;
@@ -60,9 +60,13 @@ async function listSealed(partition: Partition, { disk, paced }: VerificationOpt
   await paced(0);
   // An open log may compact or remove the files.
   const lend = <T>(read: () => Promise<T>) =>
-    partition.state === "unopened" ? read() : Promise.reject(new DiskError("closed", "verify", folder));
+    partition.state === "unopened" || partition.failedToOpen
+      ? read()
+      : Promise.reject(new DiskError("closed", "verify", folder));
   return live.flatMap(({ stem, baseOffset, endOffset, isRemote }) =>
-    endOffset === null || isRemote ? [] : { logPath: `${folder}/${stem}.log`, baseOffset, endOffset, lend }
+    endOffset === null || isRemote
+      ? []
+      : { logPath: `${folder}/${segmentFileName(stem, "log")}`, baseOffset, endOffset, lend }
   );
 }
 

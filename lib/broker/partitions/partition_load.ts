@@ -1,8 +1,10 @@
 /** Measures and periodically publishes the throughput of this broker's partitions, for balancing by load. */
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
 import { readLoads, writeLoads } from "../../cluster/membership/broker_load.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
-import type { Partition, Partitions } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
+import type { Partitions } from "./partitions.ts";
 
 /** Time between two measurements. */
 const MEASURE_INTERVAL_MS = 10_000;
@@ -71,7 +73,7 @@ export class PartitionLoad {
       this.#bytes.set(partition, bytes);
       // Saves an idle broker from building thousands of keys.
       if (latest === 0 && this.#loads.size === 0) continue;
-      const key = `${partition.topic}/${partition.index}`;
+      const key = partitionKey({ topic: partition.topic, partition: partition.index });
       const before = this.#loads.get(key) ?? (bytesBefore === undefined ? latest : 0);
       const rate = LATEST_WEIGHT * latest + (1 - LATEST_WEIGHT) * before;
       if (rate >= LEAST_BYTES_PER_SECOND) loads.set(key, Math.round(rate));

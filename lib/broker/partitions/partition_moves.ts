@@ -5,10 +5,20 @@ import { type Metric, metricsBy } from "../../base/observability/metric.ts";
 import { NamedTimings } from "../../base/observability/timings.ts";
 import type { Vacancy } from "../../cluster/membership/assignment.ts";
 import { nodeIdOf } from "../../cluster/membership/broker_record.ts";
-import type { Partition } from "./partitions.ts";
+import type { Handover } from "../../storage/takeover/found_log.ts";
+import type { ReadablePartition } from "./readable_partition.ts";
 
 const KEPT_MOVES = 2000;
 const CAUSES = ["handover", "failover", "stall"];
+
+/** How a partition has come to this broker. */
+export interface Arrival {
+  /** The name of the former leader. */
+  readonly from: string;
+  readonly vacancy: Vacancy | undefined;
+  /** Set if that leader had the log open, and has handed it over. */
+  readonly handover: Handover | undefined;
+}
 
 /** A finished move; see `describe_status.ts`. */
 export interface FinishedMove {
@@ -35,8 +45,8 @@ export class PartitionMoves {
     this.#unavailable = new NamedTimings(clock, CAUSES);
   }
 
-  /** Records that a partition of broker `from` has been opened here. */
-  finished({ topic, index: partition, leaderEpoch }: Partition, from: string, vacancy: Vacancy | undefined): void {
+  /** Records that a partition that has moved has been opened here. */
+  finished({ topic, index: partition, leaderEpoch }: ReadablePartition, { from, vacancy }: Arrival): void {
     const atMs = Math.round(this.clock.wallMs());
     const cause = vacancy?.cause ?? "unknown";
     const unavailableMs = vacancy === undefined ? -1 : Math.max(0, atMs - vacancy.sinceMs);

@@ -1,6 +1,7 @@
 /** The read-only interface of a partition. Partitions of `__consumer_offsets` implement only this. */
 import type { ErrorCode } from "../../base/errors.ts";
 import type { PartitionLog } from "../../storage/partition_log.ts";
+import type { PartitionStateName } from "./partition_status.ts";
 
 /** The reading side of a {@link PartitionLog}. */
 export type ReadableLog =
@@ -20,8 +21,6 @@ export type ReadableLog =
   >
   & Partial<Pick<PartitionLog, "localStartOffset" | "tieredEndOffset" | "isRemoteAt" | "isSealedAt">>;
 
-export type LogPhase = "unopened" | "opening" | "leading" | "stalled" | "closed";
-
 /** Notified when a partition changes. */
 export interface PartitionWatcher {
   /** Records became readable or were deleted, or the partition closed. */
@@ -33,7 +32,7 @@ export interface ReadablePartition {
   readonly topic: string;
   readonly index: number;
   readonly leaderEpoch: number;
-  readonly state: LogPhase;
+  readonly state: PartitionStateName;
   readonly mayBeBehind?: boolean;
   readonly appendedBytes: number;
   readonly readableBytes: number;

@@ -4,8 +4,8 @@
  */
 import { Backoff } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
-import type { Membership } from "../../cluster/membership/membership.ts";
-import type { Partition } from "./partitions.ts";
+import type { BrokerReport } from "../../cluster/membership/broker_report.ts";
+import type { Partition } from "./partition.ts";
 
 const BACKOFF = { minMs: 1000, maxMs: 15_000 };
 /** The backoff is reset after this long without a stall. */
@@ -16,7 +16,7 @@ export class StallBackoff {
   /** Oldest first. */
   readonly #stalls = new Map<string, { readonly backoff: Backoff; readonly atMs: number }>();
 
-  constructor(private readonly clock: Clock, private readonly membership: Pick<Membership, "release">) {}
+  constructor(private readonly clock: Clock, private readonly report: Pick<BrokerReport, "release">) {}
 
   /** Releases a partition: at once the first time, otherwise after the backoff, if it is still led and stalled. */
   stalled(partition: Partition, hasSession: () => boolean): void {
@@ -35,13 +35,12 @@ export class StallBackoff {
     const why = kind === "no-space" || kind === "healed" ? "closed" : "stalled";
     const endedMs = this.clock.wallMs();
     const release = () => {
-      partition.isReleased = true;
-      void this.membership.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
+      if (!partition.release()) return;
+      void this.report.release([{ topic, topicId, partition: index, epoch: leaderEpoch, endedMs }], why);
     };
     if (backoff === undefined || kind === "healed") return release();
     this.clock.schedule(backoff.nextMs(), () => {
-      // Skip a closed partition: the handover or folder move that closed it releases or reopens it.
-      if (hasSession() && partition.state !== "leading" && partition.state !== "closed") release();
+      if (hasSession()) release();
     });
   }
 }

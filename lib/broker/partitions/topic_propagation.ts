@@ -100,7 +100,7 @@ export class TopicPropagation {
     const suspects = this.#suspects;
     this.#reconciling ??= clock.schedule(this.#backoff.nextMs(), () => {
       this.#reconciling = null;
-      for (const name of suspects) if (differs(name)) void membership.topicChanged(name);
+      for (const name of suspects) if (differs(name)) void membership.report.topicChanged(name);
       this.reconcile([], topics);
     });
   }
@@ -113,7 +113,7 @@ export class TopicPropagation {
 
   async #propagate(topic: TopicIdentity, isApplied: () => boolean, othersTimeoutMs: number): Promise<void> {
     const { membership, assignment } = this.options;
-    await membership.topicChanged(topic.name);
+    await membership.report.topicChanged(topic.name);
     while (!isApplied() && this.#mayWait) await assignment.nextChange();
     await this.#appliedEverywhere(assignment.latest?.assignmentVersion ?? 0, othersTimeoutMs);
   }

@@ -6,6 +6,7 @@ import { removeAbandonedTemporaries } from "../../cluster/membership/abandoned_t
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { rotateRandomly } from "./log_verification.ts";
 
@@ -28,7 +29,7 @@ export function volumeSweeper(
       sweeps = repeat(clock, () => hasSwept ? SWEEP_INTERVAL_MS : 0, async () => {
         hasSwept = true;
         await store.sweep();
-        await removeAbandonedTemporaries(disk, clock, `${dataFolder}/__cluster`);
+        await removeAbandonedTemporaries(disk, clock, clusterFolderOf(dataFolder));
         for (const { name } of rotateRandomly([...topics.all()], random).slice(0, TOPICS_PER_SWEEP)) {
           if (!stopping.signal.aborted) await store.repair(name).catch(ignoreDiskError);
         }

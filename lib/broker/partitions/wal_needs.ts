@@ -7,8 +7,8 @@ import type { FolderResources } from "../../storage/log/resources.ts";
 import { withUnservedLog } from "../../storage/unserved_log.ts";
 import type { EntriesNeeded, LeftEntries } from "../../storage/wal/wal_folder.ts";
 import { ignoreDiskError, ignoreGone, ignoreNotFound } from "../../volume/disk/disk.ts";
+import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
 import type { Partitions } from "./partitions.ts";
 
 export interface WalNeedsOptions extends Platform {
@@ -25,8 +25,9 @@ type TopicFate = "present" | "deleted" | "purged" | "lost";
 /**
  * Returns the predicate that says which entries are needed, for one sweep of a WAL in `walDataFolder`. In doubt,
  * entries are needed.
+ * @param isOutOfTime returns whether to leave the entries of deleted topics to a later sweep
  */
-export function walNeeds(options: WalNeedsOptions, walDataFolder: string): EntriesNeeded {
+export function walNeeds(options: WalNeedsOptions, walDataFolder: string, isOutOfTime: () => boolean): EntriesNeeded {
   const { disk, dataFolder, store, partitions } = options;
   const verdicts = new Map<string, Promise<boolean>>();
   const fates = new Map<string, Promise<TopicFate>>();
@@ -62,12 +63,16 @@ export function walNeeds(options: WalNeedsOptions, walDataFolder: string): Entri
     const home = `${fate === "deleted" ? store.deleted.folderOf(topic) : `${dataFolder}/${name}`}/${index}`;
     const directory = walDataFolder === dataFolder ? home : directoryBelow(walDataFolder, home, topicId);
     if (fate === "deleted") {
+      if (isOutOfTime()) return true;
       // An undelete that runs meanwhile has precedence.
       const recover = () => withUnservedLog(options, directory, () => Promise.resolve(), { attempts: 1 });
       if (await hasPointer(directory, entries, pendingWalPointers)) await recover();
       return await hasPointer(directory, entries);
     }
-    await partitions.get(name, index)?.opened();
+    const led = partitions.get(name, index);
+    await led?.opened();
+    const settled = led?.openLog?.report.settledPointers ?? [];
+    if (settled.some(({ walId, logId }) => walId === entries.walId && logId === entries.logId)) return false;
     // The listing may have been that of a recreated topic.
     return await hasPointer(directory, entries) || !await store.isPresent(topic);
   }

@@ -12,15 +12,17 @@ import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
 import { neededWals, partitionStateOf } from "../../partition_state.ts";
 import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
-import { WalFolder } from "../../storage/wal/wal_folder.ts";
+import { type EntriesNeeded, WalFolder } from "../../storage/wal/wal_folder.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
-import type { Partition } from "./partitions.ts";
+import type { Partition } from "./partition.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 const SWEEP_INTERVAL_MS = 10_000;
 const OPENED_AT_ONCE = 4;
+/** A stopping broker replays the entries of deleted topics for this long. Thousands would outlast its shutdown. */
+const LAST_REPLAYS_MS = 10_000;
 
 export interface WalSweeperOptions extends WalNeedsOptions {
   readonly dataFolders: readonly string[];
@@ -35,6 +37,8 @@ export class WalSweeper {
   /** By data folder, so that a hung folder does not hold up the others. */
   readonly #sweeping = new KeyedMutex();
   #timers: Timer[] = [];
+  /** Monotonic. */
+  #replayUntilMs = Infinity;
 
   constructor(private readonly options: WalSweeperOptions) {}
 
@@ -70,6 +74,7 @@ export class WalSweeper {
   /** Sweeps once more, while partitions can still be opened. */
   async stop(): Promise<void> {
     for (const timer of this.#timers.splice(0)) timer.cancel();
+    this.#replayUntilMs = this.options.clock.monotonicMs() + LAST_REPLAYS_MS;
     await this.sweepNow();
   }
 
@@ -81,7 +86,11 @@ export class WalSweeper {
   /** Ends this session's WALs, once the partitions are closed. */
   async closeWals(): Promise<void> {
     const { options } = this;
-    await Promise.all(Array.from(options.wals.current, ([folder, wal]) => wal.close(walNeeds(options, folder))));
+    await Promise.all(Array.from(options.wals.current, ([folder, wal]) => wal.close(this.#needsIn(folder))));
+  }
+
+  #needsIn(dataFolder: string): EntriesNeeded {
+    return walNeeds(this.options, dataFolder, () => this.options.clock.monotonicMs() > this.#replayUntilMs);
   }
 
   #nodesToSweep(): BrokerRecord[] {
@@ -108,14 +117,14 @@ export class WalSweeper {
     const { options, options: { disk, membership, wals } } = this;
     const path = walFolderOf(dataFolder, nodeId);
     const own = nodeId === membership.nodeId ? wals.in(dataFolder) : undefined;
-    if (own?.hasLeftovers) return await own.sweep(walNeeds(options, dataFolder));
+    if (own?.hasLeftovers) return await own.sweep(this.#needsIn(dataFolder));
     if (this.#emptyAt.get(path) === epoch) return;
     if (allFilesOf(await readWalFolder(disk, path)).length > 0) {
-      if (own) await own.sweep(walNeeds(options, dataFolder));
+      if (own) await own.sweep(this.#needsIn(dataFolder));
       else {
         // Fence with the epoch of the node's ended session, so that its next session takes precedence over this sweep.
         await using folder = await WalFolder.acquire(options, path, epoch);
-        if (await folder.sweep(() => true, walNeeds(options, dataFolder))) return;
+        if (await folder.sweep(() => true, this.#needsIn(dataFolder))) return;
       }
     }
     this.#emptyAt.set(path, epoch);

@@ -7,9 +7,15 @@ import { WAL_LIMITS, WalCounters, WriteAheadLog } from "../../storage/wal/write_
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { Platform } from "../../volume/platform.ts";
 
+/** The broker whose node ID and epoch name its write-ahead logs. */
+export interface WalOwner extends Pick<Membership, "nodeId" | "listen"> {
+  /** Null between sessions. */
+  readonly record: { readonly epoch: number } | null;
+}
+
 export interface WriteAheadLogsOptions {
-  readonly guardedDisk?: GuardedDisk;
-  readonly membership: Membership;
+  readonly guardedDisk: GuardedDisk;
+  readonly membership: WalOwner;
   readonly barrier: CommitBarrier;
   readonly resources: FolderResources;
   readonly maxSetBytes: number;
@@ -31,7 +37,7 @@ export class WriteAheadLogs implements MembershipListener {
   in(dataFolder: string): WriteAheadLog | undefined {
     const { guardedDisk, barrier, membership: { nodeId, record }, resources: { handles } } = this.options;
     if (this.current.has(dataFolder) || record === null) return this.current.get(dataFolder);
-    const space = guardedDisk?.spaceAt(dataFolder);
+    const space = guardedDisk.spaceAt(dataFolder);
     const wal = new WriteAheadLog({
       ...this.platform,
       dataFolder,
@@ -41,7 +47,7 @@ export class WriteAheadLogs implements MembershipListener {
       barrier,
       limits: { ...WAL_LIMITS, maxSetBytes: this.options.maxSetBytes },
       counters: this.#countersOf(dataFolder),
-      roomBytes: () => space?.roomBytes ?? Infinity,
+      roomBytes: () => space.roomBytes,
     });
     this.current.set(dataFolder, wal);
     return wal;
@@ -55,6 +61,11 @@ export class WriteAheadLogs implements MembershipListener {
       sizeBytes: this.current.get(dataFolder)?.sizeBytes ?? 0,
       isBehind: this.platform.clock.monotonicMs() - counters.throttledAtMs < BEHIND_MS,
     };
+  }
+
+  /** The first failed assertion in the WALs of each data folder. */
+  get violations(): string[] {
+    return [...this.#counters.values()].flatMap(({ violation }) => violation ?? []);
   }
 
   async sessionLost(): Promise<void> {

@@ -243,8 +243,9 @@ export class SchemaService {
       skippedSchemaIds(await readGeneration(disk, dataFolder)),
     );
     await store.load();
-    journal.onChange = () => journal.failure && store.release();
-    journal.onChange();
+    const releaseIfFailed = () => journal.failure && store.release();
+    journal.changeListeners.add(releaseIfFailed);
+    releaseIfFailed();
     return new Registry(store, this.#thread, clock, this.options);
   }
 }

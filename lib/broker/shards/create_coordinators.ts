@@ -1,7 +1,9 @@
 /** Connects a broker's group and transaction coordinators to their journals and to each other. */
 
 import type { MemoryBudget } from "../../base/memory_budget.ts";
+import type { BrokerReport } from "../../cluster/membership/broker_report.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
+import type { Session } from "../../cluster/membership/session.ts";
 import {
   GROUP_SHARDS,
   SCHEMA_SHARDS,
@@ -15,6 +17,7 @@ import type { InterBrokerConnections } from "../../network/client/broker_connect
 import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
+import { clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { Cluster } from "../partitions/cluster_view.ts";
 import type { Partitions } from "../partitions/partitions.ts";
@@ -29,8 +32,8 @@ import { VerificationGuards } from "./verification_guards.ts";
 export interface CreateCoordinatorsOptions {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
-  readonly guardedDisk?: GuardedDisk;
-  readonly membership: Membership;
+  readonly guardedDisk: GuardedDisk;
+  readonly membership: Session & Pick<Membership, "nodeId"> & { readonly report: Pick<BrokerReport, "release"> };
   readonly cluster: Cluster;
   readonly connections: InterBrokerConnections;
   readonly topics: Topics;
@@ -52,39 +55,31 @@ export interface Coordinators {
   readonly verificationGuards: VerificationGuards;
 }
 
+/** Returns the owned shards of a kind, such as `GROUP_SHARDS`. */
+export function shardsOf({ groups, transactions, schemaShards }: Coordinators, kind: string) {
+  return kind === GROUP_SHARDS ? groups : kind === SCHEMA_SHARDS ? schemaShards : transactions;
+}
+
 /** Creates coordinators that own no shard yet. */
 export function createCoordinators(
-  { disk, clock, random, logger }: Platform,
+  platform: Platform,
   options: CreateCoordinatorsOptions,
 ): Coordinators {
-  const { config, dataFolder, guardedDisk, membership: session, cluster, connections } = options;
-  const { topics, deleted, partitions, authorizer, memory, barrier, lostFiles } = options;
-  const { nodeId } = session;
-  const shardOptions = (kind: string): OwnedShardsOptions => ({
-    disk,
-    guardedDisk,
-    clock,
-    logger,
-    session,
-    barrier,
-    lostFiles,
-    memory: memory.coordinators,
-    witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),
-    folderOf: (shard) => `${dataFolder}/${kind}/${shard}`,
-    onStalled: (shard, epoch) => void session.release([{ topic: kind, partition: shard, epoch }], "stalled"),
-  });
+  const { disk, clock, random } = platform;
+  const { config, dataFolder, membership: { nodeId }, cluster, connections } = options;
+  const { topics, deleted, partitions, authorizer } = options;
   const groups = new GroupCoordinators({
-    shards: shardOptions(GROUP_SHARDS),
+    shards: shardOptions(platform, options, GROUP_SHARDS),
     config,
     topics,
     deleted,
     random,
     authorizer,
   });
-  const producerIds = new ProducerIds(disk, `${dataFolder}/__cluster/producer_ids`, nodeId);
+  const producerIds = new ProducerIds(disk, clusterPath(dataFolder, "producer_ids"), nodeId);
   const verificationGuards = new VerificationGuards();
   const transactions = new TransactionCoordinators({
-    shards: shardOptions(TRANSACTION_SHARDS),
+    shards: shardOptions(platform, options, TRANSACTION_SHARDS),
     config,
     topics,
     producerIds,
@@ -96,6 +91,31 @@ export function createCoordinators(
         marker,
       ),
   });
-  const schemaShards = new SchemaShards(shardOptions(SCHEMA_SHARDS), dataFolder);
+  const schemaShards = new SchemaShards(shardOptions(platform, options, SCHEMA_SHARDS), dataFolder);
   return { groups, transactions, schemaShards, producerIds, verificationGuards };
+}
+
+/** Connects the shards of a kind to their folders and to the broker's session. */
+export function shardOptions(
+  { disk, clock, logger }: Platform,
+  options: Pick<
+    CreateCoordinatorsOptions,
+    "dataFolder" | "guardedDisk" | "membership" | "memory" | "barrier" | "lostFiles"
+  >,
+  kind: string,
+): OwnedShardsOptions {
+  const { dataFolder, guardedDisk, membership: session, memory, barrier, lostFiles } = options;
+  return {
+    disk,
+    guardedDisk,
+    clock,
+    logger,
+    session,
+    barrier,
+    lostFiles,
+    memory: memory.coordinators,
+    witnessOf: (shard) => shardWitness(disk, dataFolder, kind, shard),
+    folderOf: (shard) => `${dataFolder}/${kind}/${shard}`,
+    onStalled: (shard, epoch) => void session.report.release([{ topic: kind, partition: shard, epoch }], "stalled"),
+  };
 }

@@ -27,12 +27,12 @@ import type { Authorizer } from "../../security/authorization/authorizer.ts";
 import type { Journal } from "../../storage/journal/journal.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
 import { OffsetsPartition } from "./offsets_partition.ts";
-import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
+import { OwnedShards, type OwnedShardsOptions, problemLogger } from "./owned_shards.ts";
 
 export interface GroupCoordinatorsOptions {
   readonly shards: OwnedShardsOptions;
   readonly topics: Topics;
-  readonly deleted?: DeletedTopics;
+  readonly deleted: DeletedTopics;
   readonly random: Random;
   readonly config: BrokerConfig;
   readonly authorizer: Authorizer;
@@ -85,7 +85,7 @@ async function dropMissedDeletions(
     const wasDeleted = await options.topics.wasDeleted({ name, topicId }).catch(ignoreDiskError);
     if (!wasDeleted) continue;
     try {
-      await options.deleted?.salvage();
+      await options.deleted.salvage();
     } catch {
       // Without their topic's folder the offsets cannot be saved, so they stay for the next coordinator.
       return;
@@ -130,7 +130,7 @@ function* offsetsIn(coordinator: GroupCoordinator, { name, topicId }: TopicIdent
 }
 
 function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<CoordinatorOptions, "journal"> {
-  const { clock, logger } = options.shards;
+  const { clock } = options.shards;
   const { random, config } = options;
   const delay = "group.initial.rebalance.delay.ms";
   const initialDelayMs = config.layersOf(delay)[0].layer === "default" ? null : config.get(delay);
@@ -163,7 +163,7 @@ function coordinatorOptions(options: GroupCoordinatorsOptions): Omit<Coordinator
       if (!cache.has(key)) cache.set(key, settingsOf(groupId));
       return cache.get(key)!;
     },
-    onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
+    onProblem: problemLogger(options.shards),
   };
 }
 

@@ -13,7 +13,8 @@ import type { Journal } from "../../storage/journal/journal.ts";
 import type { EpochEnd } from "../../storage/log/epochs.ts";
 import type { FoundRecord } from "../../storage/log/log_lookup.ts";
 import type { ReadOutcome, ReadRequest } from "../../storage/log/log_reader.ts";
-import type { LogPhase, PartitionWatcher, ReadableLog, ReadablePartition } from "../partitions/readable_partition.ts";
+import type { PartitionStateName } from "../partitions/partition_status.ts";
+import type { PartitionWatcher, ReadableLog, ReadablePartition } from "../partitions/readable_partition.ts";
 
 /** Reads yield to the event loop after this many bytes of entries. */
 const SLICE_BYTES = 128 * 1024;
@@ -29,16 +30,16 @@ export class OffsetsPartition implements ReadablePartition, ReadableLog {
   #bytesSinceYield = 0;
 
   constructor(readonly index: number, private readonly journal: Journal) {
-    journal.onChange = () => {
+    journal.changeListeners.add(() => {
       for (const watcher of this.#watchers) watcher.partitionChanged(this);
-    };
+    });
   }
 
   get leaderEpoch(): number {
     return this.journal.epoch;
   }
 
-  get state(): LogPhase {
+  get state(): PartitionStateName {
     return this.journal.failure === null ? "leading" : "closed";
   }
 

@@ -4,7 +4,7 @@
  */
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import type { Clock } from "../../base/clock.ts";
-import { ErrorCode } from "../../base/errors.ts";
+import { ErrorCode, errorName } from "../../base/errors.ts";
 import { MemoryPool } from "../../base/memory_budget.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { Session } from "../../cluster/membership/session.ts";
@@ -29,16 +29,24 @@ export interface OwnedShardsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly session: Session;
-  readonly barrier?: CommitBarrier | undefined;
-  readonly memory?: MemoryPool;
-  readonly guardedDisk?: { isHung(directory: string): boolean } | undefined;
+  readonly barrier: CommitBarrier;
+  readonly memory: MemoryPool;
+  readonly guardedDisk: { isHung(directory: string): boolean };
   /** Returns the folder of a shard's journal. */
   folderOf(shard: number): string;
-  witnessOf?(shard: number): Witness;
+  witnessOf(shard: number): Witness;
   /** Collects the folders of the owned journals that need a repair. */
-  readonly lostFiles?: Set<string>;
+  readonly lostFiles: Set<string>;
   /** Called when a shard cannot continue under its epoch. */
-  onStalled?(shard: number, epoch: number): void;
+  onStalled(shard: number, epoch: number): void;
+}
+
+/** Returns a function that logs a coordinator's problem. Failures that follow from a lost session are no errors. */
+export function problemLogger({ logger, session }: OwnedShardsOptions): (problem: string, error: unknown) => void {
+  return (problem, error) => {
+    const level = session.isValid() ? "error" : "debug";
+    logger[level](problem, { error: typeof error === "number" ? errorName(error) : errorText(error) });
+  };
 }
 
 /** The differences between group shards and transaction shards. */
@@ -89,7 +97,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
 
   /** Returns whether an operation on a shard's files has not returned for the session timeout. */
   isHung(shard: number): boolean {
-    return this.options.guardedDisk?.isHung(this.options.folderOf(shard)) === true;
+    return this.options.guardedDisk.isHung(this.options.folderOf(shard));
   }
 
   /** NONE if {@link list} is complete. */
@@ -118,9 +126,9 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
       folder,
       clock: this.options.clock,
       barrier: this.options.barrier,
-      witness: this.options.witnessOf?.(shard),
+      witness: this.options.witnessOf(shard),
       beforeLargeLoad: () => turn ??= this.#turnToLoad(shard, coordinator),
-      onLost: () => this.#shards.has(shard) && this.options.lostFiles?.add(folder),
+      onLost: () => this.#shards.has(shard) && this.options.lostFiles.add(folder),
       mayAcknowledge: () => !this.#abandoned.has(coordinator) && session.confirm(),
       onRepaired: (file) => this.options.logger.warn("replaced a damaged file", { file }),
       onFailure: () => this.#stalled(shard, epoch),
@@ -132,7 +140,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
   resign(shard: number): Promise<void> {
     const coordinator = this.#shards.get(shard);
     this.#shards.delete(shard);
-    this.options.lostFiles?.delete(this.options.folderOf(shard));
+    this.options.lostFiles.delete(this.options.folderOf(shard));
     const before = this.#ending.get(shard) ?? Promise.resolve();
     if (coordinator === undefined) return before;
     const stopped = coordinator.stop().catch((error) => {
@@ -142,7 +150,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     });
     // Do not wait while the broker is frozen for another site's promotion: pending journal entries are never
     // acknowledged then, and the last incremental backup needs an owner for each shard.
-    const isStuck = () => this.isHung(shard) || this.options.barrier?.isFrozen === true;
+    const isStuck = () => this.isHung(shard) || this.options.barrier.isFrozen;
     const ending = unlessHung(this.options.clock, isStuck, Promise.all([before, stopped])).then(
       (isStopped) => {
         if (!isStopped) this.#abandoned.add(coordinator);
@@ -173,7 +181,7 @@ export class OwnedShards<C extends Coordinator<Listing>, Listing> {
     const coordinator = this.#shards.get(shard);
     this.options.clock.schedule(STALL_PAUSE_MS, () => {
       const isStill = coordinator === undefined || this.#shards.get(shard) === coordinator;
-      if (isStill && this.options.session.confirm() !== false) this.options.onStalled?.(shard, epoch);
+      if (isStill && this.options.session.confirm() !== false) this.options.onStalled(shard, epoch);
     });
   }
 }

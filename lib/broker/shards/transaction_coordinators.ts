@@ -3,8 +3,8 @@
  * hashes to, and a shard to the broker that the assignment names.
  */
 
-import { ErrorCode, errorName } from "../../base/errors.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { ErrorCode } from "../../base/errors.ts";
+import type { Logger } from "../../base/observability/logger.ts";
 import { GROUP_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { DeletedTopics } from "../../cluster/topics/deleted_topics.ts";
 import type { Topics } from "../../cluster/topics/topic_registry.ts";
@@ -16,7 +16,7 @@ import {
   type TransactionEnvironment,
 } from "../../coordinator/transactions/transaction_coordinator.ts";
 import { DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
-import { OwnedShards, type OwnedShardsOptions } from "./owned_shards.ts";
+import { OwnedShards, type OwnedShardsOptions, problemLogger } from "./owned_shards.ts";
 import type { ProducerIds } from "./producer_ids.ts";
 
 export interface TransactionCoordinatorsOptions {
@@ -57,8 +57,7 @@ function coordinatorOptions(options: TransactionCoordinatorsOptions): Omit<Trans
       idExpirationMs: config.get("transactional.id.expiration.ms"),
       idExpiryIntervalMs: config.get("transaction.remove.expired.transaction.cleanup.interval.ms"),
     }),
-    onProblem: (problem, error) =>
-      logger.error(problem, { error: typeof error === "number" ? errorName(error) : errorText(error) }),
+    onProblem: problemLogger(options.shards),
   };
 }
 

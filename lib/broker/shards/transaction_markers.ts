@@ -8,8 +8,9 @@
 
 import { unlessHung } from "../../base/async/unless_hung.ts";
 import { ErrorCode } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import { GROUP_SHARDS } from "../../cluster/membership/shard_layout.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../protocol/messages/write_txn_markers.ts";
 import { buildEndTransactionMarker, markerRefusal, type SentMarker } from "../../protocol/records/control.ts";
 import type { TransactionContext } from "./transaction_context.ts";
@@ -134,7 +135,9 @@ async function endRemotely(
   });
   const codes = new Map<string, number>();
   for (const { name, partitions } of reply?.markers[0]?.topics ?? []) {
-    for (const { partitionIndex, errorCode } of partitions) codes.set(`${name}/${partitionIndex}`, errorCode);
+    for (const { partitionIndex, errorCode } of partitions) {
+      codes.set(partitionKey({ topic: name, partition: partitionIndex }), errorCode);
+    }
   }
   return participants.map((participant) =>
     (codes.get(partitionKey(participant)) ?? ErrorCode.NETWORK_EXCEPTION) as ErrorCode

@@ -7,9 +7,10 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
 import { GROUP_SHARDS, TRANSACTION_SHARDS, transactionShardOf } from "../../cluster/membership/shard_layout.ts";
 import type { ProducerIdentity } from "../../coordinator/transactions/transaction.ts";
+import { partitionKey } from "../../partition_state.ts";
 import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,

@@ -16,7 +16,7 @@ import { RecordsFault } from "../../protocol/records/fault.ts";
 import { buildBatch, type RecordInput, RecordsWriter } from "../../protocol/records/record.ts";
 import type { ValueOf } from "../../protocol/schema.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
-import { Partition } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
 import { partitionRefusal, type ShareContext, writablePartition } from "./share_context.ts";
 import type { ShareRules } from "./share_rules.ts";
 import type { OffsetRun, OffsetSpan } from "./share_window.ts";

@@ -26,7 +26,7 @@ import {
 } from "../../protocol/records/batch.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
 import type { AbortedRange } from "../../storage/segment/aborted_transactions.ts";
-import { Partition } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import type { ShareRules } from "./share_rules.ts";
 import {

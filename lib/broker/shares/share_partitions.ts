@@ -21,7 +21,7 @@ import {
 import type { ValueOf } from "../../protocol/schema.ts";
 import type { StoredShare } from "../../storage/log/share_store.ts";
 import { PartitionLog } from "../../storage/partition_log.ts";
-import { Partition } from "../partitions/partitions.ts";
+import type { Partition } from "../partitions/partition.ts";
 import { DeadLetters } from "./dead_letters.ts";
 import { partitionRefusal, type ShareContext, type TopicIdPartition, writablePartition } from "./share_context.ts";
 import {

@@ -6,9 +6,10 @@
  *   unassigned or stalled partition gets an epoch above the highest in its segment names.
  * - A partition is taken from a live broker only after that broker has released it. An unassigned partition with
  *   segments is not assigned while some broker may still lead it.
- * - A partition moves only if its broker died or drains, it stalled, the move improves the balance, or another leader
- *   is preferred.
- * - When balancing by count, the brokers' counts come to differ by one at most: first in each topic, and then in total.
+ * - A partition moves only if its broker died or drains, it stalled, another leader is preferred, or in a rebalance.
+ * - Counts are rebalanced only after the brokers have changed, or on request. A change of topics, of a chosen leader or
+ *   of the controller moves no other partition. Loads are rebalanced whenever they differ too much.
+ * - After a rebalance by count, the brokers' counts differ by one at most: first in each topic, and then in total.
  *   Manually chosen leaders stay, and so do replica lists while one of their brokers is away.
  * - A partition with a replica list goes to a broker outside it only if none in it can take it.
  * - A partition does not return to a broker on which it has just stalled, unless it has stalled on all others too.
@@ -25,10 +26,11 @@ import {
   leadershipKey,
   type PartitionAssignment,
 } from "../membership/assignment.ts";
-import type { BalancePolicy } from "../membership/balance_policy.ts";
-import type { BrokerRegistration } from "../membership/broker_record.ts";
+import { asksForRebalance, type BalancePolicy } from "../membership/balance_policy.ts";
+import type { Release } from "../membership/broker_record.ts";
 import { indexOf } from "../membership/partition_index.ts";
 import { PartitionMap } from "../membership/partition_map.ts";
+import { assertValidStep } from "./assignment_invariants.ts";
 import { hasReplicaList, type ListedBroker, ReplicaLists, withFirst } from "./replica_lists.ts";
 import { Vacancies } from "./vacancies.ts";
 
@@ -38,13 +40,15 @@ export interface PlannedBroker extends ListedBroker {
   readonly draining: boolean;
   /** Whether the broker is drained because the others cannot reach it. */
   readonly unreachable?: boolean;
+  /** Whether the broker is dead, but has neither stopped nor refused a connection. */
+  readonly silent?: boolean;
   /**
    * Whether the broker has yet to apply its first assignment. A partition that moved there would wait for the start.
    */
   readonly isStarting?: boolean;
   /** Epoch of the broker's session. */
   readonly brokerEpoch: number;
-  readonly given: BrokerRegistration["given"];
+  readonly released: readonly Release[];
   /** When a dead broker was last seen alive, in wall-clock ms. */
   readonly diedMs?: number;
   /** Number of topic changes that it has reported. */
@@ -79,12 +83,14 @@ export interface PlanInput {
   /** Returns a manually chosen replica list that is not yet in the assignment, if any. */
   wanted(topic: string, partition: number): readonly string[] | undefined;
   /** The partitions for which `wanted` has a list. If absent, the plan visits every partition. */
-  readonly chosen?: readonly TopicPartition[] | undefined;
+  readonly leaderChoices?: readonly TopicPartition[] | undefined;
   /** Maximum number of concurrent moves, not counting stuck ones. */
   readonly movesAtOnce: number;
   /** Returns whether a move has timed out, so that others need not wait for it. */
   isStuck(entry: PartitionAssignment): boolean;
   readonly balance: BalancePolicy;
+  /** Whether the settings forbid an automatic rebalance to begin now. */
+  readonly defersRebalance?: boolean;
   /** Returns a partition's cost: positive, 1 if idle. Used when balancing by load. */
   costOf(topic: string, partition: number): number;
 }
@@ -99,22 +105,29 @@ export function planAssignment(input: PlanInput): Assignment | null {
   const { previous, brokers, controller } = input;
   if (!brokers.some(({ alive }) => alive)) return null;
   const vacancies = new Vacancies(previous, input.wallMs);
+  const isRunning = previous?.rebalance === "running" || asksForRebalance(input.balance, previous?.balance);
+  const mayRebalance = isRunning || !input.defersRebalance;
+  const clearsChoices = (previous?.balance?.releases ?? 0) < input.balance.releases;
   // Partitions and each kind of coordinator shard are balanced separately.
-  const isReleased = (previous?.balance?.releases ?? 0) < input.balance.releases;
   const groups = [
-    { topics: input.topics, held: isReleased ? previous?.partitions.map(released) : previous?.partitions },
+    { topics: input.topics, held: previous?.partitions },
     ...input.coordinators.map((kind) => ({
       topics: [kind],
       held: previous?.coordinators?.filter(({ topic }) => topic === kind.name),
     })),
-  ].map(({ topics, held }, at) => {
-    const plan = new Plan(input, held ?? [], at === 0 && input.balance.by === "load", vacancies);
+  ].map(({ topics, held = [] }, at) => {
+    const rules = { byLoad: at === 0 && input.balance.by === "load", mayRebalance };
+    const plan = new Plan(input, clearsChoices ? held.map(withoutChoice) : held, rules, vacancies);
     return { plan, entries: plan.all(topics) };
   });
   const takesRoom = (entry: PartitionAssignment) => isMoving(entry) && !input.isStuck(entry);
   let room = input.movesAtOnce -
     groups.flatMap(({ plan, entries }) => plan.visited.filter((at) => takesRoom(entries[at]))).length;
-  for (const { plan, entries } of groups) room = plan.startMoves(entries, room);
+  const expectsTargets = groups.some(({ plan }) => plan.expectsTargets);
+  const isDue = isRunning || expectsTargets || previous?.rebalance !== "done" || haveChanged(brokers, previous);
+  for (const { plan, entries } of groups) room = plan.startMoves(entries, room, isDue);
+  const isAtRest = room > 0 && room === input.movesAtOnce && !expectsTargets;
+  const isDone = !isDue || (mayRebalance && isAtRest);
   const [partitions, ...coordinators] = groups.map(({ entries }) => entries);
   const time = new Date(input.wallMs).toISOString();
   const next: Assignment = {
@@ -123,10 +136,11 @@ export function planAssignment(input: PlanInput): Assignment | null {
     assignmentVersion: (previous?.assignmentVersion ?? 0) + 1,
     generatedAt: time,
     controller: controller.name,
-    brokers: brokers.map(({ id, alive, draining, unreachable, brokerEpoch, changes }) => ({
+    brokers: brokers.map(({ id, alive, draining, unreachable, silent, brokerEpoch, changes }) => ({
       id,
       health: alive ? (draining ? "draining" : "alive") : "dead",
       ...unreachable && { unreachable },
+      ...silent && { silent },
       lastSeen: time,
       brokerEpoch,
       changes,
@@ -135,9 +149,19 @@ export function planAssignment(input: PlanInput): Assignment | null {
     topics: input.topics.map(({ name, topicId, revision, digest }) => ({ name, topicId, revision, digest })),
     coordinators: coordinators.flat(),
     balance: input.balance,
+    rebalance: isDone ? "done" : mayRebalance ? "running" : "due",
     vacancies: vacancies.list(),
   };
-  return previous !== null && isSame(previous, next) ? null : next;
+  if (previous !== null && isSame(previous, next)) return null;
+  assertValidStep(previous, next, brokers);
+  return next;
+}
+
+/** Returns whether the brokers that may get partitions differ from those in `previous`. */
+function haveChanged(brokers: readonly PlannedBroker[], previous: Assignment): boolean {
+  const before = new Set(previous.brokers.flatMap(({ id, health }) => health === "alive" ? id : []));
+  const now = new Set(brokers.flatMap(({ id, alive, draining }) => alive && !draining ? id : []));
+  return now.symmetricDifference(before).size > 0;
 }
 
 function isMoving({ moveTo }: PartitionAssignment): boolean {
@@ -145,7 +169,7 @@ function isMoving({ moveTo }: PartitionAssignment): boolean {
 }
 
 /** Returns the entry without its manually chosen leader, and with its list open to change. */
-function released({ preferred: _, ...entry }: PartitionAssignment): PartitionAssignment {
+function withoutChoice({ preferred: _, ...entry }: PartitionAssignment): PartitionAssignment {
   return entry.replicas === undefined ? entry : { ...entry, factor: entry.replicas.length };
 }
 
@@ -173,6 +197,11 @@ interface TopicRange {
 class Plan {
   /** The positions, ascending, of the entries that {@link all} has examined. All others are settled. */
   visited: readonly number[] = [];
+  /**
+   * Whether a later plan may find targets for moves that this plan cannot use yet: a broker is starting or has outlived
+   * its stalls, or replica lists have just got other brokers.
+   */
+  expectsTargets: boolean;
   readonly #brokers: ReadonlyMap<string, PlannedBroker>;
   readonly #eligible: readonly string[];
   readonly #areAllDraining: boolean;
@@ -180,8 +209,8 @@ class Plan {
   /** Partition counts by topic and broker, only for the topics whose counts this plan has changed. */
   readonly #spreads = new Map<string, Map<string, number>>();
   readonly #ranges: TopicRange[] = [];
-  readonly #given = new Map<string, PlannedBroker["given"][number]>();
-  /** The partitions in `#given`, for a lookup without building a string key. */
+  readonly #releases = new Map<string, Release>();
+  /** The partitions in `#releases`, for a lookup without building a string key. */
   readonly #released: PartitionMap<TopicPartition>;
   readonly #brokerEpochs = new Map<string, number>();
   /**
@@ -193,7 +222,7 @@ class Plan {
   constructor(
     private readonly input: PlanInput,
     private readonly held: readonly PartitionAssignment[],
-    private readonly byLoad: boolean,
+    private readonly rules: { readonly byLoad: boolean; readonly mayRebalance: boolean },
     private readonly vacancies: Vacancies,
   ) {
     const { brokers, previous } = input;
@@ -203,9 +232,9 @@ class Plan {
     this.#areAllDraining = staying.length === 0;
     this.#eligible = (this.#areAllDraining ? alive : staying).map(({ id }) => id);
     this.#load = new Map(alive.map(({ id }) => [id, 0]));
-    this.#released = new PartitionMap(alive.flatMap(({ given }) => given));
-    for (const { id, given } of alive) {
-      for (const one of given) this.#given.set(`${id} ${leadershipKey(one)}`, one);
+    this.#released = new PartitionMap(alive.flatMap(({ released }) => released));
+    for (const { id, released } of alive) {
+      for (const release of released) this.#releases.set(`${id} ${leadershipKey(release)}`, release);
     }
     for (const { id, brokerEpoch } of previous?.brokers ?? []) {
       if (brokerEpoch !== undefined) this.#brokerEpochs.set(id, brokerEpoch);
@@ -214,6 +243,10 @@ class Plan {
     const faulty = this.#eligible.filter((id) => (stalls.get(id)?.length ?? 0) > 1);
     const starting = alive.flatMap(({ id, isStarting }) => isStarting ? id : []);
     this.#unfit = new Set([...starting, ...2 * faulty.length > this.#eligible.length ? [] : faulty]);
+    const isRecovering = (entry: PartitionAssignment) =>
+      withoutOldStalls(entry, input.wallMs) !== entry && faulty.some((id) => avoidsBroker(entry, id));
+    this.expectsTargets = staying.length > 1 &&
+      (staying.some(({ isStarting }) => isStarting) || indexOf(held).unsettled.some((at) => isRecovering(held[at])));
   }
 
   /** Returns the entries for all partitions of `topics`, in order. */
@@ -227,7 +260,7 @@ class Plan {
 
   /** Returns whether the topics, the leaders' sessions and the replica lists stay as they are, as they do during moves. */
   #isSteady(topics: readonly TopicOrKind[], ids: ReadonlyMap<string, string>): boolean {
-    if (this.byLoad || this.input.chosen === undefined) return false;
+    if (this.rules.byLoad || this.input.leaderChoices === undefined) return false;
     const index = indexOf(this.held);
     let position = 0;
     for (const { name, topicId, partitionCount } of topics) {
@@ -255,11 +288,11 @@ class Plan {
       this.#addLoad(entry.broker, entry, -1);
       this.#addLoad(entry.moveTo!, entry, 1);
     }
-    const requested = [...this.#given.values(), ...this.input.chosen!];
+    const requested = [...this.#releases.values(), ...this.input.leaderChoices!];
     const positions = requested.flatMap(({ topic, partition }) => index.positionOf(topic, partition) ?? []);
     this.visited = [...new Set([...index.unsettled, ...positions])].sort((a, b) => a - b);
     const entries = this.held.slice();
-    for (const at of this.visited) entries[at] = this.#next(entries[at]);
+    for (const at of this.visited) entries[at] = this.#withDisplacement(this.#next(entries[at]));
     return entries;
   }
 
@@ -292,10 +325,28 @@ class Plan {
     }
     if (found < this.held.length) this.#uncountDeleted(topics);
     const lists = new ReplicaLists(entries, this.input.brokers, this.#eligible);
-    // Keep a manually chosen list unchanged: its broker repeats the request until the assignment shows that list.
-    return entries.map((one) =>
-      !hasReplicaList(one) || this.input.wanted(one.topic, one.partition) ? one : lists.update(one, added.has(one))
-    );
+    return entries.map((entry) => {
+      // Keep a manually chosen list unchanged: its broker repeats the request until the assignment shows that list.
+      const keepsList = !hasReplicaList(entry) || this.input.wanted(entry.topic, entry.partition);
+      const listed = keepsList ? entry : lists.update(entry, added.has(entry));
+      const isRelisted = listed !== entry && !added.has(entry) && listed.replicas?.join() !== entry.replicas?.join();
+      this.expectsTargets ||= isRelisted;
+      return this.#withDisplacement(listed, isRelisted);
+    });
+  }
+
+  /**
+   * Marks a partition that has lost its preferred leader while rebalances are deferred, and unmarks any other. The mark
+   * tells it from a partition whose reassignment or election only waits for its turn.
+   */
+  #withDisplacement(entry: PartitionAssignment, isRelisted = false): PartitionAssignment {
+    const home = entry.preferred ?? entry.replicas?.[0];
+    const isAway = home !== undefined && home !== entry.broker;
+    const isDisplaced = isAway && !this.rules.mayRebalance && !this.input.wanted(entry.topic, entry.partition) &&
+      (entry.displaced || isRelisted || this.#usable(home) === undefined || avoidsBroker(entry, home));
+    if (isDisplaced === (entry.displaced ?? false)) return entry;
+    const { displaced: _, ...rest } = entry;
+    return isDisplaced ? { ...rest, displaced: true } : rest;
   }
 
   #uncountDeleted(topics: readonly Pick<PlannedTopic, "name" | "partitionCount">[]): void {
@@ -309,7 +360,7 @@ class Plan {
    * Starts up to `room` moves in `next`: first for drains, then to preferred leaders, then for balance. Returns the
    * room that is left.
    */
-  startMoves(next: PartitionAssignment[], room: number): number {
+  startMoves(next: PartitionAssignment[], room: number, isRebalanceDue: boolean): number {
     if (room <= 0 || this.#areAllDraining) return room;
     const draining = this.input.brokers.flatMap(({ id, draining }) => draining ? id : []);
     for (let at = 0; at < next.length && room > 0 && draining.length > 0; at++) {
@@ -322,12 +373,14 @@ class Plan {
       if (room <= 0) return room;
       const entry = next[at];
       if (entry.preferred === undefined && entry.replicas === undefined && entry.stalled === undefined) continue;
-      const preferred = this.#home(entry) ?? this.#backIntoList(entry);
+      const preferred = (entry.displaced ? undefined : this.#home(entry)) ?? this.#backIntoList(entry);
       if (entry.moveTo !== undefined || preferred === undefined || preferred === entry.broker) continue;
       next[at] = this.#moved(entry, preferred);
       room--;
     }
-    return this.byLoad ? this.#balanceLoads(next, room) : this.#balanceCounts(next, room);
+    if (!this.rules.mayRebalance) return room;
+    if (this.rules.byLoad) return this.#balanceLoads(next, room);
+    return isRebalanceDue ? this.#balanceCounts(next, room) : room;
   }
 
   #balanceLoads(next: PartitionAssignment[], room: number): number {
@@ -447,13 +500,13 @@ class Plan {
     if (this.#brokerEpochs.get(broker) !== owner.brokerEpoch) {
       return this.#to(owner.draining ? this.#usable(moveTo) : this.#usable(moveTo) ?? broker, entry);
     }
-    const given = this.#released.get(entry.topic, entry.partition) &&
-      this.#given.get(`${broker} ${leadershipKey(entry)}`);
-    if (given) {
-      this.vacancies.add(entry, given.why === "closed" ? "handover" : "stall", given.endedMs, given.syncedOffset);
+    const release = this.#released.get(entry.topic, entry.partition) &&
+      this.#releases.get(`${broker} ${leadershipKey(entry)}`);
+    if (release) {
+      this.vacancies.add(entry, release.why === "closed" ? "handover" : "stall", release.endedMs, release.syncedOffset);
     }
-    if (given?.why === "closed") return this.#to(this.#usable(moveTo) ?? this.#usable(broker), entry);
-    if (given?.why === "stalled") {
+    if (release?.why === "closed") return this.#to(this.#usable(moveTo) ?? this.#usable(broker), entry);
+    if (release?.why === "stalled") {
       // The assignment may be older than the segments, e.g. after a restore.
       const onDisk = this.input.epochOnDisk(entry.topic, entry.partition);
       const stalled = this.#withStall(entry);
@@ -500,7 +553,7 @@ class Plan {
 
   /** Returns the broker that a partition returns to, if it can lead. Balancing by load overrules a list's order. */
   #home(entry: PartitionAssignment): string | undefined {
-    const home = this.#usable(entry.preferred ?? (this.byLoad ? undefined : entry.replicas?.[0]));
+    const home = this.#usable(entry.preferred ?? (this.rules.byLoad ? undefined : entry.replicas?.[0]));
     if (home === undefined || avoidsBroker(entry, home)) return undefined;
     return home !== entry.broker && this.#brokers.get(home)!.isStarting ? undefined : home;
   }
@@ -538,7 +591,7 @@ class Plan {
   #leastLoaded(topic: string, among: readonly string[] = this.#eligible): string {
     const healthy = this.#unfit.size === 0 ? among : among.filter((id) => !this.#unfit.has(id));
     return (healthy.length > 0 ? healthy : among).reduce((least, id) => {
-      const inTopic = this.byLoad ? 0 : this.#countIn(topic, id) - this.#countIn(topic, least);
+      const inTopic = this.rules.byLoad ? 0 : this.#countIn(topic, id) - this.#countIn(topic, least);
       return (inTopic || this.#loadOf(id) - this.#loadOf(least)) < 0 ? id : least;
     });
   }
@@ -564,7 +617,7 @@ class Plan {
   }
 
   #costOf({ topic, partition }: TopicPartition): number {
-    return this.byLoad ? this.input.costOf(topic, partition) : 1;
+    return this.rules.byLoad ? this.input.costOf(topic, partition) : 1;
   }
 }
 
@@ -572,6 +625,7 @@ class Plan {
 function isSame(a: Assignment, b: Assignment): boolean {
   return a.controllerEpoch === b.controllerEpoch && a.controller === b.controller &&
     (a.balance?.by ?? "count") === b.balance?.by && (a.balance?.releases ?? 0) === b.balance.releases &&
+    a.balance?.requests === b.balance.requests && a.rebalance === b.rebalance &&
     sameList(
       a.brokers,
       b.brokers,
@@ -587,7 +641,7 @@ function isSame(a: Assignment, b: Assignment): boolean {
 function sameEntry(a: PartitionAssignment, b: PartitionAssignment): boolean {
   return a.topic === b.topic && a.partition === b.partition && a.broker === b.broker && a.epoch === b.epoch &&
     a.moveTo === b.moveTo && a.preferred === b.preferred && a.factor === b.factor &&
-    a.stalled?.atMs === b.stalled?.atMs &&
+    a.stalled?.atMs === b.stalled?.atMs && a.displaced === b.displaced &&
     a.replicas?.join() === b.replicas?.join();
 }
 

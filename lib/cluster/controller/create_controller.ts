@@ -3,15 +3,14 @@
  * `kaas controller` runs one standalone.
  */
 import type { Clock } from "../../base/clock.ts";
-import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { parseSegmentFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import type { MachineIdentity, MachineLocks } from "../../volume/disk/machine.ts";
+import { clusterFolderOf, clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseWatch } from "../lease/lease_watch.ts";
-import type { Assignment } from "../membership/assignment.ts";
 import { type AssignmentFile, lastAssignment } from "../membership/assignment_file.ts";
 import { readBalancePolicy } from "../membership/balance_policy.ts";
 import { readLoads } from "../membership/broker_load.ts";
@@ -19,12 +18,12 @@ import { type BrokerRecord, nodeIdOf, parseBrokerRecord } from "../membership/br
 import { readGeneration } from "../membership/generation_file.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { brokersFolder, holdsLockOn, lockPath } from "../membership/membership.ts";
-import { indexOf, movesOf } from "../membership/partition_index.ts";
 import { hash, journalKinds } from "../membership/shard_layout.ts";
 import type { DataFolders } from "../topics/data_folders.ts";
 import { stateOf, type Topics } from "../topics/topic_registry.ts";
-import { Controller } from "./controller.ts";
+import { Controller, type ControllerHost } from "./controller.ts";
 import { readDrainRequests } from "./drain_requests.ts";
+import type { PlanningReader } from "./planning_inputs.ts";
 
 /** A process's identity and its access to the volume. */
 export interface VolumeView {
@@ -62,20 +61,17 @@ export interface CreateControllerOptions {
   readonly heartbeats: Heartbeats;
   /** All topics as this process knows them. */
   readonly topics: Topics;
-  /** The data folders, if there may be more than `dataFolder`. */
-  readonly folders?: DataFolders | undefined;
+  readonly folders: DataFolders;
   readonly election?: Election | undefined;
-  /** The assignment file, if this process shares it. */
-  readonly file?: AssignmentFile | undefined;
-  remembered?(): Assignment | null;
-  shouldYield?(): boolean;
-  shouldCampaign?(): boolean;
-  onAssigned?(assignment: Assignment): void;
+  readonly file: AssignmentFile;
+  /** See `PlannerOptions`. */
+  readonly rebalanceIntervalMs?: number | null;
+  readonly host: Omit<ControllerHost, "onElected">;
 }
 
 /** Returns the folder of the standalone controllers' presence leases. */
 export function controllersFolder(dataFolder: string): string {
-  return `${dataFolder}/__cluster/controllers`;
+  return clusterPath(dataFolder, "controllers");
 }
 
 /** Creates a watch on the brokers of a volume. */
@@ -107,12 +103,14 @@ export function createController(
   { disk, clock, random, logger }: Platform,
   options: CreateControllerOptions,
 ): Controller {
-  const { volume, topics, election, folders } = options;
+  const { volume, topics, election, host } = options;
   const { dataFolder, machine, nodeId, durationMs } = volume;
   return new Controller({
     disk,
     clock,
-    folder: `${dataFolder}/__cluster`,
+    random,
+    logger,
+    folder: clusterFolderOf(dataFolder),
     file: options.file,
     lease: {
       holder: options.holder,
@@ -122,7 +120,7 @@ export function createController(
       recordedEpoch: async () =>
         Math.max(
           (await lastAssignment(disk, dataFolder))?.controllerEpoch ?? 0,
-          options.remembered?.()?.controllerEpoch ?? 0,
+          host.remembered()?.controllerEpoch ?? 0,
         ),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
       extraFields: () => ({ election: election?.name, formatVersion: FORMAT_VERSION }),
@@ -134,10 +132,8 @@ export function createController(
         return holder >= 0 && (holder === nodeId || await isGone(volume, holder, lease));
       },
     },
-    newIncarnation: () => random.uuid(),
     brokers: options.brokers,
     heartbeats: options.heartbeats,
-    shouldCampaign: options.shouldCampaign,
     topics: {
       all: () => topics.all(),
       isInDoubt: (name) => topics.isInDoubt(name),
@@ -149,11 +145,25 @@ export function createController(
       },
     },
     coordinators: journalKinds,
+    rebalanceIntervalMs: options.rebalanceIntervalMs,
+    reader: planningReader(options),
+    host: {
+      ...host,
+      shouldYield: () => election?.isHeld === false || host.shouldYield(),
+      onElected: (epoch) => election?.atLeast(epoch),
+    },
+  });
+}
+
+function planningReader(
+  { volume: { disk, dataFolder }, brokers, topics, folders }: CreateControllerOptions,
+): PlanningReader {
+  return {
     firstLeaderEpoch: async () => (await readGeneration(disk, dataFolder)).firstLeaderEpoch,
     epochOnDisk: (topic, partition) => {
       const home = `${dataFolder}/${topic}/${partition}`;
       const topicId = topics.get(topic)?.topicId;
-      return epochOnDisk(disk, async () => topicId && folders ? (await folders.locate(home, topicId)).directory : home);
+      return epochOnDisk(disk, async () => topicId ? (await folders.locate(home, topicId)).directory : home);
     },
     operatorRequests: async () => ({
       drains: await readDrainRequests(disk, dataFolder),
@@ -163,34 +173,9 @@ export function createController(
       readLoads(
         disk,
         dataFolder,
-        options.brokers.observations().flatMap(({ record, alive }) => alive ? record.nodeId : []),
+        brokers.observations().flatMap(({ record, alive }) => alive ? record.nodeId : []),
       ),
-    remembered: options.remembered,
-    shouldYield: () => election?.isHeld === false || options.shouldYield?.() === true,
-    onElected: (epoch) => election?.atLeast(epoch),
-    onRevoked: (broker, evidence) =>
-      logger.warn("revoked the session of a broker that seems dead", { broker, evidence }),
-    onAssigned: options.onAssigned,
-    onChanged: (previous, next) => logChanges(logger, previous, next),
-    onProblem: (problem, error) => logger.error(problem, { error: errorText(error) }),
-  });
-}
-
-/** Logs why partitions move, and where they are afterwards. */
-function logChanges(logger: Logger, previous: Assignment, next: Assignment): void {
-  for (const { id, health, unreachable } of next.brokers) {
-    const before = previous.brokers.find((broker) => broker.id === id);
-    const fields = { broker: nodeIdOf(id), partitions: indexOf(previous.partitions).countOf(id) };
-    if (health === "dead") {
-      if (fields.partitions > 0) logger.info("reassigned the partitions of a broker that is down", fields);
-    } else if (unreachable && !before?.unreachable) logger.warn("draining a broker that cannot be reached", fields);
-    else if (health === "alive" && before?.unreachable) {
-      logger.info("broker is reachable again, and will be assigned partitions", fields);
-    }
-  }
-  if (movesOf(previous).length === 0 || movesOf(next).length > 0) return;
-  const index = indexOf(next.partitions);
-  logger.info("partitions moved", { led: index.leaders().sort().map((id) => `${id}=${index.countOf(id)}`).join() });
+  };
 }
 
 /** Returns whether a broker is known to have died: it ran on this machine, and its lock is free. */

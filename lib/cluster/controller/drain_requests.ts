@@ -6,6 +6,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { clusterPath } from "../../volume/layout.ts";
 
 const requestSchema = z.looseObject({ partitionTimeoutMs: z.number().positive().optional() });
 
@@ -18,7 +19,7 @@ export interface DrainRequest {
 const REQUEST_NAME = /^(0|[1-9]\d{0,9})\.json$/;
 
 function folderOf(dataFolder: string): string {
-  return `${dataFolder}/__cluster/drains`;
+  return clusterPath(dataFolder, "drains");
 }
 
 /** Reads the requests by node id. A damaged file counts as a request with default options. @throws {DiskError} */

@@ -3,6 +3,7 @@
 import { type Component, inOrder, polling } from "../../base/lifecycle.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import type { LeaseRecord } from "../lease/lease.ts";
 import type { LeaseWatch } from "../lease/lease_watch.ts";
@@ -20,7 +21,7 @@ import { createController, type VolumeView, watchControllers } from "./create_co
 
 export interface EmbeddedControllerOptions {
   readonly volume: VolumeView;
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   readonly listeners: BrokerRegistration["listeners"];
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
@@ -42,6 +43,8 @@ export class EmbeddedController implements Component {
   readonly #isCandidate: boolean;
   /** Whether this broker has seen the leases since it last heard a controller. */
   #isWatching = false;
+  /** When this broker last heard a controller or was one, in monotonic ms. */
+  #informedAtMs = Infinity;
 
   constructor(platform: Platform, private readonly options: EmbeddedControllerOptions) {
     const { disk, clock, logger } = platform;
@@ -50,7 +53,7 @@ export class EmbeddedController implements Component {
     this.#follower = new AssignmentFollower({
       disk,
       clock,
-      folder: `${volume.dataFolder}/__cluster`,
+      folder: clusterFolderOf(volume.dataFolder),
       file,
       isInformed: () => this.#isInformed(),
       onAssignment(assignment) {
@@ -68,22 +71,24 @@ export class EmbeddedController implements Component {
       topics,
       folders,
       file,
-      remembered: () => this.#follower.latest,
-      // A dedicated controller takes precedence.
-      shouldYield: () => this.#dedicatedControllers.observations().some(({ alive }) => alive) || this.#isCutOff(),
       heartbeats,
-      shouldCampaign: () => this.#isWatching,
-      onAssigned: (assignment) => this.#follower.accept(assignment),
+      host: {
+        remembered: () => this.#follower.latest,
+        // A dedicated controller takes precedence.
+        shouldYield: () => this.#dedicatedControllers.observations().some(({ alive }) => alive) || this.#isCutOff(),
+        shouldCampaign: () => this.#isWatching,
+        onAssigned: (assignment) => this.#follower.accept(assignment),
+      },
     });
-    heartbeats.onAssignment = (version) => void this.#follower.pollAgain(version);
-    membership.announce = () => {
+    heartbeats.assignmentListeners.add((version) => void this.#follower.pollAgain(version));
+    membership.report.addChannel(() => {
       heartbeats.announceRecord(options.controllerId());
       return this.#isInformed();
-    };
+    });
     this.#components = inOrder(
       polling(clock, brokers.pollIntervalMs(), () => this.#pollLeases().catch(ignoreDiskError)),
       this.#isCandidate ? this.#controller : null,
-      { start: () => void membership.announce() },
+      { start: () => void membership.report.announce() },
       this.#follower,
     );
   }
@@ -93,7 +98,24 @@ export class EmbeddedController implements Component {
     return this.#controller.isActive;
   }
 
+  /** See {@link Controller.violation}. */
+  get violation(): string | null {
+    return this.#controller.violation;
+  }
+
+  /** For how long no controller has reached this broker, in ms. */
+  get unheardMs(): number {
+    return this.#isInformed() ? 0 : Math.max(0, this.options.volume.clock.monotonicMs() - this.#informedAtMs);
+  }
+
+  /** What a dedicated controller reports of itself. */
+  get reportedProblems(): readonly string[] {
+    const { hearsController, controllerProblems } = this.options.heartbeats;
+    return hearsController ? controllerProblems : [];
+  }
+
   start(): Promise<void> {
+    this.#informedAtMs = this.options.volume.clock.monotonicMs();
     return this.#components.start();
   }
 
@@ -120,6 +142,7 @@ export class EmbeddedController implements Component {
 
   async #pollLeases(): Promise<void> {
     const { membership, brokers, heartbeats } = this.options;
+    if (this.#isInformed()) this.#informedAtMs = this.options.volume.clock.monotonicMs();
     if (this.isActive) return await this.#dedicatedControllers.observe();
     if (this.#isCandidate) heartbeats.watchController(this.options.controllerId());
     if (heartbeats.hearsController) {
@@ -127,7 +150,7 @@ export class EmbeddedController implements Component {
       return await followSessions(brokers, this.#follower.latest);
     }
     // The next controller finds the record on the volume.
-    void membership.store();
+    void membership.report.store();
     await Promise.all([brokers.observe(), this.#isCandidate && this.#dedicatedControllers.observe()]);
     if (!this.#isWatching) this.#controller.wake();
     this.#isWatching = true;

@@ -2,7 +2,8 @@
  * Decides which brokers are evidently dead, long before their sessions expire. A wrong verdict costs a move and never a
  * record (see `../lease/revocation.ts`), so the evidence need not be proof:
  *
- * - The broker's address, at which this session has answered before, refuses connections.
+ * - The broker's address, at which this session has answered before, refuses connections, and the observer's own network
+ *   is not to blame (see `Refusal` in `../membership/heartbeats.ts`).
  * - Or the broker is silent both on the network and on the volume.
  *
  * A broker whose volume stalls still answers, and a broker without a network still renews its session. So neither a stall

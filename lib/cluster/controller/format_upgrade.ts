@@ -13,6 +13,7 @@ import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { clusterFolderOf, clusterPath, entryPath } from "../../volume/layout.ts";
 import { announcementPath, requireKnownFormat } from "../../volume/state/format_version.ts";
 import { formatOf, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { LeaseMarks } from "../lease/lease_marks.ts";
@@ -48,7 +49,7 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   const { disk, dataFolder } = volume;
   const present = await requireKnownFormat(disk, dataFolder, format);
   if (present === format) return;
-  const clusterFolder = `${dataFolder}/__cluster`;
+  const clusterFolder = clusterFolderOf(dataFolder);
   const folders = [brokersFolder(dataFolder), controllersFolder(dataFolder)];
   const watches = folders.map((folder) => new LeaseWatch({ ...volume, folder, parse: parseLease }));
   watches.push(new LeaseWatch({ ...volume, folder: clusterFolder, names: /^controller\.lease$/, parse: parseLease }));
@@ -62,7 +63,7 @@ export async function raiseFormat(volume: Volume, format: number): Promise<void>
   await disk.syncFolder(clusterFolder);
   await awaitOlderSessions(volume, watches, format);
 
-  const file = new JsonFile(disk, `${clusterFolder}/cluster.json`, (json) => json);
+  const file = new JsonFile(disk, entryPath(clusterFolder, "cluster.json"), (json) => json);
   const { value } = await file.read();
   if (value !== undefined) await file.write(unfenced(disk), { ...value, formatVersion: format });
 }
@@ -90,7 +91,7 @@ async function awaitOlderSessions(
 
 /** Durably keeps a paused process of 0.1.0 or 0.2.0, which reads no announcement, from acquiring a lease again. */
 async function lockOutEarlyVersions({ disk, dataFolder }: Volume, folders: readonly string[]): Promise<void> {
-  const leases = [`${dataFolder}/__cluster/controller.lease`];
+  const leases = [clusterPath(dataFolder, "controller.lease")];
   for (const folder of folders) {
     const entries = await listIfExists(disk, folder);
     leases.push(...entries.filter(({ name }) => name.endsWith(".json")).map(({ name }) => `${folder}/${name}`));

@@ -5,10 +5,12 @@ import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf, isCordoned } from "../../config/data_folder_settings.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import { FORMAT_VERSION, requireKnownFormat } from "../../volume/state/format_version.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
+import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 import { clusterIdOf } from "../membership/cluster_id.ts";
 import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
+import { requireReadableVolume } from "../topics/readable_volume.ts";
 import { raiseFormat } from "./format_upgrade.ts";
 import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
 
@@ -24,6 +26,7 @@ export interface Volume {
  * Opens the configured data folders. What it creates is durable when it resolves.
  * @throws {DiskError}
  * @throws {UnknownFormatError}
+ * @throws {LegacyWalError}
  * @throws {OlderVersionError} if a process of an earlier version is running
  * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
  */
@@ -33,8 +36,8 @@ export async function openVolume(
   const { disk, clock, random, logger, config } = options;
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
-  const clusterFolder = `${dataFolder}/__cluster`;
-  await requireKnownFormat(disk, dataFolder);
+  const clusterFolder = clusterFolderOf(dataFolder);
+  await requireReadableVolume(disk, paths);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);
   await makeDurableFolder(disk, brokersFolder(dataFolder));

@@ -4,10 +4,11 @@
  */
 
 import { CommandFailure } from "../../base/command_errors.ts";
-import { partitionKey } from "../../base/topic_partition.ts";
+import { partitionKey } from "../../partition_state.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import type { Assignment, PartitionAssignment } from "../membership/assignment.ts";
 import {
+  asksForRebalance,
   type BalancePolicy,
   defaultBalancePolicy,
   readBalancePolicy,
@@ -69,6 +70,8 @@ export interface BalancePlan {
   readonly shares: readonly BrokerLoadChange[];
   /** Whether the controller already follows the policy. */
   readonly isObeyed: boolean;
+  /** Whether the last requested rebalance has ended. Topics may have changed since, so that `moves` is not empty. */
+  readonly isFinished: boolean;
 }
 
 /** The methods throw `CommandFailure` if an order makes no sense, and the errors of the volume or the connection. */
@@ -116,16 +119,25 @@ export class StoredPlacement implements Placement {
     const up = brokers.flatMap(({ nodeId, state }) => state === "up" ? nodeId : []);
     if (!dryRun && up.length === 0) throw new CommandFailure("no broker is up");
     const present = await readBalancePolicy(disk, folder);
-    const policy = { ...present, by: by ?? present.by, releases: present.releases + (release ? 1 : 0) };
+    const policy = {
+      ...present,
+      by: by ?? present.by,
+      releases: present.releases + (release ? 1 : 0),
+      requests: Math.max(present.requests ?? 0, assignment.balance?.requests ?? 0) + 1,
+    };
     const loads = await readLoads(disk, folder, up);
-    if (!dryRun && (release || policy.by !== present.by)) await writeBalancePolicy(disk, folder, policy);
     const planned = planOf(brokers, assignment, policy, loads);
+    const moves = plannedMoves(planned, loads);
+    const hasEffect = release || policy.by !== present.by || moves.length > 0;
+    if (!dryRun && hasEffect) await writeBalancePolicy(disk, folder, policy);
     const applied = assignment.balance ?? defaultBalancePolicy;
     return {
       by: policy.by,
-      moves: plannedMoves(planned, loads),
+      moves,
       shares: brokerLoadsOf(brokers, assignment, planned, loads),
       isObeyed: applied.by === policy.by && applied.releases >= policy.releases,
+      isFinished: assignment.rebalance === "done" && !asksForRebalance(present, applied) &&
+        movesOf(assignment).length === 0,
     };
   }
 
@@ -172,7 +184,7 @@ function planOf(
       draining: broker.draining,
       brokerEpoch: previous.brokers.find(({ id }) => id === brokerName(broker.nodeId))?.brokerEpoch ??
         broker.brokerEpoch,
-      given: [],
+      released: [],
       changes: 0,
     })),
     controller: { name: previous.controller, epoch: previous.controllerEpoch },
@@ -183,7 +195,7 @@ function planOf(
     movesAtOnce: Infinity,
     isStuck: () => false,
     balance,
-    costOf: (topic, partition) => costOfLoad(loads.get(`${topic}/${partition}`)),
+    costOf: (topic, partition) => costOfLoad(loads.get(partitionKey({ topic, partition }))),
   };
   return planAssignment(input) ?? previous;
 }

@@ -6,6 +6,8 @@
 import type { Assignment } from "../membership/assignment.ts";
 
 const FOLLOW_UP_MS = 100;
+/** Stalls expire without new input. The moves that follow must not wait for some unrelated change. */
+const IDLE_MS = 60_000;
 
 /** What a plan depends on, besides the topics. */
 export interface PlanBasis {
@@ -26,7 +28,7 @@ export class PlanSchedule {
 
   isDue({ state, requests, previous, isBehind, atMs }: PlanBasis): boolean {
     const last = this.#last;
-    if (last === null || previous !== (last.next ?? last.previous)) return true;
+    if (last === null || previous !== (last.next ?? last.previous) || atMs - last.atMs >= IDLE_MS) return true;
     if (state !== last.state || !requests.isSubsetOf(last.requests) || (last.awaitsBrokers && !isBehind)) return true;
     return (last.next !== null || requests.size < last.requests.size) && atMs - last.atMs >= FOLLOW_UP_MS;
   }

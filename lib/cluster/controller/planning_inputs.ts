@@ -6,6 +6,7 @@
  */
 
 import type { Clock } from "../../base/clock.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { type Assignment, leadershipKey, type PartitionAssignment } from "../membership/assignment.ts";
 import { type BalancePolicy, defaultBalancePolicy } from "../membership/balance_policy.ts";
 import { costOfLoad, type PartitionLoads } from "../membership/broker_load.ts";
@@ -21,12 +22,14 @@ export interface OperatorRequests {
   readonly balance: BalancePolicy;
 }
 
-export interface PlanningInputsOptions {
-  readonly clock: Clock;
-  /** Reads the operator requests. @throws {DiskError} */
-  operatorRequests?(): Promise<OperatorRequests>;
-  /** Reads the partition loads. @throws {DiskError} */
-  loads?(): Promise<PartitionLoads>;
+/** Reads what plans need from the volume, besides brokers and topics. Every method throws `DiskError`. */
+export interface PlanningReader {
+  operatorRequests(): Promise<OperatorRequests>;
+  loads(): Promise<PartitionLoads>;
+  /** Returns the first leader epoch of the cluster's generation. */
+  firstLeaderEpoch(): Promise<number>;
+  /** Returns the highest epoch in the segment names of a partition or shard; -1 for none. */
+  epochOnDisk(topic: string, partition: number): Promise<number>;
 }
 
 /** How long a broker may take to close a partition, unless its drain request sets a timeout. */
@@ -35,6 +38,8 @@ const PARTITION_TIMEOUT_MS = 30_000;
 const GONE_AFTER_MS = 15 * 60_000;
 /** Interval between reads of the partition loads. */
 const LOADS_INTERVAL_MS = 10_000;
+/** As many moves may run at once as finish in this time. By Little's law, each move then takes about this long. */
+const RECENT_MS = 250;
 
 /** Caches the planner's inputs and tracks how long moves take. */
 export class PlanningInputs {
@@ -44,12 +49,16 @@ export class PlanningInputs {
   /** When each move was first seen, by partition and epoch. */
   #begun = new Map<string, number>();
   #observed: Assignment | null = null;
+  #finishedMs: number[] = [];
   #moves: readonly PartitionAssignment[] = [];
   #stuck = new Set<string>();
   /** When the last session of each dead broker was first seen to have ended. */
   readonly #ended = new Map<number, { readonly epoch: number; readonly atMs: number }>();
 
-  constructor(private readonly options: PlanningInputsOptions) {}
+  constructor(
+    private readonly clock: Clock,
+    private readonly reader: Pick<PlanningReader, "operatorRequests" | "loads">,
+  ) {}
 
   get balance(): BalancePolicy {
     return this.#requests.balance;
@@ -61,7 +70,7 @@ export class PlanningInputs {
 
   /** Records whether a broker is alive, and returns whether it has been dead for `GONE_AFTER_MS`. */
   isGone({ nodeId, epoch }: { readonly nodeId: number; readonly epoch: number }, alive: boolean): boolean {
-    const nowMs = this.options.clock.monotonicMs();
+    const nowMs = this.clock.monotonicMs();
     if (alive) this.#ended.delete(nodeId);
     else if (this.#ended.get(nodeId)?.epoch !== epoch) this.#ended.set(nodeId, { epoch, atMs: nowMs });
     return nowMs - (this.#ended.get(nodeId)?.atMs ?? nowMs) >= GONE_AFTER_MS;
@@ -69,7 +78,7 @@ export class PlanningInputs {
 
   /** Returns a partition's cost; see {@link costOfLoad}. */
   costOf(topic: string, partition: number): number {
-    return costOfLoad(this.#loads.get(`${topic}/${partition}`));
+    return costOfLoad(this.#loads.get(partitionKey({ topic, partition })));
   }
 
   /** Returns whether a move has timed out, so that others need not wait for it. */
@@ -92,11 +101,11 @@ export class PlanningInputs {
 
   /** Rereads the files. @throws {DiskError} */
   async refresh(): Promise<void> {
-    const { clock, operatorRequests, loads } = this.options;
-    this.#requests = await operatorRequests?.() ?? this.#requests;
+    const { clock, reader } = this;
+    this.#requests = await reader.operatorRequests();
     const nowMs = clock.monotonicMs();
     if (this.#requests.balance.by !== "load" || nowMs - this.#loadsAtMs < LOADS_INTERVAL_MS) return;
-    this.#loads = await loads?.() ?? this.#loads;
+    this.#loads = await reader.loads();
     this.#loadsAtMs = nowMs;
   }
 
@@ -105,11 +114,16 @@ export class PlanningInputs {
     return this.#begun.size > this.#stuck.size;
   }
 
+  /** The number of moves that have finished within {@link RECENT_MS} before the last observation. */
+  get recentMoves(): number {
+    return this.#finishedMs.length;
+  }
+
   /** Records the moves in progress. */
   observe(assignment: Assignment | null): void {
     if (assignment !== this.#observed) this.#moves = assignment === null ? [] : movesOf(assignment);
     this.#observed = assignment;
-    const nowMs = this.options.clock.monotonicMs();
+    const nowMs = this.clock.monotonicMs();
     const begun = new Map<string, number>();
     this.#stuck = new Set();
     for (const entry of this.#moves) {
@@ -118,6 +132,8 @@ export class PlanningInputs {
       begun.set(key, begunMs);
       if (nowMs - begunMs >= this.#moveTimeoutOf(entry.broker)) this.#stuck.add(key);
     }
+    this.#finishedMs = this.#finishedMs.filter((atMs) => nowMs - atMs < RECENT_MS);
+    for (const key of this.#begun.keys()) if (!begun.has(key)) this.#finishedMs.push(nowMs);
     this.#begun = begun;
   }
 

@@ -15,6 +15,8 @@ const ABANDONED_MS = 60 * 60_000;
 /** A held presence lease. `stop` releases it. */
 export interface Presence extends Component {
   readonly lease: HeldLease;
+  /** The last assertion that has failed, and ended the lease; null if none has. */
+  readonly violation: string | null;
   /**
    * Acquires the lease again if it has expired.
    * @throws {UnknownFormatError} if a later version has raised the format meanwhile
@@ -37,6 +39,7 @@ export async function acquirePresence(
   const path = `${folder}/${name}.json`;
   await makeDurableFolder(disk, folder);
   await removeEnded(disk, clock, folder);
+  let violation: string | null = null;
   const acquire = () =>
     HeldLease.acquire({
       disk,
@@ -49,11 +52,17 @@ export async function acquirePresence(
       extraFields: () => ({ formatVersion: FORMAT_VERSION }),
       afterWrite: () => requireKnownFormat(disk, dataFolder),
       holderIsGone: () => true,
+      onLost(loss) {
+        if (loss.kind === "broken") violation = loss.error.message;
+      },
     });
   let lease = await acquire();
   return {
     get lease() {
       return lease;
+    },
+    get violation() {
+      return violation;
     },
     async restore() {
       if (!await lease.confirm()) lease = await acquire();

@@ -18,16 +18,20 @@ import type { FileReplacer } from "../../volume/disk/json_file.ts";
 import { machineIdentity } from "../../volume/disk/machine.ts";
 import { realDisk } from "../../volume/disk/real_disk.ts";
 import { accessVolume } from "../../volume/isolation/volume_access.ts";
+import { clusterFolderOf } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { ChangeLock } from "../../volume/state/change_lock.ts";
 import { UnknownFormatError } from "../../volume/state/format_version.ts";
 import type { StateOptions } from "../../volume/state/state_file.ts";
 import { LEASE_POLL_MS, type LeaseWatch } from "../lease/lease_watch.ts";
 import type { Assignment } from "../membership/assignment.ts";
+import { AssignmentFile } from "../membership/assignment_file.ts";
+import { rebalanceIntervalMs } from "../membership/balance_policy.ts";
 import { type BrokerRecord, listenerForBrokers } from "../membership/broker_record.ts";
 import { Heartbeats } from "../membership/heartbeats.ts";
 import { Topics } from "../topics/topic_registry.ts";
 import { FolderTopicStore } from "../topics/topic_store.ts";
+import type { Controller } from "./controller.ts";
 import { controllerMetrics } from "./controller_metrics.ts";
 import { ControllerTopics } from "./controller_topics.ts";
 import { createController, type Election, type VolumeView, watchBrokers } from "./create_controller.ts";
@@ -104,7 +108,7 @@ export async function startController(
   const presence = await acquirePresence(volume, random, name);
 
   // Topics.
-  const lock = new ChangeLock({ ...platform, dataFolder, holder: name, expiryMs: durationMs });
+  const lock = new ChangeLock({ ...platform, dataFolder, holder: name, expiryMs: durationMs, isFrozen: () => false });
   // Only the brokers know how long deleted topics are kept.
   const store = new FolderTopicStore({ ...platform, dataFolder, folders, lock, retentionMs: () => Infinity });
   const controllerTopics = new ControllerTopics({ clock, brokers });
@@ -126,7 +130,7 @@ export async function startController(
     addressOf: (id) => listenerForBrokers(brokers.observations().find(({ record }) => record.nodeId === id)?.record),
     logIn: (exchange, certificate) => secret.logIn(exchange, certificate),
   });
-  const heartbeats = new Heartbeats({ clock, connections, brokers });
+  const heartbeats = new Heartbeats({ clock, connections, brokers, problems: () => operator?.problems() ?? [] });
   const controller = createController(platform, {
     volume,
     holder: name,
@@ -136,9 +140,15 @@ export async function startController(
     folders,
     election,
     heartbeats,
-    onAssigned: (assignment) => controllerTopics.assigned(assignment),
-    // Brokers campaign once the presence lease has expired.
-    shouldYield: () => presence.lease.confirm() === false,
+    file: new AssignmentFile(disk, clusterFolderOf(dataFolder)),
+    rebalanceIntervalMs: rebalanceIntervalMs(config),
+    host: {
+      remembered: () => null,
+      shouldCampaign: () => true,
+      onAssigned: (assignment) => controllerTopics.assigned(assignment),
+      // Brokers campaign once the presence lease has expired.
+      shouldYield: () => presence.lease.confirm() === false,
+    },
   });
   // Topics and the controller need each other: a deletion waits for an assignment, which is planned from the topics.
   controllerTopics.connect(topics, controller);
@@ -160,6 +170,8 @@ export async function startController(
   const health = controllerHealth(platform, {
     listener: logins && { address: healthAddress, access: logins.access },
     active,
+    controller,
+    heartbeats,
     presence,
     election,
     operator,
@@ -227,6 +239,8 @@ function whileActive(
 interface ControllerHealthOptions extends Pick<StartControllerOptions, "election" | "operator" | "otlp"> {
   readonly listener: { readonly address: HealthAddress; readonly access: HealthAccess } | null;
   readonly active: ActiveController;
+  readonly controller: Controller;
+  readonly heartbeats: Heartbeats;
   readonly presence: Presence;
   readonly clusterId: string;
 }
@@ -234,22 +248,24 @@ interface ControllerHealthOptions extends Pick<StartControllerOptions, "election
 /** Serves metrics and health checks. The checks report a shutdown between the calls of `stopping` and `stop`. */
 function controllerHealth(
   { clock, logger }: Platform,
-  { listener, active, presence, election, operator, otlp, clusterId }: ControllerHealthOptions,
+  { listener, active, controller, heartbeats, presence, election, operator, otlp, clusterId }: ControllerHealthOptions,
 ): Component & { readonly port: number | null; stopping(): void } {
   let isStopping = false;
   const healthState = (): ControllerHealthState => ({
     isStopping,
     electionProblem: election?.problem,
     operatorProblems: operator?.problems(),
+    unreachedBrokers: active.isActive() ? heartbeats.unreached() : [],
     isActive: active.isActive(),
+    violations: [presence.violation, controller.violation].filter((text) => text !== null),
     isPresent: presence.lease.isValid(),
     sinceRenewalMs: presence.lease.sinceRenewalMs(),
     sessionMs: active.config.get("broker.session.timeout.ms"),
   });
-  const exported = new MetricExport(clock, logger);
+  const metricExport = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);
-  exported.add(() => limitHits.metrics());
-  exported.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
+  metricExport.add(() => limitHits.metrics());
+  metricExport.add(() => controllerMetrics(active.isActive(), active.assignment(), active.brokers));
   const server = listener && serveHealth(listener.address, {
     livez: () => ({ ok: true, reasons: [] }),
     readyz: () => controllerIsReady(healthState()),
@@ -260,11 +276,11 @@ function controllerHealth(
       assignmentVersion: active.assignment()?.assignmentVersion ?? null,
       renewedMsAgo: Math.round(presence.lease.sinceRenewalMs()),
     }),
-  }, { access: listener.access, metrics: () => exported.metrics(), reportLimit: limitHits.report });
+  }, { access: listener.access, metrics: () => metricExport.metrics(), reportLimit: limitHits.report });
   return {
     port: server?.port ?? null,
     stopping: () => isStopping = true,
-    start: () => exported.push(otlp, clusterId, active.name),
-    stop: async () => void await Promise.all([server?.close(), exported.stop()]),
+    start: () => metricExport.push(otlp, clusterId, active.name),
+    stop: async () => void await Promise.all([server?.close(), metricExport.stop()]),
   };
 }

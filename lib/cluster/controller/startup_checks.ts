@@ -9,18 +9,19 @@ import type { Disk, ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
+import {
+  clusterFolderOf,
+  clusterPath,
+  IMPORT_FOLDER,
+  STANDBY_FOLDER,
+  UNFINISHED_IMPORT,
+  UNFINISHED_RESTORE,
+} from "../../volume/layout.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 
-/** A file that is in a data folder while an import writes it. No topic can have this name. */
-export const UNFINISHED_IMPORT = "unfinished import";
-/** Holds the copies that an import from a running cluster has not published yet. */
-export const IMPORT_FOLDER = ".import@kaas";
-/** The fence role under which an import owns the folder above, while it publishes topics without a broker. */
+/** The fence role under which an import owns its folder, while it publishes topics without a broker. */
 export const PUBLISHER_ROLE = "publisher";
-/** A folder that is in a data folder while a restore writes it. */
-export const UNFINISHED_RESTORE = "unfinished restore";
-/** The subfolder that holds all files of a standby, and the state file that marks a data folder as a standby's. */
-export const STANDBY_FOLDER = ".standby@kaas";
+/** The state file that marks a data folder as a standby's. */
 export const STANDBY_STATE = `${STANDBY_FOLDER}/standby.json`;
 
 /** How long a node waits for a second one, in session timeouts. */
@@ -65,7 +66,7 @@ export async function refuseForeignFolder(disk: ReadOnlyDisk, folder: string): P
   if ((await stat(`${folder}/meta.properties`))?.isFolder !== false) return null;
   const problem = `${folder} is a log folder of Apache Kafka: copy its topics to a new folder with ` +
     `"kaas import-kafka ${folder} --data NEW", and start kaas on that`;
-  if (await stat(`${folder}/__cluster`) === null) throw new CommandFailure(problem);
+  if (await stat(clusterFolderOf(folder)) === null) throw new CommandFailure(problem);
   return problem;
 }
 
@@ -93,10 +94,10 @@ export async function requireSharedFolder({ disk, clock, logger, config }: Setup
   const nodeId = config.get("node.id");
   // Kafka requires a node id, so settings without one were written for kaas.
   if (setting === undefined || nodeId === null) return;
-  const marks = `${dataFolder}/__cluster/voters`;
+  const marks = clusterPath(dataFolder, "voters");
   await makeDurableFolder(disk, `${marks}/${brokerIdOf(nodeId)}`);
   const isShared = async () =>
-    [...await listIfExists(disk, `${dataFolder}/__cluster/brokers`), ...await disk.list(marks)]
+    [...await listIfExists(disk, clusterPath(dataFolder, "brokers")), ...await disk.list(marks)]
       .some(({ name }) => /^\d+(\.json)?$/.test(name) && brokerIdOf(parseInt(name)) !== brokerIdOf(nodeId));
   if (await isShared()) return;
   logger.info("waiting for a second node on the data folder", { folder: dataFolder, setting });

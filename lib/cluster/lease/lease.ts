@@ -15,12 +15,14 @@
  *   is invalid until the volume shows that no process has treated it as expired (see `lease_marks.ts`).
  * - A damaged file is rewritten by its holder. If that does not happen within the duration, it counts as expired.
  * - A lease may be revoked before it expires; see `revocation.ts`. Only `verify` is sure to notice that in time.
+ * - A lease that fails an assertion is lost at once, and writes nothing more.
  * - Expiry is final. Others may have acted on it, so the holder has to acquire a new lease.
  *
  * A lease can be acquired without waiting if it was released or its holder is known to have died.
  */
 import * as z from "zod";
 import { type Clock, type Timer, until } from "../../base/clock.ts";
+import { assert, AssertionError } from "../../base/errors.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
@@ -75,11 +77,16 @@ export class LeaseHeldError extends Error {
   }
 }
 
-/** Why a lease was lost: another process took it, its file was removed, or it was not renewed in time. */
+/**
+ * Why a lease was lost: another process took it, its file was removed, it was not renewed in time, it was revoked, or
+ * it failed an assertion.
+ */
 export type LeaseLoss =
   | { readonly kind: "taken"; readonly by: LeaseRecord }
   | { readonly kind: "removed" }
-  | { readonly kind: "lapsed" };
+  | { readonly kind: "lapsed" }
+  | { readonly kind: "revoked" }
+  | { readonly kind: "broken"; readonly error: AssertionError };
 
 export interface LeaseOptions {
   readonly disk: Disk;
@@ -162,7 +169,7 @@ export class HeldLease {
   ) {
     this.#lease = lease;
     this.#storedRevision = lease.revision ?? 0;
-    const onRevoked = () => this.#lose({ kind: "lapsed" });
+    const onRevoked = () => this.#lose({ kind: "revoked" });
     this.#revocation = new RevocationCheck({ clock: options.clock, fence, durationMs: options.durationMs, onRevoked });
     this.#markRenewed(startedAt);
   }
@@ -186,6 +193,7 @@ export class HeldLease {
     const { disk, path, clock } = options;
     const previous = await readLease(options);
     const epoch = isRecord(previous) ? await succeed(options, previous) : await succeedUnknown(options, previous);
+    assert(!isRecord(previous) || epoch > previous.epoch, "a new holder of a lease needs a higher epoch");
     const marks = new LeaseMarks(disk, path);
     const verify = async () => await marks.highestEpoch() === epoch;
     const fence = await Fence.acquire(disk, folderOf(path), { role: leaseRole(path), epoch, verify });
@@ -292,10 +300,9 @@ export class HeldLease {
     this.#timer?.cancel();
     this.#expiry?.cancel();
     await this.#renewing;
-    await using fence = this.fence;
+    await using _ = this.fence;
     if (!wasHeld) return;
-    this.#lease = { ...this.record, released: true };
-    await fileOf(this.options).write(fence, this.#lease).catch((error) => {
+    await this.#write({ ...this.record, released: true }).catch((error) => {
       if (!(error instanceof FencedError)) throw error;
     });
   }
@@ -331,8 +338,8 @@ export class HeldLease {
       // A renewal must not revive a lease that others have treated as expired.
       if (!isSure && await marks.isChallenged(this.epoch)) return this.#lose({ kind: "lapsed" });
       if (this.#status() === "over") return this.#lose({ kind: "lapsed" });
-      this.#lease = { ...this.record, renewals: this.#lease.renewals + 1 };
-      await fileOf(this.options).write(this.fence, this.#lease);
+      assert(startedAt.monotonicMs >= this.#renewedMonotonicMs, "the renewals of a lease must be in order of time");
+      await this.#write({ ...this.record, renewals: this.#lease.renewals + 1 });
       this.#storedRevision = this.#lease.revision ?? 0;
       if (found === "damaged") this.options.onRepaired?.(path);
       if (this.#status() === "in doubt" && await marks.isChallenged(this.epoch)) {
@@ -342,10 +349,24 @@ export class HeldLease {
       if (this.#status() !== "over") this.#markRenewed(startedAt);
       this.#hasFailed = false;
     } catch (error) {
+      if (error instanceof AssertionError) return this.#lose({ kind: "broken", error });
       if (!(error instanceof DiskError)) throw error;
-      if (error instanceof FencedError) this.#lose({ kind: "lapsed" });
+      if (error instanceof FencedError) this.#lose({ kind: "revoked" });
       this.#hasFailed = true;
     }
+  }
+
+  /** Replaces the file. Both compared records are this process's own, and were not read from the volume. */
+  async #write(next: LeaseRecord): Promise<void> {
+    const last = this.#lease;
+    for (const key of ["holder", "incarnation", "epoch", "durationMs"] as const) {
+      assert(next[key] === last[key], `the ${key} of a lease must not change`);
+    }
+    assert((next.revision ?? 0) >= (last.revision ?? 0), "the revision of a lease must not fall");
+    // Others take a released lease without waiting.
+    assert(next.released === (last.released || this.#ended), "a lease must be released exactly when it ends");
+    this.#lease = next;
+    await fileOf(this.options).write(this.fence, next);
   }
 
   #lose(loss: LeaseLoss): void {

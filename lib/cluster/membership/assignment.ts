@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { partitionKey } from "../../base/topic_partition.ts";
+import { partitionKey } from "../../partition_state.ts";
 
 const partitionSchema = z.looseObject({
   topic: z.string(),
@@ -18,6 +18,8 @@ const partitionSchema = z.looseObject({
   preferred: z.string().optional(),
   /** The brokers that should lead, the preferred one first. Absent with replication factor 1. */
   replicas: z.array(z.string()).min(1).optional(),
+  /** Whether the partition stays away from its preferred leader until the next rebalance or election. */
+  displaced: z.boolean().optional(),
   /** The length of a list that is still to be made, because the cluster has fewer brokers. */
   factor: z.int().positive().optional(),
   /** The brokers to avoid because the partition stalled on them, and the time of the last stall in wall-clock ms. */
@@ -32,6 +34,8 @@ export const balancePolicySchema = z.looseObject({
   by: z.enum(["count", "load"]),
   /** Incremented to clear all manually chosen leaders. */
   releases: z.int().nonnegative(),
+  /** Incremented to ask for a rebalance. */
+  requests: z.int().nonnegative().optional(),
 });
 
 const topicSchema = z.looseObject({
@@ -64,6 +68,8 @@ export const assignmentSchema = z.looseObject({
     health: z.string(),
     /** Whether the broker is "draining" because the others cannot reach it. */
     unreachable: z.boolean().optional(),
+    /** Whether the broker is "dead" without a sign that its connections were closed, so clients may still wait for it. */
+    silent: z.boolean().optional(),
     lastSeen: z.string(),
     /** Broker epoch: the epoch of the session that the broker leads in. */
     brokerEpoch: z.int().optional(),
@@ -77,6 +83,8 @@ export const assignmentSchema = z.looseObject({
   coordinators: z.array(partitionSchema).optional(),
   /** The policy used to plan this assignment. */
   balance: balancePolicySchema.optional(),
+  /** A rebalance is due once the brokers have changed, and runs until nothing is left to move. Due if absent. */
+  rebalance: z.enum(["due", "running", "done"]).optional(),
   vacancies: z.array(vacancySchema).optional(),
 });
 
@@ -109,7 +117,7 @@ export function avoidsBroker({ stalled }: PartitionAssignment, broker: string): 
 /** Returns whether an entry records a manually chosen replica list, whose first broker is to lead. */
 export function hasManualReplicas(entry: PartitionAssignment, wanted: readonly string[]): boolean {
   return wanted[0] === entry.preferred && wanted.join() === (entry.replicas?.join() ?? entry.preferred) &&
-    !avoidsBroker(entry, wanted[0]);
+    !avoidsBroker(entry, wanted[0]) && !entry.displaced;
 }
 
 /** Returns `topic/partition@epoch`. */

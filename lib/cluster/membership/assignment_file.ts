@@ -13,6 +13,7 @@
 import * as z from "zod";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { type Content, DamagedFileError, type FileReplacer, JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterFolderOf, entryPath } from "../../volume/layout.ts";
 import { type Assignment, assignmentSchema, haveSameTopics } from "./assignment.ts";
 import { indexOf } from "./partition_index.ts";
 import { WholeAssignmentFile } from "./whole_assignment.ts";
@@ -40,7 +41,9 @@ export class AssignmentFile {
   /** @param folder `DATA/__cluster` */
   constructor(disk: Disk, folder: string) {
     this.#baseFile = new WholeAssignmentFile(disk, folder);
-    this.#deltaFile = new JsonFile(disk, `${folder}/assignment-delta.json`, deltaSchema.parse, { isCompact: true });
+    this.#deltaFile = new JsonFile(disk, entryPath(folder, "assignment-delta.json"), deltaSchema.parse, {
+      isCompact: true,
+    });
     this.path = this.#baseFile.path;
     this.paths = [this.path, this.#deltaFile.path];
   }
@@ -86,7 +89,7 @@ export class AssignmentFile {
 
 /** Reads the assignment on the volume, valid or not. Null if it is missing or damaged. @throws {DiskError} */
 export async function lastAssignment(disk: Disk, dataFolder: string): Promise<Assignment | null> {
-  return (await new AssignmentFile(disk, `${dataFolder}/__cluster`).read()).value ?? null;
+  return (await new AssignmentFile(disk, clusterFolderOf(dataFolder)).read()).value ?? null;
 }
 
 /** Includes the time, because epoch and version begin again when their files are lost. */

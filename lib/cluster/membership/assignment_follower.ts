@@ -6,6 +6,7 @@
 import { type Clock, onTicks, type Timer } from "../../base/clock.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { entryPath } from "../../volume/layout.ts";
 import { FileWatch } from "../../volume/state/file_watch.ts";
 import { parseLease } from "../lease/lease.ts";
 import { LEASE_POLL_MS } from "../lease/lease_watch.ts";
@@ -105,7 +106,7 @@ export class AssignmentFollower {
     const assignment = await this.#file.readOrThrow(announcedVersion);
     if (assignment === null) return;
     if (!isInformed?.() || assignment.controllerEpoch !== this.#latest?.controllerEpoch) {
-      const lease = await new JsonFile(disk, `${folder}/controller.lease`, parseLease).readOrThrow();
+      const lease = await new JsonFile(disk, entryPath(folder, "controller.lease"), parseLease).readOrThrow();
       if (lease?.epoch !== assignment.controllerEpoch) return;
     }
     this.#isOutdated = false;

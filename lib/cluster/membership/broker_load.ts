@@ -6,6 +6,7 @@
 import * as z from "zod";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 
 const loadSchema = z.looseObject({
   /** Bytes per second in and out, by `TOPIC/PARTITION`. Nearly idle partitions are omitted. */
@@ -24,7 +25,7 @@ export function costOfLoad(bytesPerSecond: number | undefined): number {
 }
 
 function folderOf(dataFolder: string): string {
-  return `${dataFolder}/__cluster/loads`;
+  return clusterPath(dataFolder, "loads");
 }
 
 function fileOf(disk: Disk, dataFolder: string, nodeId: number) {

@@ -30,7 +30,7 @@ const silenceSchema = z.object({
 
 const recordSchema = z.looseObject({
   nodeId: z.int().nonnegative(),
-  /** Whether the node id comes from a setting or the host's name, so that the broker needs it again after a crash. */
+  /** Whether the node id comes from a setting, so that the broker needs it again after a crash. */
   hasFixedId: z.boolean().optional(),
   rack: z.string().nullable(),
   listeners: z.array(z.looseObject({
@@ -52,6 +52,8 @@ const recordSchema = z.looseObject({
   deletesTopics: z.boolean().optional(),
   /** Whether the broker's `delete.topic.retention.ms` was positive at its start; true if absent. */
   keepsDeletedTopics: z.boolean().optional(),
+  /** See `rebalanceIntervalMs` in `balance_policy.ts`; 0 if absent. */
+  rebalanceIntervalMs: z.number().nullish(),
   /** Set while all data folders are full: why. Dedicated controllers then create no partitions either. */
   noRoom: z.string().optional(),
   /** When this record was written, in wall-clock ms. Only for metrics. */
@@ -90,6 +92,12 @@ export type Silence = z.infer<typeof silenceSchema>;
 
 /** The broker-specific keys of the lease. */
 export type BrokerRegistration = z.infer<typeof recordSchema>;
+
+/** A partition that its leader has closed, or that has stalled. The key in the file is `given`. */
+export type Release = BrokerRegistration["given"][number];
+
+/** A preferred leader, or a replica list, that an operator has chosen. */
+export type LeaderChoice = BrokerRegistration["leaderChoices"][number];
 
 /** The whole file. */
 export type BrokerRecord = BrokerRegistration & ReturnType<typeof parseLease>;

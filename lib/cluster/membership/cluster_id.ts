@@ -12,6 +12,7 @@ import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
+import { entryPath } from "../../volume/layout.ts";
 import { FORMAT_VERSION } from "../../volume/state/format_version.ts";
 
 const clusterSchema = z.looseObject({ clusterId: z.string().min(1) });
@@ -25,14 +26,14 @@ interface StoredClusterId {
 
 /** Reads both copies of the id. @throws {DiskError} */
 export async function readClusterId(disk: Disk, clusterFolder: string): Promise<StoredClusterId> {
-  const [entry] = await listIfExists(disk, `${clusterFolder}/id`);
+  const [entry] = await listIfExists(disk, entryPath(clusterFolder, "id"));
   const inName = entry === undefined ? null : decodeURIComponent(entry.name);
   const { kind, value } = await clusterFile(disk, clusterFolder).read();
   return { inFile: value?.clusterId ?? null, inName, isFileDamaged: kind === "damaged" };
 }
 
 function clusterFile(disk: Disk, clusterFolder: string) {
-  return new JsonFile(disk, `${clusterFolder}/cluster.json`, clusterSchema.parse);
+  return new JsonFile(disk, entryPath(clusterFolder, "cluster.json"), clusterSchema.parse);
 }
 
 /**
@@ -59,7 +60,7 @@ export async function clusterIdOf(
 
 /** Durably stores an id as a name, unless another process was first. Returns the stored id. @throws {DiskError} */
 export async function proposeClusterId(disk: Disk, clusterFolder: string, clusterId: string): Promise<string> {
-  const folder = `${clusterFolder}/id`;
+  const folder = entryPath(clusterFolder, "id");
   const proposal = temporaryPath(disk, folder);
   await disk.makeFolder(proposal);
   await createMarker(disk, `${proposal}/${encodeURIComponent(clusterId)}`);

@@ -6,6 +6,7 @@ import * as z from "zod";
 import { type Component, polling } from "../../base/lifecycle.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "../../volume/state/file_watch.ts";
 
@@ -21,7 +22,7 @@ const fileSchema = z.looseObject({ version: z.literal(1), addresses: z.array(add
 export type ExternalAddress = Readonly<z.infer<typeof addressSchema>>;
 
 export function addressesFile(disk: Disk, dataFolder: string): JsonFile<z.infer<typeof fileSchema>> {
-  return new JsonFile(disk, `${dataFolder}/__cluster/addresses.json`, fileSchema.parse);
+  return new JsonFile(disk, clusterPath(dataFolder, "addresses.json"), fileSchema.parse);
 }
 
 /** Returns a component that calls `onChange` whenever the file has changed, unless it is damaged. */

@@ -3,6 +3,7 @@
 import * as z from "zod";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 
 const generationSchema = z.object({
   /** 0 for a cluster that was never restored. */
@@ -19,7 +20,7 @@ export type Generation = z.infer<typeof generationSchema>;
 const NEVER_RESTORED: Generation = { number: 0, firstLeaderEpoch: 0, origin: null, stores: [] };
 
 export function generationFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<Generation> {
-  return new JsonFile(disk, `${dataFolder}/__cluster/generation.json`, generationSchema.parse, { hasCopy: true });
+  return new JsonFile(disk, clusterPath(dataFolder, "generation.json"), generationSchema.parse, { hasCopy: true });
 }
 
 /** The loss of the file and its copy stops no broker: existing logs have their epochs in file names. @throws {DiskError} */

@@ -48,8 +48,19 @@ interface Peer {
   unansweredSinceMs: number;
   /** The session that has last answered, and when. */
   answered?: { readonly epoch: number; readonly atMs: number };
-  /** Whether a connection has been refused since. */
-  isRefused?: boolean;
+  /** Set while its address refuses connections. */
+  refusal?: Refusal;
+  /** When the first heartbeat since the last response was sent, and to which session. */
+  awaited?: { readonly epoch: number | undefined; readonly sinceMs: number };
+}
+
+/**
+ * A firewall on this machine refuses connections just as a dead broker's machine does. So a refusal is `witnessed` when a
+ * third broker answers right after it, and `confirmed` when the next attempt is refused too.
+ */
+interface Refusal {
+  readonly sinceMs: number;
+  state: "unconfirmed" | "witnessed" | "confirmed";
 }
 
 export interface HeartbeatsOptions {
@@ -58,17 +69,21 @@ export interface HeartbeatsOptions {
   readonly brokers: LeaseWatch<BrokerRecord>;
   /** Absent in a dedicated controller, which has no listener and learns everything from responses. */
   readonly membership?: Pick<Membership, "nodeId" | "record" | "isValid">;
+  /** Returns the problems of a dedicated controller, which brokers report on its behalf. */
+  problems?(): readonly string[];
 }
 
 /** Sends and receives the heartbeats of one process. */
 export class Heartbeats implements StateChangeNotifier {
   /** Called with the assignment version of each heartbeat from the controller. */
-  onAssignment: (version: number) => void = () => {};
-  /** Called when the record of a broker has changed, or its address has begun to refuse connections. */
-  onRecord: () => void = () => {};
+  readonly assignmentListeners = new Set<(version: number) => void>();
+  /** Called when the record of a broker has changed, or its address is confirmed to refuse connections. */
+  readonly recordListeners = new Set<() => void>();
   readonly stateListeners = new Set<() => void>();
   /** When each live node last sent a heartbeat here, in monotonic ms. */
   readonly heardAtMs = new Map<number, number>();
+  /** The problems in the last heartbeat of a controller. */
+  controllerProblems: readonly string[] = [];
 
   readonly #peers = new Map<number, Peer>();
   #hearsControllerUntilMs = -Infinity;
@@ -121,11 +136,29 @@ export class Heartbeats implements StateChangeNotifier {
     if (controllerId >= 0 && controllerId !== nodeId) this.#send(controllerId, { hasRecord: true });
   }
 
-  /** Returns when a session was last heard of, in monotonic ms. Undefined if it has never answered: its address may be wrong. */
+  /**
+   * Returns when a session was last heard of, in monotonic ms, and whether its own machine refuses connections. Undefined
+   * if it has never answered: its address may be wrong.
+   */
   contactWith({ nodeId, epoch }: BrokerRecord): { readonly lastMs: number; readonly isRefused: boolean } | undefined {
-    const { answered, isRefused = false } = this.#peers.get(nodeId) ?? {};
+    const { answered, refusal } = this.#peers.get(nodeId) ?? {};
     if (answered?.epoch !== epoch) return undefined;
+    const isRefused = refusal !== undefined && (refusal.state === "confirmed" || this.#isSolePeerGone(nodeId, refusal));
     return { lastMs: Math.max(answered.atMs, this.heardAtMs.get(nodeId) ?? 0), isRefused };
+  }
+
+  /** Returns whether the last connection to a node was refused, by whichever machine. */
+  wasRefusedBy(nodeId: number): boolean {
+    return this.#peers.get(nodeId)?.refusal !== undefined;
+  }
+
+  /** For the controller: returns the live nodes that have answered no heartbeat for their session timeout. */
+  unreached(): number[] {
+    const nowMs = this.options.clock.monotonicMs();
+    return this.#others().flatMap(({ nodeId, epoch, durationMs, isClosing }) => {
+      const awaited = this.#peers.get(nodeId)?.awaited;
+      return !isClosing && awaited?.epoch === epoch && nowMs - awaited.sinceMs >= durationMs ? nodeId : [];
+    });
   }
 
   /**
@@ -173,7 +206,8 @@ export class Heartbeats implements StateChangeNotifier {
     if (heartbeat.controllerState === ControllerState.ACTIVE) {
       this.#hearsControllerUntilMs = clock.monotonicMs() + this.#silenceMs;
       this.#heardControllerId = heartbeat.brokerId;
-      this.onAssignment(heartbeat.currentMetadataOffset);
+      this.controllerProblems = heartbeat.problems;
+      for (const listener of this.assignmentListeners) listener(heartbeat.currentMetadataOffset);
     } else if (heartbeat.controllerState === ControllerState.RESIGNED) this.#hearsControllerUntilMs = -Infinity;
     if (heartbeat.stateChanged) { for (const listener of this.stateListeners) listener(); }
     this.#hear(decoded(heartbeat.record));
@@ -191,7 +225,8 @@ export class Heartbeats implements StateChangeNotifier {
   #hear(record: BrokerRecord | null): void {
     const outcome = record === null ? "known" : this.options.brokers.hear(record);
     if (outcome === "new session") this.#readAtMs = -Infinity;
-    if (outcome !== "known") this.onRecord();
+    if (outcome === "known") return;
+    for (const listener of this.recordListeners) listener();
   }
 
   #broadcast(update: Update): void {
@@ -214,6 +249,8 @@ export class Heartbeats implements StateChangeNotifier {
       peer.sentMs = clock.monotonicMs();
       peer.unansweredSinceMs = Math.min(peer.unansweredSinceMs, peer.sentMs);
       const known = this.#others().find((record) => record.nodeId === nodeId);
+      if (peer.awaited?.epoch !== known?.epoch) peer.awaited = { epoch: known?.epoch, sinceMs: peer.sentMs };
+      const wasWitnessed = peer.refusal?.state === "witnessed";
       const response = await connections.call(
         nodeId,
         brokerHeartbeatRequest,
@@ -226,6 +263,7 @@ export class Heartbeats implements StateChangeNotifier {
           wantShutDown: false,
           knownRecord: versionOf(known),
           record: encoded(hasRecord && membership?.record),
+          problems: this.options.problems?.() ?? [],
           ...update,
         },
       );
@@ -235,17 +273,52 @@ export class Heartbeats implements StateChangeNotifier {
       peer.unansweredSinceMs = isAnswered ? Infinity : -Infinity;
       const epoch = (record ?? known)?.epoch;
       if (isAnswered && epoch !== undefined) peer.answered = { epoch, atMs: clock.monotonicMs() };
-      const wasRefused = peer.isRefused;
-      peer.isRefused = response === null && connections.wasRefused(nodeId);
-      if (peer.isRefused && !wasRefused && peer.answered) this.#noteRefusal(nodeId);
+      if (isAnswered) {
+        peer.awaited = undefined;
+        this.#witnessRefusals(nodeId, peer.sentMs);
+      }
+      if (response !== null || !connections.wasRefused(nodeId)) peer.refusal = undefined;
+      else if (peer.answered) this.#noteRefusal(nodeId, peer, wasWitnessed);
       this.#hear(record);
     }
     peer.sending = null;
   }
 
-  #noteRefusal(nodeId: number): void {
-    if (nodeId === this.#heardControllerId) this.#hearsControllerUntilMs = -Infinity;
-    this.onRecord();
+  #noteRefusal(nodeId: number, peer: Peer, wasWitnessed: boolean): void {
+    if (peer.refusal === undefined) {
+      peer.refusal = { sinceMs: this.options.clock.monotonicMs(), state: "unconfirmed" };
+      if (nodeId === this.#heardControllerId) this.#hearsControllerUntilMs = -Infinity;
+      for (const witness of this.#witnessesFor(nodeId)) this.probe(witness);
+    } else if (wasWitnessed) {
+      peer.refusal.state = "confirmed";
+      for (const listener of this.recordListeners) listener();
+    }
+  }
+
+  /** Notes that `witness` has answered a heartbeat. One that was sent much later may have met a network that is healing. */
+  #witnessRefusals(witness: number, sentMs: number): void {
+    for (const [nodeId, { refusal }] of this.#peers) {
+      if (refusal?.state !== "unconfirmed") continue;
+      const isTimely = sentMs >= refusal.sinceMs && sentMs < refusal.sinceMs + this.#silenceMs;
+      if (!isTimely || !this.#witnessesFor(nodeId).includes(witness)) continue;
+      refusal.state = "witnessed";
+      this.probe(nodeId);
+    }
+  }
+
+  /** Returns the live nodes that belong neither to this broker nor to that of `nodeId`. */
+  #witnessesFor(nodeId: number): number[] {
+    const parties = [nodeId, this.options.membership?.nodeId ?? nodeId].map(brokerIdOf);
+    return this.#others().map((record) => record.nodeId).filter((id) => !parties.includes(brokerIdOf(id)));
+  }
+
+  /** Two brokers have no witness. But if the other were alive, its heartbeats or probes would still arrive here. */
+  #isSolePeerGone(nodeId: number, { sinceMs }: Refusal): boolean {
+    const { clock, membership } = this.options;
+    const brokerId = brokerIdOf(nodeId);
+    if (membership === undefined || brokerId === brokerIdOf(membership.nodeId)) return false;
+    const isSilent = (this.heardAtMs.get(brokerId) ?? 0) <= sinceMs && clock.monotonicMs() - sinceMs >= this.#silenceMs;
+    return isSilent && this.#witnessesFor(nodeId).length === 0;
   }
 
   #others(): BrokerRecord[] {

@@ -6,28 +6,20 @@
  * if another process takes the node id, the data folder disappears, or its format is raised beyond this version.
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
-import type { Logger } from "../../base/observability/logger.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import { errorText, type Logger } from "../../base/observability/logger.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { type MachineIdentity, type MachineLocks, sameBoot } from "../../volume/disk/machine.ts";
 import { adviceIfFull } from "../../volume/isolation/ballast.ts";
+import { clusterPath } from "../../volume/layout.ts";
 import { FORMAT_VERSION, requireKnownFormat, UnknownFormatError } from "../../volume/state/format_version.ts";
 import { HeldLease, LeaseHeldError, type LeaseLoss, type LeaseRecord, parseLease } from "../lease/lease.ts";
 import { lastAssignment } from "./assignment_file.ts";
-import {
-  brokerName,
-  type BrokerRecord,
-  type BrokerRegistration,
-  type PartitionAtEpoch,
-  registrationOf,
-  type Silence,
-} from "./broker_record.ts";
+import { brokerName, type BrokerRecord, type BrokerRegistration, registrationOf } from "./broker_record.ts";
+import { BrokerReport } from "./broker_report.ts";
 import type { Session } from "./session.ts";
 
-/** Maximum number of changed topics listed for the controller. Beyond that, it reloads all topics. */
-const NAMED_CHANGES = 1000;
 /** How long to wait for the lock that a dying predecessor may still hold. */
 const LOCK_TIMEOUT_MS = 100;
 /** Interval between attempts to start a new session while the volume fails. */
@@ -56,15 +48,15 @@ export interface MembershipOptions {
   readonly dataFolder: string;
   readonly machine: MachineIdentity;
   readonly locks: MachineLocks;
-  /** The requested node id. If null, `preferredNodeId` if it is free, else any free one. */
+  /** The requested node id. If null, {@link Membership.join} chooses one. */
   readonly nodeId: number | null;
-  readonly preferredNodeId: number | null;
   readonly rack: string | null;
   readonly listeners: BrokerRegistration["listeners"];
   readonly workers?: number;
   readonly healthNeedsLogin?: boolean;
   readonly keepsDeletedTopics?: boolean;
   readonly deletesTopics?: boolean;
+  readonly rebalanceIntervalMs?: number | null;
   /** URL of the broker's health checks; null if it has none. */
   readonly health?: string | null;
   readonly security?: BrokerRegistration["security"];
@@ -73,12 +65,6 @@ export interface MembershipOptions {
   readonly formatVersion?: number;
   noRoom?(): string | null;
   newIncarnation(): string;
-}
-
-/** The brokers that an operator chose to lead a partition. */
-export interface ChosenLeader extends TopicPartition {
-  /** Node ids, the preferred leader first. */
-  readonly replicas: readonly number[];
 }
 
 /** Receives session events. */
@@ -91,33 +77,19 @@ export interface MembershipListener {
 
 /** Holds this broker's node id and keeps its session alive. */
 export class Membership implements Session {
-  /** When a session last expired, on the monotonic clock. */
-  expiredAtMs = -Infinity;
+  /** How a session last ended against this broker's will, and when, on the monotonic clock. */
+  lastLoss: { readonly how: "session expired" | "session revoked"; readonly atMs: number } | null = null;
+  readonly report: BrokerReport = new BrokerReport(() => this.#lease);
   #lease: HeldLease | null = null;
   readonly #listeners: MembershipListener[] = [];
   #stopped = false;
-  #draining = false;
-  #isClosing = false;
-  #assignmentVersion = 0;
-  #revision = 0;
-  #publishedRevision = 0;
-  #released: BrokerRegistration["given"] = [];
-  /** By partition. */
-  readonly #leaderChoices = new Map<string, BrokerRegistration["leaderChoices"][number]>();
-  #changes: BrokerRegistration["changes"] = { count: 0, latest: [] };
+  #violation: string | null = null;
   #rejoining: Promise<void> | null = null;
   /** When the previous session was last renewed. */
   #renewedMs = 0;
   readonly #superseded = Promise.withResolvers<string>();
   /** Resolves with the reason when this process can no longer use its node id. */
   readonly superseded: Promise<string> = this.#superseded.promise;
-
-  /** Sends the record to the controller. Returns false unless a controller is known to listen. */
-  announce: () => boolean = () => false;
-  /** Returns who has not reached this broker lately, for its record. */
-  silence: () => Silence | undefined = () => undefined;
-  /** Returns how many partitions were handed over to this broker and are not open yet, for its record. */
-  takeovers: () => number = () => 0;
 
   private constructor(
     private readonly options: MembershipOptions,
@@ -126,7 +98,7 @@ export class Membership implements Session {
   ) {}
 
   /**
-   * Starts the first session. If no node id is requested, uses the preferred one, that of a predecessor with the same
+   * Starts the first session. If no node id is requested, uses that of a predecessor with the same
    * addresses, that of a broker that has crashed, or the lowest free one.
    * @throws {NodeIdInUseError} if a live broker holds the requested node id
    * @throws {UnknownFormatError}
@@ -202,13 +174,9 @@ export class Membership implements Session {
     return this.options.clock.monotonicMs() - this.#renewedMs;
   }
 
-  /** Version of the applied assignment; 0 before the first. */
-  get assignmentVersion(): number {
-    return this.#assignmentVersion;
-  }
-
-  get isDraining(): boolean {
-    return this.#draining;
+  /** The last assertion that has failed, and ended a session; null if none has. */
+  get violation(): string | null {
+    return this.#violation;
   }
 
   /** Adds a listener for session events. */
@@ -216,106 +184,12 @@ export class Membership implements Session {
     this.#listeners.push(listener);
   }
 
-  /** Reports partitions as closed or stalled under these leader epochs. See {@link publish}. */
-  async release(
-    partitions: readonly PartitionAtEpoch[],
-    why: BrokerRegistration["given"][number]["why"],
-  ): Promise<void> {
-    this.#released = [...this.#released, ...partitions.map((partition) => ({ ...partition, why }))];
-    await this.publish();
-  }
-
-  /** The partitions that were released, until an assignment shows their next epoch. */
-  get released(): readonly PartitionAtEpoch[] {
-    return this.#released;
-  }
-
-  /**
-   * Records the applied assignment, and drops the released partitions, leader choices and topic changes it covers.
-   * @param changesSeen the number of topic changes that the controller has seen
-   */
-  assigned(
-    { version, changesSeen }: { version: number; changesSeen: number },
-    isSettled: (given: PartitionAtEpoch) => boolean,
-    isGranted: (choice: BrokerRegistration["leaderChoices"][number]) => boolean,
-  ): void {
-    this.#revision++;
-    this.#assignmentVersion = version;
-    this.#changes = { count: this.#changes.count, latest: this.changesAfter(changesSeen) };
-    this.#released = this.#released.filter((one) => !isSettled(one));
-    const leaderChoices = this.#leaderChoices.size;
-    for (const [key, choice] of this.#leaderChoices) if (isGranted(choice)) this.#leaderChoices.delete(key);
-    if (this.#leaderChoices.size === leaderChoices) return;
-    // A choice that stayed in the record could undo a later one, also under the next controller.
-    void this.publish();
-    if ((this.#lease?.written as BrokerRecord | undefined)?.leaderChoices.length) void this.store();
-  }
-
-  /** Returns the names of the topics that this process reported after its first `seen` reports. */
-  changesAfter(seen: number): string[] {
-    const { count, latest } = this.#changes;
-    return latest.slice(Math.max(0, latest.length - Math.max(0, count - seen)));
-  }
-
-  /** Publishes manual leader choices, which replace earlier ones for the same partitions. See {@link publish}. */
-  async chooseLeaders(chosen: readonly ChosenLeader[]): Promise<void> {
-    for (const { topic, partition, replicas } of chosen) {
-      const names = replicas.map(brokerName);
-      const choice = { topic, partition, broker: names[0], ...names.length > 1 && { replicas: names } };
-      this.#leaderChoices.set(partitionKey(choice), choice);
-    }
-    await this.publish();
-  }
-
-  /** The number of leader choices that no assignment has yet. */
-  get pendingChoices(): number {
-    return this.#leaderChoices.size;
-  }
-
-  /** Reports that a topic was changed on the volume. See {@link publish}. */
-  async topicChanged(name: string): Promise<void> {
-    const { count, latest } = this.#changes;
-    this.#changes = { count: count + 1, latest: [...latest, name].slice(-NAMED_CHANGES) };
-    await this.publish();
-  }
-
-  /** Tells the controller of a change of the record: by heartbeat, or else by writing the lease. */
-  async publish(): Promise<void> {
-    this.#publishedRevision = ++this.#revision;
-    if (!this.announce()) await this.store();
-  }
-
-  /** Whether the lease has all published changes. */
-  get isStored(): boolean {
-    return (this.#lease?.storedRevision ?? Infinity) >= this.#publishedRevision;
-  }
-
-  /** Writes published changes to the lease. If that fails, the next renewal writes them. */
-  async store(): Promise<void> {
-    if (!this.isStored) await this.#lease?.renewNow();
-  }
-
-  /** Requests or cancels a drain. See {@link publish}. */
-  async drain(draining: boolean): Promise<void> {
-    this.#draining = draining;
-    await this.publish();
-    // Commands and the operator read this from the volume.
-    await this.store();
-  }
-
-  /** Says on the volume that the listeners are about to close, so that nobody takes the broker for dead. */
-  async announceClosing(): Promise<void> {
-    this.#isClosing = true;
-    await this.publish();
-    await this.store();
-  }
-
   /** Leaves the cluster and releases the session. @throws {DiskError} */
   async leave(): Promise<void> {
     this.#stopped = true;
     await this.#rejoining;
     await this.#lease?.release();
-    this.announce();
+    this.report.announce();
     await this.#unlock();
   }
 
@@ -358,9 +232,8 @@ export class Membership implements Session {
 
   #extraFields(): BrokerRegistration {
     return {
-      revision: this.#revision,
       nodeId: this.nodeId,
-      hasFixedId: this.nodeId === (this.options.nodeId ?? this.options.preferredNodeId),
+      hasFixedId: this.options.nodeId !== null,
       rack: this.options.rack,
       listeners: this.options.listeners,
       formatVersion: this.options.formatVersion ?? FORMAT_VERSION,
@@ -370,16 +243,10 @@ export class Membership implements Session {
       healthNeedsLogin: this.options.healthNeedsLogin,
       keepsDeletedTopics: this.options.keepsDeletedTopics,
       deletesTopics: this.options.deletesTopics,
+      rebalanceIntervalMs: this.options.rebalanceIntervalMs,
       noRoom: this.options.noRoom?.() ?? undefined,
       writtenMs: this.options.clock.wallMs(),
-      silence: this.silence(),
-      takeovers: this.takeovers() || undefined,
-      isClosing: this.#isClosing || undefined,
-      draining: this.#draining,
-      assignmentVersion: this.#assignmentVersion,
-      given: this.#released,
-      leaderChoices: [...this.#leaderChoices.values()],
-      changes: this.#changes,
+      ...this.report.fields(),
     };
   }
 
@@ -387,16 +254,19 @@ export class Membership implements Session {
     const { logger, clock, durationMs } = this.options;
     this.sinceRenewalMs();
     this.#lease = null;
-    if (loss.kind === "lapsed") {
-      this.expiredAtMs = clock.monotonicMs();
-      logger.error("session expired: leading no partitions until a new one starts");
+    if (loss.kind === "lapsed" || loss.kind === "revoked") {
+      const how = loss.kind === "lapsed" ? "session expired" : "session revoked";
+      this.lastLoss = { how, atMs: clock.monotonicMs() };
+      logger.error(`${how}: leading no partitions until a new one starts`);
+    }
+    if (loss.kind === "broken") {
+      this.#violation = loss.error.message;
+      logger.error("session ended: an invariant is violated", { error: errorText(loss.error) });
     }
     // Bound the wait: hung files must not keep the broker from serving its other partitions.
     const closing = Promise.all(this.#listeners.map((listener) => listener.sessionLost(loss)));
     await finishesWithin(clock, durationMs, closing.catch(reportError));
-    this.#released = [];
-    // Stale choices would overrule what an operator has chosen in the meantime.
-    this.#leaderChoices.clear();
+    this.report.clearRequests();
     if (loss.kind === "taken") {
       return this.#superseded.resolve(`node id ${this.nodeId} was taken by a broker on ${loss.by.process.host}`);
     }
@@ -408,7 +278,7 @@ export class Membership implements Session {
         this.#lease = await this.#acquire(incarnation);
         logger.info("new session started", { brokerEpoch: this.#lease.epoch });
         for (const listener of this.#listeners) listener.sessionStarted?.();
-        this.announce();
+        this.report.announce();
         return;
       } catch (error) {
         if (error instanceof LeaseHeldError) {
@@ -456,7 +326,7 @@ export async function unregisterNode(
 
 /** Returns the folder of the brokers' session leases. */
 export function brokersFolder(dataFolder: string): string {
-  return `${dataFolder}/__cluster/brokers`;
+  return clusterPath(dataFolder, "brokers");
 }
 
 /** Returns the path of the file that a broker keeps locked until it leaves or exits. */
@@ -471,7 +341,7 @@ export function holdsLockOn(machine: MachineIdentity, { process }: LeaseRecord):
 
 /** Yields the node ids to try, in order. */
 async function* candidates(
-  { disk, dataFolder, listeners, locks, preferredNodeId }: MembershipOptions,
+  { disk, dataFolder, listeners, locks }: MembershipOptions,
 ): AsyncGenerator<number> {
   const leaseOf = async (nodeId: number) =>
     (await new JsonFile(disk, `${brokersFolder(dataFolder)}/${nodeId}.json`, parseLease).read()).value ?? null;
@@ -486,8 +356,7 @@ async function* candidates(
   const unused: number[] = [];
   for (let nodeId = 0; unused.length < 8; nodeId++) if (!taken.has(nodeId)) unused.push(nodeId);
   const rest = [...taken.keys()].filter((nodeId) => !mine.includes(nodeId) && !free.includes(nodeId));
-  const preferred = preferredNodeId === null ? [] : [preferredNodeId];
-  yield* new Set([...preferred, ...mine]);
+  yield* mine;
   for (const nodeId of rest) {
     const { hasFixedId, renewals, process } = taken.get(nodeId)!;
     if (hasFixedId || (process.locked !== false && !await locks.isLockFree(lockPath(dataFolder, nodeId)))) continue;

@@ -39,7 +39,7 @@ export class Reachability implements Component {
   start(): void {
     const { clock, sessionMs, membership, heartbeats } = this.options;
     this.#reachedAtMs = this.#servedAtMs = clock.monotonicMs();
-    membership.silence = () => this.#measure();
+    membership.report.addSource(() => ({ silence: this.#measure() }));
     this.#timer = onTicks(clock, sessionMs / PROBES_PER_SESSION, () => {
       this.#measure();
       for (const nodeId of this.#peers()) heartbeats.probe(nodeId);
@@ -59,8 +59,10 @@ export class Reachability implements Component {
   }
 
   #measure(): Silence {
-    const { clock, heartbeats, clientActivity } = this.options;
+    const { clock, membership, heartbeats, clientActivity } = this.options;
     const nowMs = clock.monotonicMs();
+    // Nobody sends heartbeats to a broker without a session, so that time says nothing about its network.
+    if (membership.current() === null) this.#reachedAtMs = nowMs;
     if (this.#activity !== clientActivity()) this.#servedAtMs = nowMs;
     this.#activity = clientActivity();
     // Together with this broker, the first half of its peers is a majority.

@@ -4,20 +4,21 @@
  */
 
 import type { Disk } from "../../volume/disk/disk.ts";
+import { CLUSTER_FOLDER, clusterFolderOf, entryPath } from "../../volume/layout.ts";
 import { Witness } from "../../volume/state/witness.ts";
 
 /** The name of the group shards in the assignment. No topic can have this name. */
-export const GROUP_SHARDS = "__cluster/groups";
+export const GROUP_SHARDS = entryPath(CLUSTER_FOLDER, "groups");
 
 /** The name of the transaction shards in the assignment. */
-export const TRANSACTION_SHARDS = "__cluster/transactions";
+export const TRANSACTION_SHARDS = entryPath(CLUSTER_FOLDER, "transactions");
 
 /** Also the partition count of `__consumer_offsets`. */
 export const GROUP_SHARD_COUNT = 6;
 const TRANSACTION_SHARD_COUNT = 6;
 
 /** The name of the schema registry's only shard in the assignment. */
-export const SCHEMA_SHARDS = "__cluster/schemas";
+export const SCHEMA_SHARDS = entryPath(CLUSTER_FOLDER, "schemas");
 
 /** The shards of groups and transactions, which always have a journal. */
 export const coordinatorKinds = [
@@ -35,8 +36,8 @@ export const journalPaths = journalKinds.flatMap(({ name, partitionCount }) =>
 
 /** Returns whether the registry has, or has had, a journal. Lists folders, since NFS caches a missing name. @throws {DiskError} */
 export async function hasSchemaJournal(disk: Disk, dataFolder: string): Promise<boolean> {
-  const hasFolder = (await disk.list(`${dataFolder}/__cluster`)).some(({ name }) =>
-    `__cluster/${name}` === SCHEMA_SHARDS
+  const hasFolder = (await disk.list(clusterFolderOf(dataFolder))).some(({ name }) =>
+    `${CLUSTER_FOLDER}/${name}` === SCHEMA_SHARDS
   );
   if (hasFolder && (await disk.list(`${dataFolder}/${SCHEMA_SHARDS}`)).length > 0) return true;
   return await shardWitness(disk, dataFolder, SCHEMA_SHARDS, 0).exists();
@@ -44,7 +45,7 @@ export async function hasSchemaJournal(disk: Disk, dataFolder: string): Promise<
 
 /** Returns the witness of a shard's journal. */
 export function shardWitness(disk: Disk, dataFolder: string, kind: string, shard: number): Witness {
-  return new Witness(disk, dataFolder, `${kind.replace("__cluster/", "")}/${shard}`);
+  return new Witness(disk, dataFolder, `${kind.slice(CLUSTER_FOLDER.length + 1)}/${shard}`);
 }
 
 /** Returns a group's shard as a transaction participant. Transactions end there as they do in partitions. */

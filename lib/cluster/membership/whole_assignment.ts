@@ -14,6 +14,7 @@ import { Buffer } from "node:buffer";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { withChecksum, withoutChecksum } from "../../volume/disk/json_checksum.ts";
 import { type Content, JsonFile } from "../../volume/disk/json_file.ts";
+import { entryPath } from "../../volume/layout.ts";
 import { type Assignment, parseAssignment, parsePartitions, type PartitionAssignment } from "./assignment.ts";
 import { indexOf, type PartitionIndex } from "./partition_index.ts";
 
@@ -40,7 +41,7 @@ export class WholeAssignmentFile extends JsonFile<Assignment> {
   #index: PartitionIndex | undefined;
 
   constructor(disk: Disk, folder: string) {
-    super(disk, `${folder}/assignment.json`, parseAssignment, { isCompact: true });
+    super(disk, entryPath(folder, "assignment.json"), parseAssignment, { isCompact: true });
   }
 
   protected override decode(bytes: Uint8Array): Content<Assignment> {

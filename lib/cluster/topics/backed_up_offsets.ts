@@ -9,6 +9,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
 import type { ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 
 /** The log start offset and the log end offset of each partition, by topic ID. */
 export const backedUpOffsetsSchema = z.record(z.string(), z.array(z.tuple([z.int(), z.int()])));
@@ -19,7 +20,7 @@ const SHARED_READ_MS = 500;
 
 export function backedUpOffsetsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<{ topics: BackedUpOffsets }> {
   const { parse } = z.object({ topics: backedUpOffsetsSchema });
-  return new JsonFile(disk, `${dataFolder}/__cluster/backup/offsets.json`, parse, { isCompact: true });
+  return new JsonFile(disk, `${clusterPath(dataFolder, "backup")}/offsets.json`, parse, { isCompact: true });
 }
 
 export function rangeIn(offsets: BackedUpOffsets | undefined, topicId: string, index: number): OffsetRange | undefined {

@@ -29,6 +29,7 @@ import { DamagedFileError, type FileReplacer, JsonFile, unfenced } from "../../v
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
 import { Fence, type FenceCandidate } from "../../volume/fence.ts";
+import { CLUSTER_FOLDER, clusterPath, entryPath, FOLDER_IDENTITY } from "../../volume/layout.ts";
 
 const knownSchema = z.looseObject({ folders: z.array(z.looseObject({ id: z.string(), path: z.string() })) });
 const clusterSchema = z.looseObject({ clusterId: z.string() });
@@ -82,8 +83,7 @@ interface Other {
   id: string | null;
 }
 
-const LIST = "__cluster/folders.json";
-const IDENTITY = ".kaas-folder.json";
+const LIST = entryPath(CLUSTER_FOLDER, "folders.json");
 /** File name of the location record. It cannot collide with a segment. */
 export const LOCATION = ".location.json";
 /** File name of the record's witness. A partition from before the second folder has neither. */
@@ -116,16 +116,16 @@ export class DataFolders {
     const has = (folder: string, name: string) => exists(disk, `${folder}/${name}`).catch(ignoreDiskError);
     // A topic may have the name of the identity file.
     const lacksIdentity = (folder: string) =>
-      disk.stat(`${folder}/${IDENTITY}`).catch(ignoreNotFound).then(
+      disk.stat(`${folder}/${FOLDER_IDENTITY}`).catch(ignoreNotFound).then(
         (found) => found?.isFolder ?? true,
         ignoreDiskError,
       );
     for (const other of others) {
-      if (await has(other, "__cluster") && await lacksIdentity(other)) {
+      if (await has(other, CLUSTER_FOLDER) && await lacksIdentity(other)) {
         throw new Error(`${other} holds the state of a cluster: list it as the first data folder`);
       }
     }
-    if (await has(first, IDENTITY) && await has(first, "__cluster") === false) {
+    if (await has(first, FOLDER_IDENTITY) && await has(first, CLUSTER_FOLDER) === false) {
       throw new Error(
         `${first} is an additional data folder of a cluster: list the folder that contains __cluster first`,
       );
@@ -171,12 +171,18 @@ export class DataFolders {
    * @throws {DiskError} @throws {DamagedFileError}
    */
   static async known(disk: Disk, home: string, logger: StorageLogger): Promise<DataFolders> {
-    const cluster = await new JsonFile(disk, `${home}/__cluster/cluster.json`, clusterSchema.parse).readOrThrow();
+    const cluster = await new JsonFile(disk, clusterPath(home, "cluster.json"), clusterSchema.parse).readOrThrow();
     const known = (await knownFile(disk, home).readOrThrow())?.folders ?? [];
     const paths = [home, ...known.map(({ path }) => path)];
     const folders = new DataFolders({ disk, logger, paths, clusterId: cluster?.clusterId ?? "" }, false);
     folders.#known = known;
     return folders;
+  }
+
+  /** Returns the paths registered on the volume, home first; only `home` if the list is damaged. @throws {DiskError} */
+  static async registeredPaths(disk: Disk, home: string): Promise<string[]> {
+    const { value } = await knownFile(disk, home).read();
+    return [home, ...value?.folders.map(({ path }) => path) ?? []];
   }
 
   /** All paths, home first. */
@@ -233,6 +239,11 @@ export class DataFolders {
   async locate(homeDirectory: string, topicId: string): Promise<Location & { readonly directory: string }> {
     const { location } = await this.#find(homeDirectory, topicId);
     return { ...location, directory: await this.directoryIn(location.folder, homeDirectory, topicId) };
+  }
+
+  /** Returns the id of the folder that a partition's record names, or null. Touches no other folder. @throws {DiskError} */
+  async recordedFolderOf(homeDirectory: string): Promise<string | null> {
+    return this.areSeveral ? (await this.#recordFile(homeDirectory).read()).value?.folder ?? null : null;
   }
 
   /**
@@ -381,7 +392,7 @@ export class DataFolders {
 
   async #identify(other: Other): Promise<void> {
     const { disk, clusterId, logger } = this.options;
-    const path = `${other.path}/${IDENTITY}`;
+    const path = `${other.path}/${FOLDER_IDENTITY}`;
     try {
       const identity = await this.#readIdentity(other.path);
       if (identity !== null) {
@@ -409,7 +420,7 @@ export class DataFolders {
   /** @throws {DamagedFileError} if the folder is not registered: it may belong to another cluster */
   async #readIdentity(folder: string): Promise<z.infer<typeof identitySchema> | null> {
     const { disk, clusterId, logger } = this.options;
-    const file = `${folder}/${IDENTITY}`;
+    const file = `${folder}/${FOLDER_IDENTITY}`;
     try {
       return await new JsonFile(disk, file, identitySchema.parse).readOrThrow();
     } catch (error) {

@@ -18,7 +18,8 @@ import { type Disk, ignoreDiskError, ignoreGone } from "../../volume/disk/disk.t
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../volume/disk/marker_file.ts";
-import { ChangeLock, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { DELETED_FOLDER } from "../../volume/layout.ts";
+import { ChangeLock } from "../../volume/state/change_lock.ts";
 
 /** All that a topic is, apart from its records. `config` has the overrides in their JSON form. */
 export const topicDefinition = z.object({

@@ -6,6 +6,7 @@
 
 import { ErrorCode, type Refusal, refuse } from "../../base/errors.ts";
 import { isForeignEntry } from "../../volume/disk/foreign_entries.ts";
+import { CLUSTER_FOLDER, DELETED_FOLDER } from "../../volume/layout.ts";
 
 /** Longest topic name, in ASCII characters. */
 export const MAX_TOPIC_NAME_LENGTH = 249;
@@ -14,7 +15,7 @@ export const MAX_TOPIC_NAME_LENGTH = 249;
 export const OFFSETS_TOPIC = "__consumer_offsets";
 
 /** Folders for cluster state, deleted topics and topics being created. */
-const RESERVED = /^(__cluster|\.deleted|\.new-.*)$/;
+const RESERVED = new RegExp(`^(${CLUSTER_FOLDER}|${RegExp.escape(DELETED_FOLDER)}|\\.new-.*)$`);
 const INTERNAL: ReadonlySet<string> = new Set([OFFSETS_TOPIC, "__transaction_state", "__share_group_state"]);
 
 /** Returns why the name is invalid, or `null` if it is valid. */

@@ -379,6 +379,10 @@ export class Topics {
       await this.reloadEach(new Set([name, ...this.namesLike(collisionKey(name))]));
       const planned = plan();
       if (isRefusal(planned)) return planned;
+      if (planned.content === undefined && await this.#options.store.isBeingImported(name)) {
+        const advice = 'wait for its cut-over, or remove its copy with "kaas import-kafka --discard"';
+        return refuse(ErrorCode.POLICY_VIOLATION, `topic ${name} is being imported; ${advice}`);
+      }
       await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));
       const write = () => this.#writeExclusively(planned, leftMs);
       // Report a topic with manually chosen leaders at once, without waiting for concurrent creations. Meanwhile a
@@ -542,7 +546,7 @@ export class Topics {
       return await this.#requests.run(collisionKey(name), () => work(() => deadlineMs - clock.monotonicMs()));
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
-      // The client chooses the timeout, so reaching it need not be a fault of the broker.
+      // A timeout need not be a fault of this broker: another may hold the lock.
       const level = error instanceof ChangeTimeoutError ? "warn" : "error";
       logger[level]("topic change failed", { topic: name, error: String(error) });
       for (const listener of this.#listeners) listener.topicAltered?.(name);

@@ -31,8 +31,10 @@ import { replaceFiles, writeSynced } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isHung } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { DamagedFileError, JsonFile } from "../../volume/disk/json_file.ts";
+import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
-import { type ChangeFence, DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import { CLUSTER_FOLDER, clusterPath, COPY_NAME, DELETED_FOLDER, importedTopicsFolder } from "../../volume/layout.ts";
+import type { ChangeFence } from "../../volume/state/change_lock.ts";
 import { restoreCopies } from "../../volume/state/state_file.ts";
 import { Witness } from "../../volume/state/witness.ts";
 import { backedUpOffsetsFile } from "./backed_up_offsets.ts";
@@ -79,13 +81,12 @@ export interface TopicContent {
 export interface TopicStoreOptions extends DeletedTopicsOptions {
   readonly random: Random;
   readonly logger: StorageLogger;
-  /** The data folders, if there may be more than `dataFolder`. */
-  readonly folders?: DataFolders;
+  /** Undefined for a tool that uses only the home folder. */
+  readonly folders: DataFolders | undefined;
 }
 
 const ID_NAME = ".topic-id.json";
 const CONFIG_NAME = ".config.json";
-const CLUSTER_FOLDER = "__cluster";
 const TOMBSTONE_PREFIX = "deleted-topic-";
 const NEW_PREFIX = ".new-";
 /** Kafka's rule for topic names; a folder with another name is not ours. */
@@ -127,6 +128,8 @@ export class FolderTopicStore {
   readonly #staged: Barrier;
   /** The folders in `.deleted` in which no leader can acquire a fence any more. A name may have been deleted many times. */
   #deposed = new Set<string>();
+  /** The paths whose removal has found open files. */
+  #busy = new Set<string>();
   #ignoresCase: boolean | undefined;
   #removals = new Set<Promise<void>>();
 
@@ -150,6 +153,17 @@ export class FolderTopicStore {
       return topic === "no id" ? await this.locked(name, (fence) => this.readTopic(fence, name)) : topic;
     });
     return found.filter((topic) => topic !== null);
+  }
+
+  /** Returns whether an import has an unpublished copy of a topic with this name, or with a colliding one. */
+  async isBeingImported(name: string): Promise<boolean> {
+    const { disk, dataFolder } = this.#options;
+    const folder = importedTopicsFolder(dataFolder);
+    for (const copy of await listIfExists(disk, folder)) {
+      const collides = collisionKey(copy.name) === collisionKey(name);
+      if (collides && await exists(disk, `${folder}/${copy.name}/${COPY_NAME}`)) return true;
+    }
+    return false;
   }
 
   /** Runs a change of the named topic; see {@link ChangeLock.run}. */
@@ -405,6 +419,7 @@ export class FolderTopicStore {
       return logger.warn("deleted topics could not be listed", { folder: deleted, error: String(error) });
     }
     this.#deposed = this.#deposed.intersection(new Set(entries.map(({ name }) => name)));
+    this.#busy = this.#busy.intersection(new Set(entries.map(({ name }) => `${deleted}/${name}`)));
     for (const { name, isFolder } of entries) {
       const path = `${deleted}/${name}`;
       if (!isFolder) await this.#remove(path);
@@ -554,6 +569,11 @@ export class FolderTopicStore {
       await this.#options.disk.remove(path, { recursive: true });
     } catch (error) {
       if (error instanceof DiskError && error.kind === "not-found") return;
+      // A sweep can reach a deleted topic before its leaders have closed their files, so the first attempt proves nothing.
+      if (error instanceof DiskError && error.kind === "not-empty" && !this.#busy.has(path)) {
+        this.#busy.add(path);
+        return;
+      }
       this.#options.logger.warn("folder could not be removed yet", { folder: path, error: String(error) });
     }
   }
@@ -571,11 +591,11 @@ export async function assignedCounts(disk: Disk, dataFolder: string): Promise<Ma
 }
 
 async function readAssigned(disk: Disk, dataFolder: string) {
-  const path = `${dataFolder}/${CLUSTER_FOLDER}/assignment.json`;
+  const path = clusterPath(dataFolder, "assignment.json");
   return (await new JsonFile(disk, path, assignedSchema.parse).read()).value;
 }
 
-function isTopicFolderName(name: string): boolean {
+export function isTopicFolderName(name: string): boolean {
   return name !== DELETED_FOLDER && name !== CLUSTER_FOLDER && !isInternalTopic(name) && TOPIC_NAME.test(name);
 }
 

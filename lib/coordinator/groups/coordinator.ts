@@ -129,8 +129,8 @@ export class GroupCoordinator {
       memory: options.memory,
       sessionTimeoutMs: ({ groupId, type }) => options.settings(groupId)[type].sessionTimeoutMs,
       onProblem: (problem, error) => options.onProblem(problem, error),
+      afterCommand: (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs),
     });
-    this.#registry.afterCommand = (entry, nowMs, wallMs) => this.#downgradeIfDue(entry, nowMs, wallMs);
     this.#offsets = new GroupOffsets(this.#registry, clock, () => options.settings());
     this.shareTopics = new ShareTopics(this.#registry, (groupId) => newGroup("share", groupId, options));
     this.loaded = journal === undefined ? this.#registry.stop() : this.#load(journal, ready);

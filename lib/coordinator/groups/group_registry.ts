@@ -52,6 +52,8 @@ export interface GroupRegistryOptions {
   readonly memory?: MemoryPool | undefined;
   /** Returns the session timeout of a group's members, in ms. */
   sessionTimeoutMs(group: ManagedGroup): number;
+  /** Called after each command, with the group it was for. */
+  afterCommand(entry: GroupEntry, nowMs: number, wallMs: number): void;
   /** Called when the state cannot be loaded or has an invalid entry. */
   onProblem(problem: string, error: unknown): void;
 }
@@ -131,8 +133,6 @@ export class GroupRegistry {
   #waitingBytes = 0;
   #journal: Journal | null = null;
   #refusal: ErrorCode = ErrorCode.COORDINATOR_LOAD_IN_PROGRESS;
-  /** Called after each command, with the group it was for. */
-  afterCommand: (entry: GroupEntry, nowMs: number, wallMs: number) => void = () => {};
 
   constructor(options: GroupRegistryOptions) {
     this.#options = options;
@@ -350,7 +350,7 @@ export class GroupRegistry {
     entry.group.advance(nowMs, wallMs);
     const result = command(nowMs, wallMs);
     this.saveChanges(entry);
-    this.afterCommand(entry, nowMs, wallMs);
+    this.#options.afterCommand(entry, nowMs, wallMs);
     this.#measure(entry);
     this.#arm(entry);
     return result;

@@ -3,7 +3,8 @@
 import { retry } from "../../base/async/retry.ts";
 import type { Clock } from "../../base/clock.ts";
 import { ErrorCode, isRetriable, KafkaError } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionKey } from "../../partition_state.ts";
 import type { metadataResponse } from "../../protocol/messages/metadata.ts";
 import type { Message, ValueOf } from "../../protocol/schema.ts";
 import { BrokerRefusal } from "./broker_refusal.ts";

@@ -1,7 +1,8 @@
 /** Asks leaders for the start of a log, its end, or the offset at a time. */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../protocol/messages/list_offsets.ts";
 import { keysOf, type Leaders } from "./leaders.ts";
 

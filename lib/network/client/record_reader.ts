@@ -10,7 +10,8 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../base/topic_partition.ts";
+import type { TopicPartition } from "../../base/topic_partition.ts";
+import { partitionKey } from "../../partition_state.ts";
 import { fetchRequest, fetchResponse } from "../../protocol/messages/fetch.ts";
 import {
   checkBatch,

@@ -13,6 +13,7 @@
 import { type ErrorCode, errorName } from "../../base/errors.ts";
 import type { Principal } from "../../base/principal.ts";
 import type { Message } from "../../protocol/schema.ts";
+import type { ClientLibrary } from "./client_library.ts";
 import type { ConnectionWaits } from "./connection_waits.ts";
 import type { Login } from "./login.ts";
 
@@ -28,6 +29,8 @@ export interface ConnectionState {
   /** From ApiVersions v3+ (KIP-511); null until the client sends it. */
   softwareName: string | null;
   softwareVersion: string | null;
+  /** What these two stand for. */
+  library?: ClientLibrary | null;
   readonly waits: ConnectionWaits;
   /** Absent if the request did not come through a listener. */
   login?: Login;

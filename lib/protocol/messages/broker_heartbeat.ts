@@ -24,6 +24,8 @@ export const brokerHeartbeatRequest = message(
     record: bytes().tagged(902, 0),
     /** The version of the receiver's record that the sender has. */
     knownRecord: string().tagged(903, 0),
+    /** What keeps a dedicated controller from working, for people. */
+    problems: array(string()).tagged(904, 0),
   },
 );
 

@@ -13,6 +13,7 @@ import { BROKER_PRINCIPAL, type Principal, userPrincipal } from "../../base/prin
 import type { SendRequest } from "../../network/client/connection.ts";
 import type { Disk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
+import { clusterPath } from "../../volume/layout.ts";
 import { refusalOfChange } from "../../volume/state/change_lock.ts";
 import { StateFile, type StateOptions } from "../../volume/state/state_file.ts";
 import { authenticate, type SaslCredentials } from "../sasl/client.ts";
@@ -116,7 +117,7 @@ export async function storedBrokerLogin(disk: Disk, dataFolder: string): Promise
 }
 
 async function storedKey(disk: Disk, dataFolder: string, purpose: string) {
-  const file = new JsonFile(disk, `${dataFolder}/__cluster/secret.json`, fileSchema.parse);
+  const file = new JsonFile(disk, clusterPath(dataFolder, "secret.json"), fileSchema.parse);
   const stored = await file.readOrThrow().catch(() => null);
   return stored && hmac(BROKER_SCRAM, stored.secret, purpose);
 }

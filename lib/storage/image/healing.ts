@@ -18,7 +18,7 @@ import { basename } from "node:path";
 import type { ErrorCode } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
-import { parseAwaitedWal } from "../../partition_state.ts";
+import { parseAwaitedWal, segmentFileName, stemOfFile } from "../../partition_state.ts";
 import { baseOffset, nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import type { Replacement } from "../../volume/disk/atomic_replace.ts";
 import { copyInto, readAt } from "../../volume/disk/copy_file.ts";
@@ -103,9 +103,10 @@ const NO_FILE = { file: { read: () => Promise.resolve(0) }, fileBytes: 0, younge
  */
 export async function heal(parts: SegmentChangeParts, options: HealingOptions): Promise<string[]> {
   const { state, state: { damage } } = parts;
-  const suspects = new Set(damage.suspects);
-  if (suspects.size === 0 || state.refusal() !== null) return [];
+  if (damage.suspects.size === 0 || state.refusal() !== null) return [];
   try {
+    await state.loadSegments();
+    const suspects = new Set(damage.suspects);
     if (suspects.has(state.active)) await parts.roll();
     await parts.exclusively(({ flush }) => flush());
     const healing = await planHealing(parts, suspects, options);
@@ -194,7 +195,7 @@ class Healing {
       const damaged = { segment, source, sourceBytes, aborted: segment.aborted!.entries() };
       this.#replaced.push(segment);
       this.#healed.push({
-        stemPath: segment.logPath.replace(/\.log$/, ""),
+        stemPath: stemOfFile(segment.logPath),
         write: async (path) => await salvage(damaged, await state.disk.open(path, "create")),
         sizeBytes: sourceBytes,
         gaps: [],
@@ -218,7 +219,7 @@ class Healing {
     try {
       for (const healed of this.#healed.filter(({ stub }) => stub === undefined)) {
         if (!await hasFreeSpace(healed.sizeBytes)) throw new DiskError("no-space", "heal", folder);
-        const temporary = fence.temporaryFor(`${healed.stemPath}.log`);
+        const temporary = fence.temporaryFor(segmentFileName(healed.stemPath, "log"));
         temporaries.set(healed, temporary);
         await healed.write(temporary);
       }
@@ -226,7 +227,7 @@ class Healing {
     } finally {
       for (const temporary of temporaries.values()) await fence.discard(temporary);
     }
-    return this.backup ? this.#healed.map(({ stemPath }) => `${stemPath}.log`) : [];
+    return this.backup ? this.#healed.map(({ stemPath }) => segmentFileName(stemPath, "log")) : [];
   }
 
   /** Records from before a compaction need the tombstones and transaction markers from before that compaction. */
@@ -355,7 +356,7 @@ class Healing {
   }
 
   async #abortedOf({ segment }: Region, copy: BoundedSegment, endOffset: number): Promise<AbortedTransactions | null> {
-    const bytes = await this.backup!.file(`${copy.stem}.txnindex`);
+    const bytes = await this.backup!.file(segmentFileName(copy.stem, "txnindex"));
     const aborted = bytes ? AbortedTransactions.decode(bytes) : copy.mayHaveAborted ? null : new AbortedTransactions();
     aborted?.truncate(copy.endOffset);
     if (segment === undefined || copy.endOffset === endOffset) return aborted;
@@ -406,7 +407,9 @@ class Healing {
     const files: Replacement[] = [];
     const { value: checkpoint } = await readCheckpoint(disk, folder);
     if (checkpoint) {
-      const stillDamaged = this.#healed.filter(({ gaps }) => gaps.length > 0).map(({ stemPath }) => `${stemPath}.log`);
+      const stillDamaged = this.#healed.filter(({ gaps }) => gaps.length > 0).map(({ stemPath }) =>
+        segmentFileName(stemPath, "log")
+      );
       const others = segments.all.filter((one) => one.isDamaged && !one.isReplaced).map(({ logPath }) => logPath);
       const damaged = [...stillDamaged, ...others].map((path) => basename(path));
       files.push(checkpointFile(folder, { ...checkpoint, sealedSizes: undefined, damaged }));
@@ -436,15 +439,17 @@ async function putInPlace(
   { stemPath, stub, aborted }: HealedSegment,
   temporary: TemporaryPath | undefined,
 ): Promise<void> {
-  const abortedPath = `${stemPath}.txnindex`;
-  await fence.remove([`${stemPath}.index`, `${stemPath}.timeindex`]);
+  const abortedPath = segmentFileName(stemPath, "txnindex");
+  await fence.remove([segmentFileName(stemPath, "index"), segmentFileName(stemPath, "timeindex")]);
   // An empty file counts as damaged, and is rebuilt from the log.
   const bytes = aborted?.encode() ?? new Uint8Array(0);
   if (aborted?.count !== 0 || await exists(disk, abortedPath)) await fence.put([{ path: abortedPath, bytes }]);
   await fence.sync();
-  if (stub) await stubFile(disk, `${stemPath}.remote`).write(fence, stub);
-  else await fence.install([{ temporary: temporary!, path: `${stemPath}.log` }]).then(() => fence.sync());
-  await fence.remove([stub ? `${stemPath}.log` : `${stemPath}.remote`]);
+  if (stub) await stubFile(disk, segmentFileName(stemPath, "remote")).write(fence, stub);
+  else {await fence.install([{ temporary: temporary!, path: segmentFileName(stemPath, "log") }]).then(() =>
+      fence.sync()
+    );}
+  await fence.remove([segmentFileName(stemPath, stub ? "log" : "remote")]);
   await fence.sync();
 }
 

@@ -3,7 +3,7 @@
  */
 
 import { ErrorCode } from "../../base/errors.ts";
-import { CLEANER_CHECKPOINT_NAME, segmentStem } from "../../partition_state.ts";
+import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
 import { DiskError, isGone } from "../../volume/disk/disk.ts";
 import { LogState } from "../log/log_state.ts";
 import { LogSync } from "../log/log_sync.ts";
@@ -63,6 +63,7 @@ export class LogCut implements Disposable {
   async image(keep: KeepFile): Promise<LogImage> {
     const { state, state: { disk, fence, folder }, sync, flush } = this.parts;
     await this.#pinned.promise;
+    await state.loadSegments();
     if (await flush() !== ErrorCode.NONE) throw new DiskError("io", "sync", folder);
     const shares = await this.#shares;
     if (shares === null) throw new DiskError("io", "read the share state of", folder);
@@ -72,8 +73,8 @@ export class LogCut implements Disposable {
     await sync.exclusively(async () => {
       for (const segment of live) if (segment.abortedChanged) await segment.saveAborted(fence);
     });
-    const names = (await disk.list(folder)).map(({ name }) => name).filter((name) => !name.includes(".cut-"));
-    const byStem = Map.groupBy(names, (name) => name.split(".")[0]);
+    const names = (await disk.list(folder)).map(({ name }) => name);
+    const byStem = Map.groupBy(names, stemOfFile);
     const segments: SegmentImage[] = [];
     for (const one of live) {
       segments.push(await this.#imageOf(one, byStem.get(segmentStem(one.epoch, one.baseOffset)) ?? [], keep));

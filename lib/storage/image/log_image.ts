@@ -5,7 +5,7 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
-import { type SegmentName, segmentStem } from "../../partition_state.ts";
+import { logFileName, type SegmentName, segmentStem } from "../../partition_state.ts";
 import { nextOffset, setBaseOffset, setLeaderEpoch } from "../../protocol/records/batch.ts";
 import { concatenate } from "../../protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../protocol/records/control.ts";
@@ -170,5 +170,5 @@ function closingBatches(open: readonly ProducerEntry[], { committing, nowMs, las
 }
 
 function logNameOf({ epoch, baseOffset }: SegmentName): string {
-  return `${segmentStem(epoch, baseOffset)}.log`;
+  return logFileName(epoch, baseOffset);
 }

@@ -21,7 +21,7 @@ import { concatenate } from "../../protocol/records/concatenate.ts";
 import { type Disk, ignoreDiskError } from "../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { Witness } from "../../volume/state/witness.ts";
-import { CommitBarrier } from "../commit_barrier.ts";
+import type { CommitBarrier } from "../commit_barrier.ts";
 import type { ChangeFeed } from "./change_feed.ts";
 import {
   batchesOf,
@@ -49,8 +49,8 @@ export type JournalEntry = KeyValue;
 /** For a journal in a folder of its own. */
 export interface JournalOptions extends OwnerOptions {
   readonly disk: Disk;
-  /** Tells a journal that is gone from a new one. */
-  readonly witness?: Witness | undefined;
+  /** Tells a journal that is gone from a new one. Null if the caller knows which it is. */
+  readonly witness: Witness | null;
 }
 
 interface OwnerOptions extends JournalLocation, ReadOptions {
@@ -61,9 +61,8 @@ interface OwnerOptions extends JournalLocation, ReadOptions {
   /** Minimum log size that triggers a snapshot, in bytes. */
   readonly minDeadBytes?: number;
   /** Whether this process still owns the journal. Checked before appends are acknowledged. */
-  mayAcknowledge?(): boolean | Promise<boolean>;
-  /** The broker's barrier. */
-  readonly barrier?: CommitBarrier | undefined;
+  mayAcknowledge(): boolean | Promise<boolean>;
+  readonly barrier: CommitBarrier;
   /** Called for each damaged file that a takeover has replaced. */
   onRepaired?(path: string): void;
   /** Called when a damaged journal is salvaged. Returns an entry to store atomically with the salvaged state. */
@@ -140,7 +139,7 @@ export class Journal {
   /** The name that should record the log's synced size, and the name that does. */
   readonly #synced = { wanted: "", recorded: "", mutex: new Mutex(), timer: null as Timer | null };
   /** Called when entries have become durable, and when the journal fails or closes. */
-  onChange: (() => void) | null = null;
+  readonly changeListeners = new Set<() => void>();
 
   private constructor(
     private readonly writer: JournalWriter,
@@ -222,7 +221,7 @@ export class Journal {
 
   /** Whether another process may own the journal by now. */
   get isDeposed(): boolean {
-    return (this.#options.mayAcknowledge?.() ?? true) !== true;
+    return this.#options.mayAcknowledge() !== true;
   }
 
   /** The error that prevents further appends, or null. */
@@ -296,11 +295,10 @@ export class Journal {
           this.#logBytes += batches.length;
           await this.#log.sync();
         }
-        if (await this.#options.mayAcknowledge?.() === false) throw new Error("journal ownership may have been lost");
+        if (!await this.#options.mayAcknowledge()) throw new Error("journal ownership may have been lost");
         const { barrier } = this.#options;
         const publish = () => this.#publish(entries, finished);
-        if (barrier === undefined) publish();
-        else if (entries.length > 0) await barrier.pass(publish);
+        if (entries.length > 0) await barrier.pass(publish);
         // An empty round is part of a takeover, which must also finish in a frozen broker.
         else if (await barrier.verifySession()) publish();
         else throw new Error("the session has ended");
@@ -319,7 +317,7 @@ export class Journal {
   #publish(entries: readonly JournalRecord[], finished: number): void {
     for (const entry of entries) this.#apply(entry);
     if (entries.length > 0) this.#noteSynced();
-    this.onChange?.();
+    for (const listener of this.changeListeners) listener();
     for (const { resolve } of this.#queue.splice(0, finished)) resolve();
   }
 
@@ -410,6 +408,6 @@ export class Journal {
     this.#failure ??= failure;
     for (const { reject } of this.#queue) reject(this.#failure);
     this.#queue = [];
-    this.onChange?.();
+    for (const listener of this.changeListeners) listener();
   }
 }

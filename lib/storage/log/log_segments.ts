@@ -5,6 +5,7 @@
  * Invariant: there is at least one segment. Segments are ordered, and only the last (active) one is appended to.
  */
 
+import { assert } from "../../base/errors.ts";
 import type { Segment } from "../segment/segment.ts";
 
 export class LogSegments {
@@ -14,6 +15,7 @@ export class LogSegments {
   #swap: Promise<void> | null = null;
 
   constructor(segments: readonly Segment[]) {
+    assertOrdered(segments);
     this.#all = segments;
     this.#active = segments[segments.length - 1];
   }
@@ -73,6 +75,8 @@ export class LogSegments {
 
   /** Makes `segment` the active one. */
   append(segment: Segment): void {
+    assert(segment.baseOffset === this.#active.endOffset, "a new segment begins at the log end offset");
+    assertOrdered([this.#active, segment]);
     this.#all = [...this.#all, segment];
     this.#active = segment;
   }
@@ -80,7 +84,11 @@ export class LogSegments {
   /** Takes the sealed segments `old` out, and puts `replacements` in the place of the first of them. */
   replace(old: readonly Segment[], replacements: readonly Segment[]): void {
     const gone = new Set(old);
-    this.#all = this.#all.flatMap((segment) => segment === old[0] ? replacements : gone.has(segment) ? [] : segment);
+    const all = this.#all.flatMap((segment) => segment === old[0] ? replacements : gone.has(segment) ? [] : segment);
+    assert(all.length === this.#all.length - old.length + replacements.length, "only live segments are replaced");
+    assert(all.at(-1) === this.#active, "the active segment is never replaced");
+    assertOrdered(all);
+    this.#all = all;
     this.#changes++;
   }
 
@@ -92,6 +100,7 @@ export class LogSegments {
 
   /** Runs `work`, which replaces the files of sealed segments. Only one swap may run at a time. */
   async swap(work: () => Promise<void>): Promise<void> {
+    assert(this.#swap === null, "one swap of segments runs at a time");
     const done = Promise.withResolvers<void>();
     this.#swap = done.promise;
     try {
@@ -101,5 +110,13 @@ export class LogSegments {
       this.#changes++;
       done.resolve();
     }
+  }
+}
+
+function assertOrdered(segments: readonly Segment[]): void {
+  assert(segments.length > 0, "a log has a segment");
+  for (let at = 1; at < segments.length; at++) {
+    assert(segments[at].baseOffset > segments[at - 1].baseOffset, "the base offsets of segments increase");
+    assert(segments[at].epoch >= segments[at - 1].epoch, "the epochs of segments never decrease");
   }
 }

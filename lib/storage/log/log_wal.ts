@@ -10,7 +10,8 @@
 
 import { Mutex } from "../../base/async/mutex.ts";
 import { finishesWithin } from "../../base/clock.ts";
-import { segmentStem, walPointerName } from "../../partition_state.ts";
+import { assert } from "../../base/errors.ts";
+import { logFileName, walPointerName } from "../../partition_state.ts";
 import { baseOffset, HEADER_BYTES } from "../../protocol/records/batch.ts";
 import type { Segment } from "../segment/segment.ts";
 import { encodeLabel, MAX_BATCHES_BYTES, type WalLabel } from "../wal/wal_entry.ts";
@@ -23,6 +24,8 @@ import type { LogState } from "./log_state.ts";
  * How long to wait for a write-back or for the removal of a pointer. The operation then continues in the background.
  */
 const STUCK_MS = 2000;
+/** The same, for a write-back that holds up the commits of other logs. */
+const HOLDING_UP_MS = 250;
 /**
  * A quiet log keeps its pointer this long. The time grows whenever the log needs a pointer again, so that a log with
  * regular pauses does not wait for a new pointer after each.
@@ -129,6 +132,7 @@ export class LogWal implements WalLog {
     const state = this.#state;
     if (this.#hasFailed) return;
     if (state.mayHaveSuccessor) return this.#commit.fail(state.refusal()!);
+    assert(endOffset <= this.#takenOffset, "only a piece that was taken is committed");
     if (segment === this.#segment) this.#durablePosition = Math.max(this.#durablePosition, position + length);
     segment.logged(position + length);
     state.raiseDurableOffset(endOffset);
@@ -149,9 +153,12 @@ export class LogWal implements WalLog {
     this.#commit.fail(this.#state.stallForCommit(error));
   }
 
-  async writeBack(): Promise<void> {
+  async writeBack(isHoldingUp: () => boolean): Promise<void> {
     const flushing = this.#flush();
-    if (await finishesWithin(this.#state.clock, STUCK_MS, flushing)) return;
+    for (let waitedMs = 0; waitedMs < STUCK_MS; waitedMs += HOLDING_UP_MS) {
+      if (await finishesWithin(this.#state.clock, HOLDING_UP_MS, flushing)) return;
+      if (isHoldingUp()) break;
+    }
     this.#isWriteBackLate = true;
     void flushing.then(() => this.#isWriteBackLate = false);
   }
@@ -166,6 +173,7 @@ export class LogWal implements WalLog {
   synced(segment: Segment, position: number, tookMs: number): void {
     this.#follow(segment);
     const bytes = position - this.#flushedPosition;
+    assert(bytes >= 0, "the synced part of a segment never shrinks");
     if (bytes > 0 && bytes <= MAX_BATCHES_BYTES) this.#wal.pipeline.noteSync(tookMs);
     this.#flushedPosition = position;
     this.#durablePosition = Math.max(this.#durablePosition, position);
@@ -189,10 +197,11 @@ export class LogWal implements WalLog {
     this.#hasFailed = true;
     if (segment.logPath !== lostPath || !this.awaitsWriteBack(segment)) return;
     const range = { start: this.#flushedPosition, end: this.#durablePosition };
-    const read = (position: number, into: Uint8Array) => segment.read(segment.file, position, into);
+    const read = (position: number, into: Uint8Array) =>
+      segment.readFromMemory(position, into) ? Promise.resolve(into.length) : segment.read(position, into);
     const header = new Uint8Array(HEADER_BYTES);
     if (await read(range.start, header) < HEADER_BYTES) return;
-    await fence.copy({ read }, `${folder}/${segmentStem(leaderEpoch, baseOffset(header))}.log`, range);
+    await fence.copy({ read }, `${folder}/${logFileName(leaderEpoch, baseOffset(header))}`, range);
     await fence.sync();
   }
 
@@ -208,14 +217,16 @@ export class LogWal implements WalLog {
       this.#setPointer(false);
       this.#pointerPath = null;
       if (path === null || this.#state.phase === "closed") return;
-      await this.#state.fence.remove([path]).catch((error) => this.#state.tolerate("file could not be removed", error));
-    });
+      assert(this.flushedOffset >= this.#takenOffset, "a WAL pointer stays until the segments have all entries");
+      await this.#state.fence.removeObsolete(path);
+    }).catch((error) => this.#state.tolerate("file could not be removed", error));
   }
 
   /** Leaves the WAL without writing. Resolves when no change of the pointer is in flight. */
   close(): Promise<void> {
     this.leave();
     this.#setPointer(false);
+    this.#wal.forget(this);
     return this.#pointerChanges.settled;
   }
 

@@ -11,6 +11,7 @@ import { NO_TIMESTAMP } from "../../protocol/records/batch.ts";
 import { array, int16, int32, int64, int8, string, struct } from "../../protocol/schema.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { FencedError } from "../../volume/fence.ts";
+import { CommitBarrier } from "../commit_barrier.ts";
 import { entryType } from "../journal/entry_type.ts";
 import { Journal, type JournalEntry } from "../journal/journal.ts";
 import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
@@ -158,6 +159,8 @@ export class ShareStore {
       prefix: SHARE_PREFIX,
       epoch,
       mayAcknowledge: () => this.log.phase !== "closed",
+      // `save` passes the broker's barrier after the append, when it publishes the change.
+      barrier: CommitBarrier.withoutSession(this.log.clock),
       onRepaired: (path) => logger.warn("replaced damaged share state", { path }),
     }, hasExisted);
     // The journal has no handle before its first append, so a failure here leaves none open.

@@ -56,6 +56,7 @@ export interface SegmentChangeParts {
 /** Runs one pass over a log. Passes of the same log must not overlap. @throws {DiskError} */
 export async function tier(parts: SegmentChangeParts, options: TieringOptions): Promise<void> {
   const { state } = parts;
+  await state.loadSegments();
   for (const segment of state.segments.all.filter(({ hasStub, isRemote }) => hasStub && !isRemote)) {
     await changing(parts, segment, () => removeStub(state, segment));
   }
@@ -123,11 +124,11 @@ async function offload(parts: SegmentChangeParts, segment: Segment, copies: Segm
   // The file is damaged, or the backup still has the file from before a compaction.
   if (!await hasBlocks(segment.file, blocksOf(copy.extents))) return void state.damage.suspect(segment);
   await indexing.verifyTimestamps(segment);
-  const { maxTimestamp, hasUntimedBatches, hasWrongTimestamps } = segment;
+  const { maxTimestamp, hasUntimedBatches, hasWrongTimestamps } = segment.times;
   const stub = {
     ...copy,
-    modifiedMs: Math.max(copy.modifiedMs, segment.appendedMs),
-    tiered: { maxTimestamp: maxTimestamp ?? -1, hasUntimedBatches, hasWrongTimestamps },
+    modifiedMs: Math.max(copy.modifiedMs, segment.times.appendedMs),
+    tiered: { maxTimestamp, hasUntimedBatches, hasWrongTimestamps },
   };
   await changing(parts, segment, async ({ flush }) => {
     await sync.checkpoint(flush);

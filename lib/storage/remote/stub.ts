@@ -4,7 +4,7 @@
  */
 
 import * as z from "zod";
-import { parseSegmentFileName } from "../../partition_state.ts";
+import { parseSegmentFileName, segmentFileName, stemOfFile } from "../../partition_state.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { extentSchema } from "./extent.ts";
@@ -35,7 +35,7 @@ export type Stub = z.infer<typeof stubSchema>;
 
 /** Returns the stub's path or name for that of a .log file. */
 export function stubPathOf(logPath: string): string {
-  return logPath.replace(/\.log$/, ".remote");
+  return segmentFileName(stemOfFile(logPath), "remote");
 }
 
 export function isStubName(name: string): boolean {

@@ -66,6 +66,7 @@ async function scan(
   onDamage: () => void,
   visit: (bytes: Uint8Array, start: number) => void,
 ): Promise<void> {
+  await segment.load();
   const range = { ...segment.range("checksums"), endOffset: Math.min(segment.endOffset, replayedFrom) };
   let expected = 0;
   const { stop } = await scanPastDamage(segment.file, range, (bytes, start, position) => {

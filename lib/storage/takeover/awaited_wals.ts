@@ -9,12 +9,18 @@
  * 2. Put the copy in place. The scan that follows learns of its records and transactions.
  */
 
-import { type AwaitedWal, awaitedWalName, segmentStem } from "../../partition_state.ts";
+import {
+  type AwaitedWal,
+  awaitedWalName,
+  logFileName,
+  segmentFileName,
+  segmentStem,
+  SNAPSHOT_NAME,
+} from "../../partition_state.ts";
 import { copyInto } from "../../volume/disk/copy_file.ts";
 import type { FileHandle } from "../../volume/disk/disk.ts";
 import type { Fence, TemporaryPath } from "../../volume/fence.ts";
 import { salvage } from "../segment/salvage.ts";
-import { SNAPSHOT_NAME } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { examineAwaited, patchedSource } from "./wal_examination.ts";
 import type { WalReplayOptions } from "./wal_replay.ts";
@@ -82,11 +88,15 @@ async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readon
     highWatermark: baseOffset,
     leaderEpoch: epoch,
     logStartOffset: former?.logStartOffset ?? 0,
-    damaged: former?.damaged?.filter((name) => name !== `${stem}.log`),
+    damaged: former?.damaged?.filter((name) => name !== segmentFileName(stem, "log")),
   };
   // Without a snapshot, the scan reads the whole log.
   const hasSnapshot = snapshot.length > 0;
-  const removed = [`${stem}.index`, `${stem}.timeindex`, ...hasSnapshot ? [] : [SNAPSHOT_NAME]];
+  const removed = [
+    segmentFileName(stem, "index"),
+    segmentFileName(stem, "timeindex"),
+    ...hasSnapshot ? [] : [SNAPSHOT_NAME],
+  ];
   const replaced = [...later.map(awaitedWalName), ...hasSnapshot ? [SNAPSHOT_NAME] : []];
   await fence.remove(removed.map((name) => `${folder}/${name}`));
   await fence.replace([
@@ -101,7 +111,7 @@ async function replaceSegment(
   { epoch, baseOffset }: AwaitedWal,
   copy: (file: FileHandle, temporary: TemporaryPath) => Promise<void>,
 ): Promise<void> {
-  const path = `${fence.folder}/${segmentStem(epoch, baseOffset)}.log`;
+  const path = `${fence.folder}/${logFileName(epoch, baseOffset)}`;
   await fence.write([path], async (temporary) => {
     const file = await fence.open(path, "read");
     await copy(file, temporary).finally(() => file.close());

@@ -5,29 +5,27 @@
 
 import { Buffer } from "node:buffer";
 import { basename } from "node:path";
-import type { Clock } from "../../base/clock.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
 import {
   type AwaitedWal,
   type PartitionState,
   pendingWalPointers,
+  segmentFileName,
   type SegmentState,
   type WalPointer,
 } from "../../partition_state.ts";
 import { nextOffset, sizeInBytes } from "../../protocol/records/batch.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import type { DiskError, ReadOnlyDisk } from "../../volume/disk/disk.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import type { DiskError } from "../../volume/disk/disk.ts";
+import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 import { checkRecords, closingBatch } from "../segment/record_check.ts";
 import { SKIPPED_OFFSETS } from "../segment/segment.ts";
 import { readManifest } from "../side_files/manifest.ts";
 import { readCheckpoint } from "../side_files/recovery_checkpoint.ts";
-import type { LoggedPiece, LoggedTail, WalReader } from "../wal/wal_reader.ts";
+import type { LoggedPiece, LoggedTail, WalReader, WalSource } from "../wal/wal_reader.ts";
 
-export interface Examiner {
-  readonly disk: ReadOnlyDisk;
-  readonly clock?: Clock | undefined;
+export interface Examiner extends Omit<WalSource, "dataFolder"> {
   readonly walReader: WalReader;
   /** The partition's folder. */
   readonly folder: string;
@@ -127,11 +125,20 @@ export async function examineAwaited(
   return { mended: isBetter ? mended : null, loss: lossOf(awaited, tail, gapsAfter) };
 }
 
+/** Returns the size that a file of `fileBytes` would have with the patches. */
+export function patchedSize(fileBytes: number, patches: readonly Patch[]): number {
+  return patches.reduce((size, { position, bytes }) => Math.max(size, position + bytes.length), fileBytes);
+}
+
 /** Returns the bytes that a file would have with the patches and this size. */
 export function patchedSource(file: ScanSource, patches: readonly Patch[], sizeBytes: number): ScanSource {
   return {
     async read(at, into) {
-      into.fill(0, await file.read(at, into));
+      // The file need not be asked for what the last patch replaces.
+      const last = patches.at(-1);
+      const isEndPatched = last !== undefined && last.position + last.bytes.length >= at + into.length;
+      const unpatched = isEndPatched ? into.subarray(0, Math.max(0, last.position - at)) : into;
+      if (unpatched.length > 0) unpatched.fill(0, await file.read(at, unpatched));
       for (const { position, bytes } of patches) {
         const part = bytes.subarray(Math.max(0, at - position), Math.max(0, at + into.length - position));
         if (part.length > 0) into.set(part, Math.max(0, position - at));
@@ -153,10 +160,10 @@ function lossOf(pointer: WalPointer, { damagedPaths, readError }: LoggedTail, ga
   return gaps.length === 0 ? null : { pointer, paths: damagedPaths, gaps, readError };
 }
 
-function readTail({ disk, clock, walReader, folder, origin = folder }: Examiner, pointer: WalPointer) {
+function readTail({ disk, clock, assignedMs, walReader, folder, origin = folder }: Examiner, pointer: WalPointer) {
   const parent = folderOf(folderOf(origin));
   const dataFolder = basename(parent) === DELETED_FOLDER ? folderOf(parent) : parent;
-  return walReader.read({ disk, clock, dataFolder }, pointer);
+  return walReader.read({ disk, clock, assignedMs, dataFolder }, pointer);
 }
 
 /** Joins a segment's pieces where they follow each other. */
@@ -183,10 +190,10 @@ async function checkPatched(
   syncedOffset = 0,
 ) {
   const { value: checkpoint } = await readCheckpoint(disk, folder);
-  const file = await disk.open(`${folder}/${segment.stem}.log`, "read");
+  const file = await disk.open(`${folder}/${segmentFileName(segment.stem, "log")}`, "read");
   try {
     const fileBytes = await file.size();
-    const sizeBytes = patches.reduce((size, { position, bytes }) => Math.max(size, position + bytes.length), fileBytes);
+    const sizeBytes = patchedSize(fileBytes, patches);
     const isCheckpointed = segment.endOffset === null && checkpoint?.segmentBase === segment.baseOffset &&
       checkpoint.leaderEpoch === segment.epoch && checkpoint.position <= fileBytes;
     let end = isCheckpointed

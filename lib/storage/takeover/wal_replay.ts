@@ -7,7 +7,7 @@
  */
 
 import { repairAdviceAt } from "../../base/advice.ts";
-import { type PartitionState, pendingWalPointers } from "../../partition_state.ts";
+import { type PartitionState, pendingWalPointers, segmentFileName } from "../../partition_state.ts";
 import type { Fence } from "../../volume/fence.ts";
 import { examinePending, type Examiner, type Patch, type WalLoss } from "./wal_examination.ts";
 
@@ -18,7 +18,8 @@ export interface WalReplayOptions extends Omit<Examiner, "disk" | "folder"> {
 }
 
 export interface WalReplay {
-  readonly bytes: number;
+  /** What the last segment gets, ascending. */
+  readonly patches: readonly Patch[];
   /** The offset below which the WAL shows the log to have been synced; 0 if it has no entries. */
   readonly syncedOffset: number;
   /** What the last segment lacks even so; null if nothing. */
@@ -26,17 +27,18 @@ export interface WalReplay {
 }
 
 /**
- * Replays the entries that the folder's pending pointers refer to; durable when it resolves.
+ * Reads the entries that the folder's pending pointers refer to. The segment must be opened only after that, since a
+ * living leader drops entries that it has written back.
  * @throws {DiskError} also if the records are in a file that cannot be read. The error may be transient, so only an
  *   operator may decide to give those records up.
  */
-export async function replayWal({ fence, state, ...options }: WalReplayOptions): Promise<WalReplay> {
+export async function readWalReplay({ fence, state, ...options }: WalReplayOptions): Promise<WalReplay> {
   const examiner = { ...options, disk: fence.disk, folder: fence.folder };
-  const replay = { bytes: 0, syncedOffset: 0, loss: null as WalLoss | null };
+  const replay = { patches: [] as Patch[], syncedOffset: 0, loss: null as WalLoss | null };
   for (const pointer of pendingWalPointers(state)) {
     const { patches, syncedOffset, loss } = await examinePending(examiner, state, pointer);
     if (loss?.readError) throw Object.assign(loss.readError, { message: unreadableText(loss, fence.folder) });
-    if (patches.length > 0) replay.bytes += await applyPatches(fence, state.live.at(-1)!.stem, patches);
+    replay.patches.push(...patches);
     replay.syncedOffset = Math.max(replay.syncedOffset, syncedOffset);
     replay.loss ??= loss;
   }
@@ -47,14 +49,17 @@ function unreadableText({ readError }: WalLoss, folder: string): string {
   return `${readError!.path} cannot be read: put a good copy there, or ${repairAdviceAt(folder)}`;
 }
 
-/** Resolves to the bytes written. */
-async function applyPatches(fence: Fence, stem: string, patches: readonly Patch[]): Promise<number> {
-  const file = await fence.open(`${fence.folder}/${stem}.log`, "write");
+/** Completes the last segment of a log that is not taken over; durable when it resolves. See {@link readWalReplay}. */
+export async function replayWal(options: WalReplayOptions): Promise<WalReplay> {
+  const { fence, state } = options;
+  const replay = await readWalReplay(options);
+  if (replay.patches.length === 0) return replay;
+  const file = await fence.open(`${fence.folder}/${segmentFileName(state.live.at(-1)!.stem, "log")}`, "write");
   try {
-    for (const { position, bytes } of patches) await file.write(position, bytes);
+    for (const { position, bytes } of replay.patches) await file.write(position, bytes);
     await file.sync();
   } finally {
     await file.close();
   }
-  return patches.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  return replay;
 }

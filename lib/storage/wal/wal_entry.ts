@@ -4,15 +4,15 @@
  *
  *      0 uint32  WAL id           random, so that no record can pass for an entry
  *      4 uint32  CRC-32C of the rest of the header
- *      8 uint32  CRC-32C of the label and the body
+ *      8 uint32  CRC-32C of the body
  *     12 int16   flags            1: begins a commit; 2: follows a write-back; 4: is a table
- *     14 int16   label length     0, except in files of kaas 0.2.0, which have no tables
+ *     14 int16   unused           0
  *     16 int32   log id
  *     20 int32   length of the body
  *     24 int32   position in the segment
  *     28 int64   base offset of the segment
  *     36 int64   offset after the batches
- *     44         label, body      the body is whole batches, or the table
+ *     44         body             whole batches, or the table
  *
  * A file gets a commit only after its previous commit is synced. So bad bytes in front of a commit's beginning are damage.
  */
@@ -32,7 +32,7 @@ import type { ScanSource } from "../segment/batch_scan.ts";
 export const ENTRY_HEADER_BYTES = 44;
 /** A larger commit is worth a sync of its own, and is not written twice. */
 export const MAX_BATCHES_BYTES = 64 * 1024;
-/** Header, label and body are always smaller than this. */
+/** Header and body are always smaller than this. */
 const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
 
 const BEGINS_COMMIT = 1;
@@ -63,17 +63,8 @@ export interface WalEntry extends SegmentPiece {
   /** Where the entry begins in the WAL file. */
   readonly filePosition: number;
   readonly isTable: boolean;
-  readonly label: WalLabel | null;
   /** The whole entry, which ends with its body of `length` bytes; null if that is damaged. */
   readonly bytes: Uint8Array | null;
-}
-
-/** What a scan has found apart from entries. */
-export interface WalScan {
-  /** Where the next scan of a growing file starts: at the end, or at the first bytes that may still be being written. */
-  readonly resumePosition: number;
-  /** Where entries of unknown logs were last lost; null if none were. */
-  readonly lossPosition: number | null;
 }
 
 export function encodeLabel({ topic, topicId, index }: WalLabel): Uint8Array {
@@ -117,31 +108,28 @@ function writeHeader(
 /**
  * Visits the intact entries in a range of a WAL file, and the damaged entries that had been synced. Their bytes are
  * valid only during the visit.
- * @param range `isSynced` says that all of the range is known to have been synced
+ * @returns where the next scan of a growing file starts: at the end, or at the first bytes that may still be being written
  * @throws {DiskError}
  */
 export async function scanEntries(
   file: ScanSource,
   walId: number,
-  range: { readonly position: number; readonly endPosition: number; readonly isSynced: boolean },
+  range: { readonly position: number; readonly endPosition: number },
   visit: (entry: WalEntry) => void,
-): Promise<WalScan> {
+): Promise<number> {
   const buffer = new Uint8Array(Math.min(SCANNED_BYTES, Math.max(0, range.endPosition - range.position)));
-  const scan = { resumePosition: range.endPosition, lossPosition: null as number | null };
+  let resumePosition = range.endPosition;
   const badEntries: WalEntry[] = [];
-  let badPosition: number | null = null;
-  const suspect = (position: number) => scan.resumePosition = Math.min(scan.resumePosition, position);
+  const suspect = (position: number) => resumePosition = Math.min(resumePosition, position);
   const confirmDamage = () => {
     badEntries.splice(0).forEach(visit);
-    scan.lossPosition = badPosition;
-    scan.resumePosition = range.endPosition;
+    resumePosition = range.endPosition;
   };
   let { position } = range;
   while (position < range.endPosition) {
     const length = await file.read(position, buffer.subarray(0, range.endPosition - position));
     if (length === 0) {
-      badPosition = position;
-      suspect(badPosition);
+      suspect(position);
       break;
     }
     const bytes = buffer.subarray(0, length);
@@ -150,8 +138,7 @@ export async function scanEntries(
     let start = 0;
     while (start < limit) {
       if (!isHeader(bytes, start, walId)) {
-        badPosition = position + start++;
-        suspect(badPosition);
+        suspect(position + start++);
         continue;
       }
       if (readInt16(bytes, start + 12) & BEGINS_COMMIT) confirmDamage();
@@ -165,8 +152,7 @@ export async function scanEntries(
     }
     position += start;
   }
-  if (range.isSynced) confirmDamage();
-  return scan;
+  return resumePosition;
 }
 
 function isHeader(bytes: Uint8Array, start: number, walId: number): boolean {
@@ -176,12 +162,11 @@ function isHeader(bytes: Uint8Array, start: number, walId: number): boolean {
 }
 
 function endOfEntry(bytes: Uint8Array, start: number): number {
-  return start + ENTRY_HEADER_BYTES + readInt16(bytes, start + 14) + readInt32(bytes, start + 20);
+  return start + ENTRY_HEADER_BYTES + readInt32(bytes, start + 20);
 }
 
 function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalEntry {
   const body = start + ENTRY_HEADER_BYTES;
-  const labelEnd = body + readInt16(bytes, start + 14);
   const end = endOfEntry(bytes, start);
   const isIntact = end <= bytes.length && readUint32(bytes, start + 8) === crc32c(bytes, body, end);
   return {
@@ -189,11 +174,10 @@ function readEntry(bytes: Uint8Array, start: number, filePosition: number): WalE
     isTable: (readInt16(bytes, start + 12) & IS_TABLE) !== 0,
     followsWriteBack: (readInt16(bytes, start + 12) & FOLLOWS_WRITE_BACK) !== 0,
     logId: readInt32(bytes, start + 16),
-    length: end - labelEnd,
+    length: end - body,
     position: readInt32(bytes, start + 24),
     segmentBase: readInt64(bytes, start + 28),
     endOffset: readInt64(bytes, start + 36),
-    label: isIntact && labelEnd > body ? decodeLabel(bytes.subarray(body, labelEnd)) : null,
     bytes: isIntact ? bytes.subarray(start, end) : null,
   };
 }

@@ -4,8 +4,7 @@
  *     DATA/.wal@kaas/<node id>/manifest-<WAL id>.json                     the files that must exist; has a .copy
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
  *
- * The files with the same WAL id and sequence number form a *set*. In kaas 0.2.0, a set was one file without a lane, and all
- * WALs shared `manifest.json`.
+ * The files with the same WAL id and sequence number form a *set*.
  *
  * A file is in the manifest before its first commit, and leaves the manifest before it is removed. So a lost file is noticed.
  * The manifest outlasts the files, so a lost folder is noticed too, and so is the copy of an earlier session's folder. If a
@@ -13,31 +12,26 @@
  */
 
 import * as z from "zod";
-import { WAL_FOLDER } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, ignoreNotFound, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
+import { WAL_FOLDER } from "../../volume/layout.ts";
 import { KnownCommits, tableIn } from "./commit_table.ts";
-import { scanEntries, type WalEntry, type WalLabel, type WalScan } from "./wal_entry.ts";
+import { scanEntries, type WalEntry, type WalLabel } from "./wal_entry.ts";
 
-const FILE_NAME = /^([0-9a-f]{8})-(\d+)(?:-(\d))?-(\d+)\.wal$/;
-const MANIFEST_NAME = /^manifest(-[0-9a-f]{8})?\.json/;
-
-export const SHARED_MANIFEST = "manifest.json";
+const FILE_NAME = /^([0-9a-f]{8})-(\d+)-(\d)-(\d+)\.wal$/;
+const MANIFEST_NAME = /^manifest-[0-9a-f]{8}\.json/;
 
 const fileSchema = z.object({
   walId: z.string(),
   sequence: z.int(),
-  /** Null for a file of kaas 0.2.0. */
-  lane: z.int().nullable().default(null),
+  lane: z.int(),
   /** Rises when a sweep replaces the file by a shorter one. */
   version: z.int(),
-  /** The synced size, which kaas 0.2.0 noted when it had finished with a file. */
-  bytes: z.int().nullish(),
 });
 const manifestSchema = z.object({
-  /** The id by which pointers name the manifest. */
+  /** The id of the WAL. */
   folderId: z.string(),
   /** The epoch of the session that wrote the WAL. */
   brokerEpoch: z.int().default(-1),
@@ -72,7 +66,7 @@ export function walFolderOf(dataFolder: string, nodeId: number): string {
 }
 
 export function walFileName({ walId, sequence, lane, version }: WalFile): string {
-  return `${walId}-${sequence}${lane === null ? "" : `-${lane}`}-${version}.wal`;
+  return `${walId}-${sequence}-${lane}-${version}.wal`;
 }
 
 /** Groups files into their sets, oldest first within each WAL. A file that is given twice counts once. */
@@ -88,22 +82,23 @@ export function manifestNameOf(walId: string): string {
 
 /**
  * Lists a node's folder, which may be missing, and reads its manifests.
- * @param walId leaves out the manifests of other WALs
+ * @param walId the WAL whose manifest is read. Default: all WALs that still have a file, since the others accumulate.
  * @throws {DiskError}
  */
 export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: string): Promise<WalListing> {
   const names = (await listCurrent(disk, folder)).map(({ name }) => name);
-  const manifests: WalManifest[] = [];
-  for (const name of new Set(names.flatMap((name) => MANIFEST_NAME.exec(name)?.[0] ?? []))) {
-    if (walId !== undefined && name !== manifestNameOf(walId) && name !== SHARED_MANIFEST) continue;
-    const { value } = await manifestFile(disk, folder, name).read();
-    if (value !== undefined) manifests.push({ name, ...value });
-  }
   const found = names.flatMap((name) => {
     const [, walId, sequence, lane, version] = FILE_NAME.exec(name) ?? [];
     if (walId === undefined) return [];
-    return { walId, sequence: Number(sequence), lane: lane ? Number(lane) : null, version: Number(version) };
+    return { walId, sequence: Number(sequence), lane: Number(lane), version: Number(version) };
   });
+  const wanted = new Set((walId === undefined ? found.map((file) => file.walId) : [walId]).map(manifestNameOf));
+  const present = new Set(names.flatMap((name) => MANIFEST_NAME.exec(name)?.[0] ?? []));
+  const manifests: WalManifest[] = [];
+  for (const name of wanted.intersection(present)) {
+    const { value } = await manifestFile(disk, folder, name).read();
+    if (value !== undefined) manifests.push({ name, ...value });
+  }
   return { manifests, found };
 }
 
@@ -121,10 +116,10 @@ export async function scanWalFile(
   disk: ReadOnlyDisk,
   { folder, file, position = 0 }: { readonly folder: string; readonly file: WalFile; readonly position?: number },
   visit: (entry: WalEntry) => void,
-): Promise<WalScan> {
+): Promise<number> {
   const handle = await disk.open(`${folder}/${walFileName(file)}`, "read");
   try {
-    const range = { position, endPosition: file.bytes ?? await handle.size(), isSynced: Boolean(file.bytes) };
+    const range = { position, endPosition: await handle.size() };
     return await scanEntries(handle, parseInt(file.walId, 16), range, visit);
   } finally {
     await handle.close();
@@ -150,26 +145,25 @@ export async function readSet(disk: ReadOnlyDisk, folder: string, set: readonly 
         for (const { logId, label } of table.rows) note(logId, label);
       }
       if (entry.isTable) return;
-      note(entry.logId, entry.label);
+      note(entry.logId, null);
       logs.add(entry.logId);
     };
     try {
-      const { lossPosition } = await scanWalFile(disk, { folder, file }, visit);
+      await scanWalFile(disk, { folder, file }, visit);
       contents.logsIn.set(walFileName(file), logs);
-      contents.hasUnknownLogs ||= file.lane === null && lossPosition !== null;
     } catch (error) {
       if (!isFileLost(error)) throw error;
-      commits.lostLanes.add(file.lane ?? 0);
+      commits.lostLanes.add(file.lane);
     }
   }
   commits.expectDurable();
   contents.hasUnknownLogs ||= commits.lastUnknown() !== null || labels.values().some((label) => label === null);
-  contents.isClosed = commits.isClosed || set[0].lane === null;
+  contents.isClosed = commits.isClosed;
   return contents;
 }
 
 /** Lists a node's folder, which a cached lookup may wrongly call missing. That also drops the cached names in it. */
-async function listCurrent(disk: ReadOnlyDisk, folder: string) {
+export async function listCurrent(disk: ReadOnlyDisk, folder: string) {
   const entries = await disk.list(folder).catch(ignoreNotFound);
   if (entries !== undefined) return entries;
   await disk.list(folderOf(folderOf(folder)));

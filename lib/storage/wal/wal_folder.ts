@@ -4,6 +4,8 @@
  * Invariants:
  * - Only batches that no takeover needs are dropped, however old they are. The tables of a set, which are the evidence of
  *   damage, stay for as long as that set may concern any partition.
+ * - A manifest is never removed. A partition that nobody opens keeps its pointer for any number of sessions, and only the
+ *   manifest tells an emptied WAL from a lost one.
  * - All changes pass through the fence, whose epoch is that of the session.
  */
 
@@ -16,8 +18,10 @@ import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
+import { DELETED_FOLDER } from "../../volume/layout.ts";
 import type { Platform } from "../../volume/platform.ts";
-import { DELETED_FOLDER } from "../../volume/state/change_lock.ts";
+import type { HandleBudget } from "../segment/handle_budget.ts";
+import { SegmentFile } from "../segment/segment_file.ts";
 import { LANES } from "./commit_table.ts";
 import type { WalLabel } from "./wal_entry.ts";
 import {
@@ -29,18 +33,12 @@ import {
   scanWalFile,
   type SetContents,
   setsOf,
-  SHARED_MANIFEST,
   type WalFile,
   walFileName,
   type WalManifest,
 } from "./wal_files.ts";
 
 const ASKED_AT_ONCE = 8;
-/**
- * How many manifests are kept after their WAL files are gone, because partitions may still have pointers to them. Each
- * broker start opens such partitions, which removes the pointers.
- */
-const KEPT_MANIFESTS = 16;
 
 /** The entries of one log in one file set. */
 export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
@@ -89,16 +87,19 @@ export class WalFolder implements AsyncDisposable {
     );
   }
 
-  /** Adds a set of empty files to the own WAL. */
-  create(sequence: number): Promise<WalFile[]> {
+  /** Adds a set of empty files to the own WAL, and returns their write handles by lane. */
+  create(sequence: number, budget: HandleBudget): Promise<SegmentFile[]> {
     const own = this.own!;
     const set = Array.from({ length: LANES }, (_, lane) => ({ walId: own.folderId, sequence, lane, version: 0 }));
-    return this.#changing.run(async () => {
-      await settleAll(set.map((file) => this.fence.create(this.pathOf(file))));
-      await this.fence.sync();
-      await this.#save(own, [...own.files, ...set]);
-      return set;
-    });
+    const handles = set.map((file) => new SegmentFile(this.fence, budget, this.pathOf(file), "write"));
+    return this.#changing.run(() =>
+      this.fence.stage(handles, async (install) => {
+        await settleAll(handles.map(install));
+        await this.fence.sync();
+        await this.#save(own, [...own.files, ...set]);
+        return handles;
+      })
+    );
   }
 
   /** Removes a set of the own WAL, none of whose entries is needed. */
@@ -125,7 +126,6 @@ export class WalFolder implements AsyncDisposable {
           await this.#changing.run(() => this.#replace(set, []));
         }
       }
-      await this.#removeOldManifests();
       return staying.size > 0;
     });
   }
@@ -160,15 +160,12 @@ export class WalFolder implements AsyncDisposable {
     return isNeeded || (kept.hasUnknownLogs && await isPointedTo(disk, folderOf(folderOf(folder)), walId));
   }
 
-  /**
-   * Rewrites WAL files without the batches that no log needs any more. Skips files of kaas 0.2.0: they have no commit
-   * tables, so a rewrite would erase the evidence of damage.
-   */
+  /** Rewrites WAL files without the batches that no log needs any more. */
   async #dropUnneeded(set: readonly WalFile[], { logsIn, unneededIds }: KeptSet): Promise<void> {
     const { disk, folder } = this.fence;
     let version = Math.max(...set.map(({ version }) => version));
     for (const file of set) {
-      if (file.lane === null || (logsIn.get(walFileName(file))?.isDisjointFrom(unneededIds) ?? true)) continue;
+      if (logsIn.get(walFileName(file))?.isDisjointFrom(unneededIds) ?? true) continue;
       const kept: Uint8Array[] = [];
       await scanWalFile(disk, { folder, file }, ({ logId, isTable, bytes }) => {
         if (bytes !== null && (isTable || !unneededIds.has(logId))) kept.push(bytes.slice());
@@ -192,20 +189,12 @@ export class WalFolder implements AsyncDisposable {
     return this.own ? [this.own, ...this.#others] : this.#others;
   }
 
-  async #removeOldManifests(): Promise<void> {
-    const { fence, fence: { disk, folder } } = this;
-    const empty = this.#others.filter(({ files }) => files.length === 0).sort((a, b) => b.brokerEpoch - a.brokerEpoch);
-    for (const { name } of empty.slice(KEPT_MANIFESTS)) await fence.remove(manifestFile(disk, folder, name).paths);
-  }
-
   /** Writes the manifest even if it lacks the files: an earlier write that left them out may not have been durable. */
   async #replace(files: readonly WalFile[], replacement: readonly WalFile[]): Promise<void> {
     if (files.length === 0) return;
-    const [{ walId, lane }] = files;
+    const [{ walId }] = files;
     const names = new Set(files.map(walFileName));
-    const manifest = this.#manifests.find(({ name }) =>
-      name === (lane === null ? SHARED_MANIFEST : manifestNameOf(walId))
-    );
+    const manifest = this.#manifests.find(({ name }) => name === manifestNameOf(walId));
     if (replacement.length === 0) this.#kept.delete(keyOf(files));
     if (manifest !== undefined) {
       await this.#save(manifest, manifest.files.flatMap((file) => names.has(walFileName(file)) ? replacement : file));

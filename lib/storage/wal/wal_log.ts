@@ -11,6 +11,14 @@ export interface CommittedPiece extends SegmentPiece {
   label: Uint8Array | null;
 }
 
+/** A log that has entries in a file set. */
+export interface LogInSet {
+  /** Of a closed log, only the flushed offset is kept. */
+  log: WalLog | Pick<WalLog, "flushedOffset">;
+  /** The offset after its last entry. */
+  readonly endOffset: number;
+}
+
 export interface WalLog {
   readonly id: number;
   readonly label: Uint8Array;
@@ -26,8 +34,11 @@ export interface WalLog {
   refused(): void;
   /** Stalls the log, because a durable piece may not be acknowledged. */
   fail(error: unknown): void;
-  /** Has the log sync its segment. Resolves when that is done, or takes too long. Never rejects. */
-  writeBack(): Promise<void>;
+  /**
+   * Has the log sync its segment. Resolves when that is done, or takes too long. Never rejects.
+   * @param isHoldingUp returns whether the commits of other logs wait for this write-back
+   */
+  writeBack(isHoldingUp: () => boolean): Promise<void>;
   /** Removes the log's pointer if the segments have all entries, and the log is quiet or the WAL has failed. */
   dropPointerIfIdle(nowMs: number, hasWalFailed: boolean): Promise<unknown> | null;
 }

@@ -2,8 +2,8 @@
  * Reads the WALs of former leaders for takeovers. All takeovers of a process share one pass over a WAL, and keep only the
  * entries that follow the last known write-back of their log.
  *
- * Invariant: a lookup returns all that was committed before it began. The writer may be alive, so each lookup checks
- * for new commits.
+ * Invariant: a lookup returns all that was committed before its log changed leaders. The writer may be alive, and
+ * commit for other logs. So an earlier reading serves a lookup only if that reading began after the change.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -11,6 +11,7 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { WalPointer } from "../../partition_state.ts";
 import { type DiskError, isGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { KnownCommits, laneOf, tableIn } from "./commit_table.ts";
+import { isEmptyLegacyWal } from "./legacy_wal.ts";
 import type { SegmentPiece, WalEntry } from "./wal_entry.ts";
 import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileName, walFolderOf } from "./wal_files.ts";
 
@@ -22,6 +23,8 @@ export interface WalSource {
   readonly dataFolder: string;
   /** Without a clock, what was read stays in memory for as long as the reader. */
   readonly clock?: Clock | undefined;
+  /** A monotonic time from which on the former leader has acknowledged nothing for this log. Default: now. */
+  readonly assignedMs?: number | undefined;
 }
 
 export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "position" | "endOffset"> {
@@ -42,25 +45,37 @@ export interface LoggedTail {
   readonly readError: DiskError | undefined;
 }
 
+const EMPTY_TAIL: LoggedTail = {
+  pieces: [],
+  syncedOffset: 0,
+  isEndKnown: true,
+  damagedPaths: [],
+  readError: undefined,
+};
+
 export class WalReader {
   readonly #wals = new Map<string, ReadWal>();
 
   /** Returns the entries that a partition's pointer refers to. No handle stays open. @throws {DiskError} */
-  async read({ disk, clock, dataFolder }: WalSource, pointer: WalPointer): Promise<LoggedTail> {
+  async read(source: WalSource, pointer: WalPointer): Promise<LoggedTail> {
+    const { disk, clock, dataFolder } = source;
     const folder = walFolderOf(dataFolder, pointer.nodeId);
+    if (await isEmptyLegacyWal(disk, folder, pointer)) return EMPTY_TAIL;
     const key = `${folder}/${pointer.walId}`;
-    const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer);
+    const wal = this.#wals.get(key) ?? new ReadWal(folder, pointer.walId);
     this.#wals.set(key, wal);
     try {
-      return await wal.tailOf(disk, pointer.logId);
+      return await wal.tailOf(source, pointer.logId);
     } finally {
       wal.expiry?.cancel();
-      wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
+      // Takeovers may keep asking a living writer's WAL, whose entries would then pile up here.
+      if (wal.hasRemovedSets) this.#wals.delete(key);
+      else wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
     }
   }
 }
 
-/** A commit of a WAL. In a file of kaas 0.2.0, the position of an entry stands in for the number. */
+/** A commit of a WAL. */
 interface CommitId {
   readonly sequence: number;
   readonly number: number;
@@ -92,15 +107,15 @@ class ReadLog {
 /** One WAL, as far as it has been read. */
 class ReadWal {
   expiry: Timer | undefined;
+  /** Whether a set has left the manifest since it was read. */
+  hasRemovedSets = false;
   /** The files that the manifest lists; null if the manifest is lost. */
   #listed: readonly WalFile[] | null = null;
   readonly #logs = new Map<number, ReadLog>();
-  /** By sequence number. Files of kaas 0.2.0 have no tables, and their entries count as synced. */
+  /** By sequence number. */
   readonly #sets = new Map<number, KnownCommits>();
   /** Where reading continues in each file, by name; Infinity if the file is complete. */
   readonly #positions = new Map<string, number>();
-  /** Where a file of kaas 0.2.0 has last lost entries, by sequence number. */
-  readonly #lossPositions = new Map<number, number>();
   #readErrors: DiskError[] = [];
   /** The last synced commit whose logs are unknown. */
   #lastUnknown: CommitId | undefined;
@@ -108,19 +123,26 @@ class ReadWal {
   readonly #reading = new Mutex();
   #questions = 0;
   #answered = 0;
+  /** When the last reading began, in monotonic ms, if that reading was complete. */
+  #readAtMs = -Infinity;
 
-  constructor(private readonly folder: string, private readonly id: Pick<WalPointer, "manifestId" | "walId">) {}
+  constructor(private readonly folder: string, private readonly walId: string) {}
 
   /** Reads what is new, and answers. Callers that arrive during a read share the next read. */
-  tailOf(disk: ReadOnlyDisk, logId: number): Promise<LoggedTail> {
+  tailOf({ disk, clock, assignedMs = Infinity }: WalSource, logId: number): Promise<LoggedTail> {
     const question = ++this.#questions;
     return this.#reading.run(async () => {
-      if (this.#answered < question) {
-        const asked = this.#questions;
-        await this.#catchUp(disk);
-        this.#answered = asked;
-      }
-      return this.#answer(this.#logs.get(logId) ?? new ReadLog());
+      const known = this.#answer(logId);
+      // Damaged files may have been put back since.
+      const isFinal = this.#readAtMs > assignedMs && known.damagedPaths.length === 0;
+      if (isFinal || this.#answered >= question) return known;
+      const asked = this.#questions;
+      const beganMs = clock?.monotonicMs() ?? -Infinity;
+      this.#readAtMs = -Infinity;
+      await this.#catchUp(disk);
+      this.#readAtMs = beganMs;
+      this.#answered = asked;
+      return this.#answer(logId);
     });
   }
 
@@ -132,16 +154,15 @@ class ReadWal {
     if (this.#tableCount > tableCount) await this.#readFiles(disk, new Set());
     this.#lastUnknown = undefined;
     for (const [{ sequence }] of setsOf(this.#listed ?? [])) {
-      const number = this.#sets.get(sequence)?.lastUnknown() ?? this.#lossPositions.get(sequence);
-      if (number !== undefined) this.#lastUnknown = { sequence, number };
+      const number = this.#sets.get(sequence)?.lastUnknown() ?? null;
+      if (number !== null) this.#lastUnknown = { sequence, number };
     }
   }
 
-  #answer({ pieces, commits }: ReadLog): LoggedTail {
+  #answer(logId: number): LoggedTail {
+    const { pieces, commits } = this.#logs.get(logId) ?? new ReadLog();
     const unknown = this.#lastUnknown;
-    const synced = [...commits].filter(([, { sequence, number }]) =>
-      this.#sets.get(sequence)?.wasSynced(number) ?? true
-    );
+    const synced = [...commits].filter(([, { sequence, number }]) => this.#commitsOf(sequence).wasSynced(number));
     const lost = synced.filter(([endOffset]) => !pieces.has(endOffset)).map(([, commit]) => commit);
     if (unknown !== undefined) lost.push(unknown);
     const damagedPaths = this.#listed === null ? [this.folder] : [...new Set(lost.map((one) => this.#pathOf(one)))];
@@ -156,15 +177,17 @@ class ReadWal {
   }
 
   #pathOf({ sequence, number }: CommitId): string {
-    const file = this.#listed?.find((file) => file.sequence === sequence && [null, laneOf(number)].includes(file.lane));
+    const file = this.#listed?.find((file) => file.sequence === sequence && file.lane === laneOf(number));
     return file ? `${this.folder}/${walFileName(file)}` : this.folder;
   }
 
   /** @param missed the files that were gone after an earlier listing */
   async #readFiles(disk: ReadOnlyDisk, missed: Set<string>): Promise<void> {
-    const { manifests, found } = await readWalFolder(disk, this.folder, this.id.walId);
-    const isOfWal = ({ walId }: WalFile) => walId === this.id.walId;
-    const listed = manifests.find(({ folderId }) => folderId === this.id.manifestId)?.files.filter(isOfWal);
+    const { manifests, found } = await readWalFolder(disk, this.folder, this.walId);
+    const isOfWal = ({ walId }: WalFile) => walId === this.walId;
+    const listed = manifests.find(({ folderId }) => folderId === this.walId)?.files;
+    const sequences = new Set(listed?.map(({ sequence }) => sequence));
+    if (this.#listed?.some(({ sequence }) => !sequences.has(sequence))) this.hasRemovedSets = true;
     this.#listed = listed ?? null;
     this.#readErrors = [];
     for (const commits of this.#sets.values()) commits.lostLanes.clear();
@@ -185,29 +208,24 @@ class ReadWal {
     const name = walFileName(file);
     const position = this.#positions.get(name) ?? 0;
     if (position === Infinity) return;
-    const isComplete = file.lane === null ? Boolean(file.bytes) : this.#commitsOf(file.sequence).isClosed;
-    const scan = await scanWalFile(disk, { folder: this.folder, file, position }, (entry) => this.#add(file, entry));
-    this.#positions.set(name, isComplete ? Infinity : scan.resumePosition);
-    if (file.lane === null && scan.lossPosition !== null) this.#lossPositions.set(file.sequence, scan.lossPosition);
+    const isComplete = this.#commitsOf(file.sequence).isClosed;
+    const next = await scanWalFile(disk, { folder: this.folder, file, position }, (entry) => this.#add(entry));
+    this.#positions.set(name, isComplete ? Infinity : next);
   }
 
   #noteLost({ sequence, lane }: WalFile, error: DiskError): void {
-    if (lane === null) this.#lossPositions.set(sequence, Infinity);
-    else this.#commitsOf(sequence).lostLanes.add(lane);
+    this.#commitsOf(sequence).lostLanes.add(lane);
     if (error.kind !== "not-found") this.#readErrors.push(error);
   }
 
-  #add({ sequence, lane }: WalFile, entry: WalEntry): void {
+  #add(entry: WalEntry): void {
     const table = tableIn(entry);
     if (table !== null && this.#commitsOf(table.sequence).add(table)) {
       this.#tableCount++;
       const commit = { sequence: table.sequence, number: table.number };
       for (const { logId, endOffset } of table.rows) this.#log(logId).addRow(endOffset, commit);
     }
-    if (entry.isTable) return;
-    const log = this.#log(entry.logId);
-    log.addPiece(entry);
-    if (lane === null) log.addRow(entry.endOffset, { sequence, number: entry.filePosition });
+    if (!entry.isTable) this.#log(entry.logId).addPiece(entry);
   }
 
   #log(logId: number): ReadLog {

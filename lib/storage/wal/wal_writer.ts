@@ -5,13 +5,13 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import type { Clock } from "../../base/clock.ts";
-import type { HandleBudget } from "../segment/handle_budget.ts";
-import { SegmentFile } from "../segment/segment_file.ts";
-import { encodeTable, laneOf, ROW_BYTES, TABLE_HEADER_BYTES } from "./commit_table.ts";
+import { assert } from "../../base/errors.ts";
+import type { SegmentFile } from "../segment/segment_file.ts";
+import { encodeTable, laneOf, LANES, ROW_BYTES, TABLE_HEADER_BYTES } from "./commit_table.ts";
 import { ENTRY_HEADER_BYTES, MAX_BATCHES_BYTES, writePiece, writeTable } from "./wal_entry.ts";
 import type { WalFile } from "./wal_files.ts";
 import type { WalFolder } from "./wal_folder.ts";
-import type { CommittedPiece, WalLog } from "./wal_log.ts";
+import type { CommittedPiece, LogInSet, WalLog } from "./wal_log.ts";
 
 const MAX_COMMIT_BYTES = 2 * 1024 * 1024;
 /** Writes and syncs to a removed file still succeed, so each file is looked for at this interval. */
@@ -31,30 +31,33 @@ export class WalWriter {
   bytes = 0;
   /** When the first commit began, in monotonic ms. */
   firstCommitMs = Infinity;
-  commitCount = 0;
-  /** So many commits have completed in order. */
-  durableCount = 0;
   /** Set once a commit has failed or hung. No other may follow. */
   hasFailed = false;
   /** The table that the next commit repeats. */
   lastTable: Uint8Array | null = null;
-  /** The logs that have entries in the set, and the offset after their last entry. */
-  readonly logs = new Map<WalLog, number>();
+  /** The logs that have entries in the set, by id. */
+  readonly logs = new Map<number, LogInSet>();
+  #commitCount = 0;
+  /** So many commits have completed in order. */
+  #durableCount = 0;
+  #hasEnded = false;
   readonly #lanes: readonly Lane[];
   readonly #walId: number;
 
   constructor(
     readonly folder: WalFolder,
-    files: readonly WalFile[],
+    { walId, sequence }: Pick<WalFile, "walId" | "sequence">,
+    handles: readonly SegmentFile[],
     private readonly clock: Clock,
-    handles: HandleBudget,
   ) {
-    this.sequence = files[0].sequence;
-    this.#walId = parseInt(files[0].walId, 16);
-    this.#lanes = files.map((file) => {
-      const handle = new SegmentFile(folder.fence, handles, folder.pathOf(file), "write");
-      return { handle, bytes: 0, buffer: new Uint8Array(0), seenAtMs: -Infinity };
-    });
+    this.sequence = sequence;
+    this.#walId = parseInt(walId, 16);
+    this.#lanes = handles.map((handle) => ({
+      handle,
+      bytes: 0,
+      buffer: new Uint8Array(0),
+      seenAtMs: clock.monotonicMs(),
+    }));
   }
 
   /** Takes the pieces for the next commit from the front of `queue`, and removes their logs from the queue. */
@@ -68,8 +71,8 @@ export class WalWriter {
       const log = queue[count++];
       const piece = log.takePiece(nowMs);
       if (piece === null) continue;
-      if (!this.logs.has(log)) piece.label = log.label;
-      this.logs.set(log, piece.endOffset);
+      if (!this.logs.has(log.id)) piece.label = log.label;
+      this.logs.set(log.id, { log, endOffset: piece.endOffset });
       pieces.push(piece);
       batchesBytes += piece.length;
       tableBytes += ROW_BYTES + (piece.label?.length ?? 0);
@@ -87,6 +90,11 @@ export class WalWriter {
     return this.#commit(pieces, false);
   }
 
+  /** Notes that the oldest commit in flight is durable. */
+  completed(): void {
+    this.#durableCount++;
+  }
+
   /** Notes in two files that the commits so far, which must have completed, are durable, and that none follows. */
   async commitEnd(): Promise<void> {
     await settleAll([this.#commit([], false), this.#commit([], true)]);
@@ -96,14 +104,19 @@ export class WalWriter {
     await Promise.all(this.#lanes.map(({ handle }) => handle.close()));
   }
 
-  #commit(pieces: readonly CommittedPiece[], isLast: boolean): Promise<void> {
-    const { sequence, durableCount } = this;
-    const number = this.commitCount++;
+  async #commit(pieces: readonly CommittedPiece[], isLast: boolean): Promise<void> {
+    const { sequence } = this;
+    const durableCount = this.#durableCount;
+    const number = this.#commitCount++;
+    assert(!this.hasFailed && !this.#hasEnded, "no commit follows a failed commit, or the last of its set");
+    assert(durableCount <= number, "only commits that have begun are durable");
+    assert(number - durableCount < LANES, "each commit in flight has a file of its own");
+    this.#hasEnded = isLast;
     const table = encodeTable({ sequence, number, durableCount, isLast, rows: pieces });
     const tables = this.lastTable === null ? [table] : [table, this.lastTable];
     this.lastTable = table;
     const lane = this.#lanes[laneOf(number)];
-    return this.#append(lane, this.#encode(lane, tables, pieces));
+    await this.#append(lane, this.#encode(lane, tables, pieces));
   }
 
   #encode(lane: Lane, tables: readonly Uint8Array[], pieces: readonly CommittedPiece[]): Uint8Array {
@@ -116,7 +129,8 @@ export class WalWriter {
     for (const table of tables) end = writeTable(buffer, end, this.#walId, table);
     for (const piece of pieces) {
       const body = end + ENTRY_HEADER_BYTES;
-      piece.segment.readFromMemory(piece.position, buffer.subarray(body, body + piece.length));
+      const isInMemory = piece.segment.readFromMemory(piece.position, buffer.subarray(body, body + piece.length));
+      assert(isInMemory, "a piece is in memory when its commit begins");
       end = writePiece(buffer, end, this.#walId, piece);
     }
     return buffer.subarray(0, end);

@@ -15,10 +15,12 @@
  * - Commits wait while they are more than {@link MAX_LEAD} of a set ahead of the write-back. That bounds the two sets,
  *   and the memory that holds their records.
  * - A log that cannot be written back commits no more. Its entries alone stay, until a sweep finds them unneeded.
+ * - After a failed assertion, the WAL neither writes nor removes anything for the rest of the session.
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { finishesWithin, onTicks, type Timer, whenSettled } from "../../base/clock.ts";
+import { assert, AssertionError } from "../../base/errors.ts";
 import { errorText } from "../../base/observability/logger.ts";
 import { FULL_SIZES } from "../../config/memory_plan.ts";
 import type { WalPointer } from "../../partition_state.ts";
@@ -31,7 +33,7 @@ import { CommitPipeline } from "./commit_pipeline.ts";
 import { WalAdmission } from "./wal_admission.ts";
 import { type WalFile, walFolderOf } from "./wal_files.ts";
 import { type EntriesNeeded, WalFolder } from "./wal_folder.ts";
-import type { CommittedPiece, WalLog } from "./wal_log.ts";
+import type { CommittedPiece, LogInSet, WalLog } from "./wal_log.ts";
 import { WalWriter } from "./wal_writer.ts";
 
 const MIB = 1024 * 1024;
@@ -79,7 +81,7 @@ export interface WalOptions extends Platform {
   roomBytes?(): number;
 }
 
-/** Totals for metrics. They outlive sessions. */
+/** Totals for metrics and health checks. They outlive sessions. */
 export class WalCounters {
   commits = 0;
   writtenBytes = 0;
@@ -88,6 +90,8 @@ export class WalCounters {
   /** The time for which commits have waited for the write-back, and when they last did (monotonic). */
   throttledMs = 0;
   throttledAtMs = -Infinity;
+  /** The first assertion that has failed. */
+  violation: string | null = null;
 }
 
 export class WriteAheadLog {
@@ -129,6 +133,7 @@ export class WriteAheadLog {
   /** The operations that were given up and have not returned. A new attempt would only make producers wait again. */
   #hungCount = 0;
   #isClosed = false;
+  #isViolated = false;
 
   constructor(options: WalOptions) {
     this.#options = options;
@@ -177,6 +182,14 @@ export class WriteAheadLog {
     }
   }
 
+  /** Frees the memory of a closed log. Its entries may stay much longer, as those of a deleted topic do. */
+  forget({ id, flushedOffset }: WalLog): void {
+    for (const logs of this.#sets.values()) {
+      const inSet = logs.get(id);
+      if (inSet !== undefined) inSet.log = { flushedOffset };
+    }
+  }
+
   /** Has the next commit take a piece from a log, whose pointer must be durable. */
   enqueue(log: WalLog): void {
     this.#queue.push(log);
@@ -185,6 +198,7 @@ export class WriteAheadLog {
 
   /** Drops what is not needed any more from the sets that this session and earlier ones have left. @throws {DiskError} */
   async sweep(areNeeded: EntriesNeeded): Promise<void> {
+    if (this.#isViolated) return;
     this.hasLeftovers = true;
     const folder = await this.#acquireFolder();
     const retiredSequence = this.#retiredSequence;
@@ -195,10 +209,9 @@ export class WriteAheadLog {
     const stays = await folder.sweep(isLeft, async (entries) => {
       if (entries.walId !== this.#walId) return await areNeeded(entries);
       const logs = this.#sets.get(entries.sequence);
-      const log = logs?.keys().find(({ id }) => id === entries.logId);
-      if (log === undefined) return false;
-      if (!await areNeeded(entries)) logs!.delete(log);
-      return logs!.has(log);
+      if (!logs?.has(entries.logId)) return false;
+      if (!await areNeeded(entries)) logs.delete(entries.logId);
+      return logs.has(entries.logId);
     });
     this.hasLeftovers = stays || this.#retiredSequence > retiredSequence;
   }
@@ -269,8 +282,8 @@ export class WriteAheadLog {
     this.#counters.writtenBytes += writer.bytes - bytesBefore;
     this.pipeline.add(writing, (isDurable) => {
       if (!isDurable) return pieces.forEach(({ log }) => log.commitFailed());
-      writer.durableCount++;
-      this.#options.barrier.pass(() => pieces.forEach((piece) => piece.log.committed(piece)))
+      writer.completed();
+      this.#options.barrier.pass(() => pieces.forEach(acknowledge))
         .catch((error) => pieces.forEach(({ log }) => log.fail(error)));
     });
   }
@@ -334,7 +347,8 @@ export class WriteAheadLog {
       const switched = Promise.withResolvers<void>();
       this.#switching = switched.promise;
       await this.pipeline.drained;
-      const closing = this.#isClosed || writer.hasFailed ? null : this.#attempt(writer.commitEnd());
+      const mayWrite = !this.#isClosed && !writer.hasFailed && !this.#isViolated;
+      const closing = mayWrite ? this.#attempt(writer.commitEnd()) : null;
       if (next !== null) next.lastTable = writer.lastTable;
       this.#active = next;
       this.#former = writer;
@@ -352,7 +366,7 @@ export class WriteAheadLog {
   async #retire(writer: WalWriter): Promise<void> {
     await this.#attempt(writer.close());
     if (!this.#isClosed) await this.#writeBack(writer);
-    if (this.#isClosed) return;
+    if (this.#isClosed || this.#isViolated) return;
     await this.#attempt(this.#removeIfWrittenBack(writer.folder, writer.sequence));
     this.#retiredSequence = writer.sequence;
     this.hasLeftovers ||= this.#sets.has(writer.sequence);
@@ -361,8 +375,9 @@ export class WriteAheadLog {
   /** Forgets the logs of a set that have been written back, and removes the set if none is left. */
   async #removeIfWrittenBack(folder: WalFolder, sequence: number): Promise<void> {
     const logs = this.#sets.get(sequence)!;
-    for (const [log, endOffset] of logs) if (log.flushedOffset >= endOffset) logs.delete(log);
+    for (const [id, inSet] of logs) if (!needsWriteBack(inSet)) logs.delete(id);
     if (logs.size > 0) return;
+    assert(sequence !== this.#active?.sequence, "the set that takes commits is not removed");
     await folder.remove(sequence);
     this.#sets.delete(sequence);
   }
@@ -370,12 +385,14 @@ export class WriteAheadLog {
   /** Writes back the logs that need a set, as fast as the next set advances. */
   async #writeBack({ logs }: WalWriter): Promise<void> {
     const sinceMs = this.#options.clock.monotonicMs();
-    const due = [...logs].filter(([log, endOffset]) => log.flushedOffset < endOffset);
-    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, [log, endOffset]]) => {
+    const due = [...logs.values()].filter(needsWriteBack);
+    // Once most logs are written back and the next set is full, the others are slow by themselves, and not the volume.
+    const isHoldingUp = () => this.#progress > 1 / 2 && this.#fullness > 1;
+    await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, inSet]) => {
       while (this.#advance(sinceMs) < COMPLETION_TARGET * at / due.length) await this.#whenTicked();
-      if (!this.#isClosed && log.flushedOffset < endOffset) {
+      if (!this.#isClosed && "writeBack" in inSet.log && needsWriteBack(inSet)) {
         this.#counters.writeBacks++;
-        await log.writeBack();
+        await inSet.log.writeBack(isHoldingUp);
       }
       this.#progress += 1 / due.length;
       this.#tick();
@@ -408,9 +425,15 @@ export class WriteAheadLog {
     const { clock, handles } = this.#options;
     if (!this.#isUsable()) return null;
     const folder = await this.#attempt(this.#acquireFolder());
-    const files = folder && await this.#attempt(folder.create(++this.#lastSequence));
-    if (folder === null || files === null) return null;
-    const writer = new WalWriter(folder, files, clock, handles);
+    if (folder === null) return null;
+    const set = { walId: this.#walId, sequence: ++this.#lastSequence };
+    const creating = folder.create(set.sequence, handles).then((files) => new WalWriter(folder, set, files, clock));
+    const writer = await this.#attempt(creating);
+    if (writer === null) {
+      // A creation that hangs may still succeed.
+      creating.then((late) => late.close(), () => {});
+      return null;
+    }
     this.#sets.set(writer.sequence, writer.logs);
     return writer;
   }
@@ -442,7 +465,10 @@ export class WriteAheadLog {
       if (await finishesWithin(clock, TIMEOUT_MS, work)) return await work;
       throw new DiskError("hung", "use the write-ahead log of", folder);
     } catch (error) {
-      if (!(error instanceof DiskError)) reportError(error);
+      if (error instanceof AssertionError) {
+        this.#isViolated = true;
+        this.#counters.violation ??= `the write-ahead log of ${folder}: ${error.message}`;
+      } else if (!(error instanceof DiskError)) reportError(error);
       if (this.#isUsable()) {
         this.#counters.failures++;
         logger.warn("write-ahead log failed; syncing each partition's segment directly instead", {
@@ -450,7 +476,7 @@ export class WriteAheadLog {
           error: errorText(error),
         });
       }
-      this.#pause(error instanceof FencedError ? Infinity : TIMEOUT_MS);
+      this.#pause(error instanceof FencedError || error instanceof AssertionError ? Infinity : TIMEOUT_MS);
       this.#hungCount++;
       whenSettled(work, () => this.#hungCount--);
       return null;
@@ -475,5 +501,18 @@ export class WriteAheadLog {
   #tick(): void {
     this.#nextTick?.resolve();
     this.#nextTick = null;
+  }
+}
+
+function needsWriteBack({ log, endOffset }: LogInSet): boolean {
+  return log.flushedOffset < endOffset;
+}
+
+/** Acknowledges a durable piece. A failed assertion of its log does not concern the other logs of the commit. */
+function acknowledge(piece: CommittedPiece): void {
+  try {
+    piece.log.committed(piece);
+  } catch (error) {
+    piece.log.fail(error);
   }
 }

@@ -8,7 +8,7 @@
 
 import { settleAll } from "../../base/async/settle_all.ts";
 import { assert } from "../../base/errors.ts";
-import { isTemporaryName } from "../../partition_state.ts";
+import { isTemporaryName, temporaryFileName } from "../../partition_state.ts";
 import { type Disk, DiskError } from "./disk.ts";
 
 /** Longest file name on common file systems, in UTF-8 bytes. */
@@ -94,11 +94,11 @@ export async function readIfExists(disk: Pick<Disk, "readFile">, path: string): 
 
 /** Returns a unique name for a temporary file that will be renamed to `name`. */
 export function temporaryName(disk: Disk, name: string): string {
-  const suffix = `.${disk.writerId}-${(++replacements).toString(36)}.tmp`;
+  const unique = `${disk.writerId}-${(++replacements).toString(36)}`;
   const bytes = new TextEncoder().encode(name);
-  const room = MAX_NAME_BYTES - 1 - suffix.length;
+  const room = MAX_NAME_BYTES - temporaryFileName("", unique).length;
   const kept = bytes.byteLength <= room ? name : truncated(bytes, room);
-  const temporary = `.${kept}${suffix}`;
+  const temporary = temporaryFileName(kept, unique);
   assert(isTemporaryName(temporary), `invalid temporary name: ${temporary}`);
   return temporary;
 }

@@ -50,12 +50,22 @@ export interface FileStat {
 }
 
 /**
- * `"create"`: read and write, fails with `"exists"`. `"create-private"`: the same, for a file that only its owner may
+ * `"create"`: write only, fails with `"exists"`. `"create-private"`: the same, for a file that only its owner may
  * read. `"write"`: read and write, must exist. `"read"`: read only.
  *
- * A temporary file (`isTemporaryName`) must have a new name, and cannot be read through the handle that creates it.
+ * A temporary file (`isTemporaryName`) must have a new name.
  */
 export type OpenMode = "read" | "write" | "create" | "create-private";
+
+/** What the caller knows about the future of a file that it opens. */
+export interface OpenHints {
+  /** Whether no process will write to the file again, so that this machine may cache it; see `nfs_delegations.ts`. */
+  readonly isSealed?: boolean;
+  /** Whether the handle is only opened and closed, to have the NFS delegations of other programs recalled. */
+  readonly isProbe?: boolean;
+  /** The path to which a new file is renamed before its handle is used. */
+  readonly finalPath?: string;
+}
 
 /**
  * An open file. Operations on one handle run sequentially, in call order; open a second handle to avoid waiting for a
@@ -87,14 +97,17 @@ export interface Disk {
    */
   readonly writerId: string;
   /** Opens a file. @throws {DiskError} */
-  open(path: string, mode: OpenMode): Promise<FileHandle>;
+  open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle>;
   /**
    * Lists a folder, sorted by name, with the changes of other machines (close-to-open consistency). Other calls may
    * resolve a name from a cache, until its folder is listed.
    * @throws {DiskError}
    */
   list(path: string): Promise<Entry[]>;
-  /** Ends the caching of the names in a folder, as `list` does, without reading them. @throws {DiskError} */
+  /**
+   * Ends the caching of the names in a folder, as `list` does, where possible without reading them.
+   * @throws {DiskError} also if another machine has just removed the folder
+   */
   refresh(path: string): Promise<void>;
   /** @throws {DiskError} `"not-found"` among others */
   stat(path: string): Promise<FileStat>;

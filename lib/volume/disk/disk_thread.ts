@@ -7,7 +7,15 @@
 
 import { Thread } from "../../base/async/thread.ts";
 import { type Clock, repeat, type Timer } from "../../base/clock.ts";
-import { type Disk, DiskError, type DiskErrorKind, type FileHandle, ignoreDiskError, type OpenMode } from "./disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type DiskErrorKind,
+  type FileHandle,
+  ignoreDiskError,
+  type OpenHints,
+  type OpenMode,
+} from "./disk.ts";
 import { type MachineLocks, requireDescriptors } from "./machine.ts";
 import { realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
@@ -108,8 +116,9 @@ export class DiskThread {
   }
 
   /** With `identifies`, the file's identity is read at once, so that it is known while the thread is blocked. */
-  async open(path: string, mode: OpenMode, identifies: boolean): Promise<FileHandle> {
-    const [handle, identity] = await this.call<[number, string?]>("open", path, [path, mode, identifies]);
+  async open(opened: string, mode: OpenMode, hints: OpenHints, identifies: boolean): Promise<FileHandle> {
+    const [handle, identity] = await this.call<[number, string?]>("open", opened, [opened, mode, hints, identifies]);
+    const path = hints.finalPath ?? opened;
     let closing: Promise<void> | undefined;
     this.#count(1);
     return {
@@ -189,7 +198,10 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
     get isBlocked() {
       return thread.isBlocked || logThread.isBlocked;
     },
-    open: (path, mode) => COMMITTED_TO.test(path) ? logThread.open(path, mode, true) : thread.open(path, mode, false),
+    open(path, mode, hints = {}) {
+      const isLog = COMMITTED_TO.test(hints.finalPath ?? path);
+      return (isLog ? logThread : thread).open(path, mode, hints, isLog);
+    },
     list: (path) => thread.call("list", path),
     refresh: (path) => thread.call("refresh", path),
     stat: (path) => thread.call("stat", path),

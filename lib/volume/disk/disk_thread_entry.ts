@@ -1,7 +1,7 @@
 /** The thread of `disk_thread.ts`. */
 
 import { serveCalls } from "../../base/async/thread.ts";
-import { DiskError, type FileHandle, type OpenMode } from "./disk.ts";
+import { DiskError, type FileHandle, type OpenHints, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { fileSystemOf } from "./file_system.ts";
 import { machineLocks } from "./machine.ts";
@@ -37,18 +37,24 @@ function take({ id, method, args }: DiskCall): boolean {
 async function answer(call: DiskCall): Promise<unknown> {
   const { id, handle, method, args } = call;
   if (!take(call) || method === "start") return;
-  if (method === "open") return await open(id, ...args as [string, OpenMode, boolean]);
+  if (method === "open") return await open(id, ...args as [string, OpenMode, OpenHints, boolean]);
   const target = handle === undefined ? volume : files.get(handle);
   if (target === undefined) throw new DiskError("closed", method, "a file");
   if (method === "close") files.delete(handle!);
   return await Reflect.apply(Reflect.get(target, method), target, args);
 }
 
-async function open(id: number, path: string, mode: OpenMode, identifies: boolean): Promise<[number, string?]> {
+async function open(
+  id: number,
+  path: string,
+  mode: OpenMode,
+  hints: OpenHints,
+  identifies: boolean,
+): Promise<[number, string?]> {
   // After an asynchronous write, Deno closes a duplicate descriptor on this thread. On NFS that close sends the data and
   // waits, so only one file would be written at a time. A synchronous write leaves the sending to the sync.
   isOnNfs ??= await fileSystemOf(path) === "nfs";
-  const file = await openFile(path, mode, isOnNfs);
+  const file = await openFile(path, mode, hints, isOnNfs);
   try {
     const identity = identifies ? await file.identity() : undefined;
     files.set(id, file);

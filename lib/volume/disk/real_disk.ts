@@ -13,37 +13,40 @@
  * that serves clients uses this disk only through `disk_thread.ts`.
  */
 
+import { exists } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { basename, dirname } from "node:path";
 import { Mutex } from "../../base/async/mutex.ts";
 import { retry } from "../../base/async/retry.ts";
 import { systemClock } from "../../base/clock.ts";
-import { assert } from "../../base/errors.ts";
+import { AssertionError } from "../../base/errors.ts";
 import { stopOnFailure } from "../../base/lifecycle.ts";
-import { isTemporaryName, WAL_FOLDER } from "../../partition_state.ts";
+import { isTemporaryName } from "../../partition_state.ts";
+import { type Descriptor, FsFileDescriptor } from "./descriptor.ts";
 import {
   type Disk,
   DiskError,
   type Entry,
   type FileHandle,
   type FileStat,
+  type OpenHints,
   type OpenMode,
   type VolumeSpace,
 } from "./disk.ts";
 import { type FileSystem, fileSystemOf } from "./file_system.ts";
 import { isForeignEntry } from "./foreign_entries.ts";
-import { openUndelegated, readUndelegated, returnDelegation } from "./nfs_delegations.ts";
+import { openUndelegated, readUndelegated, returnDelegation, WriteOnlyDescriptor } from "./nfs_delegations.ts";
 import { asDiskError, systemCodeOf } from "./system_errors.ts";
 import { VolumeOwner } from "./volume_owner.ts";
 
 const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   read: { read: true },
   write: { read: true, write: true },
-  create: { read: true, write: true, createNew: true, mode: 0o660 },
-  "create-private": { read: true, write: true, createNew: true, mode: 0o600 },
+  create: { write: true, createNew: true, mode: 0o660 },
+  "create-private": { write: true, createNew: true, mode: 0o600 },
 };
 
-/** A temporary file's name is unique. On NFS, O_EXCL would cost a SETATTR, and read access a DELEGRETURN. */
+/** A temporary file's name is unique. On NFS, O_EXCL would cost a SETATTR. */
 const TEMPORARY: Deno.OpenOptions = { write: true, create: true, mode: 0o660 };
 
 /** A file that is replaced while it is being read can be gone from an NFS server before the READ. */
@@ -62,127 +65,126 @@ export async function keepOwnerOf(dataFolder: string): Promise<void> {
 /** By device number. */
 const fileSystems = new Map<number, FileSystem>();
 
+function hasSeenOnlyLocal(): boolean {
+  return fileSystems.size > 0 && fileSystems.values().every((fileSystem) => fileSystem === "local");
+}
+
 /**
  * Stats a path before it is opened. The lookups wait on a thread of the runtime's pool, and leave the names in the
  * kernel's cache for Deno's own path resolution.
  * @throws the system error
  */
-async function lookUp(path: string): Promise<{ isOnNfs: boolean; mode: number }> {
+async function lookUp(path: string): Promise<{ fileSystem: FileSystem; mode: number }> {
   const { dev, mode } = await Deno.stat(path);
   if (!fileSystems.has(dev)) fileSystems.set(dev, await fileSystemOf(path));
-  return { isOnNfs: fileSystems.get(dev) === "nfs", mode: mode! };
+  return { fileSystem: fileSystems.get(dev)!, mode: mode! };
 }
 
 /**
  * Opens a file. With `writesInline`, writes go to the page cache from the calling thread.
  * @throws {DiskError}
  */
-export async function openFile(path: string, mode: OpenMode, writesInline = false): Promise<FileHandle> {
-  const options = OPEN_OPTIONS[mode];
+export async function openFile(
+  path: string,
+  mode: OpenMode,
+  hints: OpenHints = {},
+  writesInline = false,
+): Promise<FileHandle> {
   try {
-    const found = await (options.createNew ? lookUp(path).catch(() => null) : lookUp(path));
-    if (found?.isOnNfs && mode === "read" && mustDeclineDelegation(path)) return await openUndelegated(path);
-    const file = await Deno.open(path, mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : options);
-    if (found?.isOnNfs && !options.createNew) await returnDelegation(path, found.mode);
-    if (owner && options.createNew) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
-    return new RealFileHandle(path, file, writesInline);
+    const descriptor = mode === "read" || mode === "write"
+      ? await openExisting(path, mode, hints, writesInline)
+      : new FsFileDescriptor(await create(path, mode), writesInline);
+    return new RealFileHandle(hints.finalPath ?? path, descriptor);
   } catch (error) {
     throw asDiskError("open", path, error);
   }
 }
 
-/**
- * Returns whether a read must decline the NFS delegation in the open itself. Normally the delegation is returned after
- * the open, but that needs write permission. It is also too late for WAL files: a broker reads them so often that it
- * could well die in between, and its delegation would block the takeover of all its partitions.
- */
-function mustDeclineDelegation(path: string): boolean {
-  return path.includes(`/${WAL_FOLDER}/`) || Deno.permissions.querySync({ name: "write" }).state !== "granted";
+async function openExisting(
+  path: string,
+  mode: "read" | "write",
+  hints: OpenHints,
+  writesInline: boolean,
+): Promise<Descriptor> {
+  const found = await lookUp(path);
+  if (found.fileSystem !== "nfs") return new FsFileDescriptor(await Deno.open(path, OPEN_OPTIONS[mode]), writesInline);
+  if (hints.isProbe || (mode === "read" && !hints.isSealed)) return await openUndelegated(path, mode);
+  const file = await Deno.open(path, { read: mode === "read", write: mode === "write" });
+  await returnDelegation(path, found.mode);
+  return mode === "read" ? new FsFileDescriptor(file, false) : new WriteOnlyDescriptor(path, file, writesInline);
+}
+
+async function create(path: string, mode: "create" | "create-private"): Promise<Deno.FsFile> {
+  // Like `lookUp`, without the cost of an error for a name that is new.
+  await new Promise((resolve) => exists(path, resolve));
+  const file = await Deno.open(
+    path,
+    mode === "create" && isTemporaryName(basename(path)) ? TEMPORARY : OPEN_OPTIONS[mode],
+  );
+  if (owner) await stopOnFailure({ stop: () => file.close() }, () => owner!.adopt(path));
+  return file;
 }
 
 class RealFileHandle implements FileHandle {
-  readonly path: string;
-  readonly #file: Deno.FsFile;
-  /** The descriptor's file position; −1 if unknown. Saves a seek on sequential access. */
-  #cursor = 0;
   readonly #mutex = new Mutex();
   #closing: Promise<void> | null = null;
 
-  constructor(path: string, file: Deno.FsFile, private readonly writesInline: boolean) {
-    this.path = path;
-    this.#file = file;
-  }
+  constructor(readonly path: string, private readonly file: Descriptor) {}
 
   read(position: number, into: Uint8Array): Promise<number> {
     return this.#exclusively("read", async () => {
+      assertPosition(this.path, position);
       let done = 0;
-      this.#seek(position);
       while (done < into.byteLength) {
-        const count = await this.#file.read(done === 0 ? into : into.subarray(done));
-        if (count === null || count === 0) break;
+        const count = await this.file.read(position + done, into.subarray(done));
+        if (!count) break;
         done += count;
       }
-      this.#cursor = position + done;
       return done;
     });
   }
 
   write(position: number, bytes: Uint8Array): Promise<void> {
     return this.#exclusively("write", async () => {
+      assertPosition(this.path, position);
       let done = 0;
-      this.#seek(position);
-      while (done < bytes.byteLength) {
-        const rest = done === 0 ? bytes : bytes.subarray(done);
-        done += this.writesInline ? this.#file.writeSync(rest) : await this.#file.write(rest);
-      }
-      this.#cursor = position + done;
+      while (done < bytes.byteLength) done += await this.file.write(position + done, bytes.subarray(done));
     });
   }
 
   sync(): Promise<void> {
-    return this.#exclusively("sync", () => this.#file.syncData());
+    return this.#exclusively("sync", () => this.file.sync());
   }
 
   truncate(size: number): Promise<void> {
-    return this.#exclusively("truncate", () => this.#file.truncate(size));
+    return this.#exclusively("truncate", () => this.file.truncate(size));
   }
 
   size(): Promise<number> {
-    // Unlike Deno's stat of an open file, a seek does not resolve the path again.
-    return this.#exclusively("size", async () => this.#cursor = await this.#file.seek(0, Deno.SeekMode.End));
+    return this.#exclusively("size", () => this.file.size());
   }
 
   identity(): Promise<string> {
     return this.#exclusively("identify", async () => {
       // Include the birth time, because inode numbers are reused.
-      const { ino, birthtime } = await this.#file.stat();
+      const { ino, birthtime } = await this.file.stat();
       return `${ino} ${birthtime?.getTime()}`;
     });
   }
 
   close(): Promise<void> {
-    return this.#closing ??= this.#mutex.settled.then(() => this.#file.close());
+    return this.#closing ??= this.#mutex.settled.then(() => this.file.close());
   }
 
   #exclusively<T>(operation: string, run: () => Promise<T>): Promise<T> {
     if (this.#closing !== null) return Promise.reject(new DiskError("closed", operation, this.path));
-    return this.#mutex.run(() => this.#runLocked(operation, run));
+    return this.#mutex.run(run).catch((error) => Promise.reject(asDiskError(operation, this.path, error)));
   }
+}
 
-  async #runLocked<T>(operation: string, run: () => Promise<T>): Promise<T> {
-    try {
-      return await run();
-    } catch (error) {
-      this.#cursor = -1;
-      throw asDiskError(operation, this.path, error);
-    }
-  }
-
-  #seek(position: number): void {
-    assert(Number.isSafeInteger(position) && position >= 0, `${this.path}: impossible position ${position}`);
-    if (this.#cursor !== position) this.#file.seekSync(position, Deno.SeekMode.Start);
-    this.#cursor = -1;
-  }
+function assertPosition(path: string, position: number): void {
+  if (Number.isSafeInteger(position) && position >= 0) return;
+  throw new AssertionError(`impossible position ${position} in ${path}`);
 }
 
 /** The machine's file systems. */
@@ -206,8 +208,11 @@ export const realDisk: Disk = {
 
   async refresh(path: string): Promise<void> {
     try {
-      // Linux's NFS client asks the server about a folder whenever the folder is opened.
-      if ((await lookUp(path)).isOnNfs) (await Deno.open(path)).close();
+      // The stat alone is current on a local file system and on CephFS. Linux's NFS client asks the server about a
+      // folder whenever the folder is opened. FUSE may answer both from its cache.
+      const { fileSystem } = await lookUp(path);
+      if (fileSystem === "nfs") (await Deno.open(path)).close();
+      else if (fileSystem === "fuse" || fileSystem === "other") await realDisk.list(path);
     } catch (error) {
       throw asDiskError("refresh", path, error);
     }
@@ -225,7 +230,7 @@ export const realDisk: Disk = {
   async readFile(path: string): Promise<Uint8Array> {
     for (let reads = 1;; reads++) {
       try {
-        return await ((await lookUp(path)).isOnNfs ? readUndelegated(path) : Deno.readFile(path));
+        return await ((await lookUp(path)).fileSystem === "nfs" ? readUndelegated(path) : Deno.readFile(path));
       } catch (cause) {
         const error = asDiskError("read", path, cause);
         if (error.kind !== "stale" || reads === STALE_READS) throw error;
@@ -269,7 +274,8 @@ export const realDisk: Disk = {
     if (IS_WINDOWS) return;
     try {
       // An NFS server makes a change of a name durable before it replies, and the client sends nothing for this sync.
-      if ((await lookUp(path)).isOnNfs) return;
+      // A local folder needs no lookup: the change that is to be synced has just left its name in the cache.
+      if (!hasSeenOnlyLocal() && (await lookUp(path)).fileSystem === "nfs") return;
       const folder = await Deno.open(path, { read: true });
       try {
         await folder.sync();

@@ -5,6 +5,7 @@
 
 import { lchown } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
+import { clusterFolderOf } from "../layout.ts";
 import { DiskError } from "./disk.ts";
 
 export class VolumeOwner {
@@ -18,7 +19,7 @@ export class VolumeOwner {
 
   /** Returns the owner of a data folder; null if the folder is missing, or its files have no owners. */
   static async of(dataFolder: string): Promise<VolumeOwner | null> {
-    const used = await Deno.stat(`${dataFolder}/__cluster`).catch(() => null);
+    const used = await Deno.stat(clusterFolderOf(dataFolder)).catch(() => null);
     const { uid, gid } = used ?? await Deno.stat(dataFolder).catch(() => null) ?? {};
     return uid == null || gid == null ? null : new VolumeOwner(resolve(dataFolder), uid, gid, used !== null);
   }

@@ -10,9 +10,8 @@ import { shellWord } from "../../base/advice.ts";
 import { type Disk, DiskError, type FileHandle } from "../disk/disk.ts";
 import { fillRandom } from "../disk/machine.ts";
 import { createMarker } from "../disk/marker_file.ts";
+import { BALLAST_PREFIX } from "../layout.ts";
 
-/** No topic name contains the @. */
-const PREFIX = ".ballast@";
 const CHUNK_BYTES = 256 * 1024;
 
 /** One ballast file. Every method throws `DiskError`. */
@@ -21,21 +20,21 @@ export class Ballast {
 
   /** Returns a broker's ballast, which need not exist. */
   static of(disk: Disk, folder: string, nodeId: number): Ballast {
-    return new Ballast(disk, `${folder}/${PREFIX}${nodeId}`);
+    return new Ballast(disk, `${folder}/${BALLAST_PREFIX}${nodeId}`);
   }
 
   /** Returns the ballast of any broker that has not released it. */
   static async any(disk: Disk, folder: string): Promise<Ballast | undefined> {
     for (const { name } of await disk.list(folder)) {
       const ballast = new Ballast(disk, `${folder}/${name}`);
-      if (name.startsWith(PREFIX) && await ballast.size()) return ballast;
+      if (name.startsWith(BALLAST_PREFIX) && await ballast.size()) return ballast;
     }
   }
 
   /** Removes the ballasts of the nodes that will not return. */
   static async removeRetired(disk: Disk, folder: string, isRetired: (nodeId: number) => boolean): Promise<void> {
     for (const { name } of await disk.list(folder)) {
-      if (name.startsWith(PREFIX) && isRetired(Number(name.slice(PREFIX.length)))) {
+      if (name.startsWith(BALLAST_PREFIX) && isRetired(Number(name.slice(BALLAST_PREFIX.length)))) {
         await disk.remove(`${folder}/${name}`);
       }
     }

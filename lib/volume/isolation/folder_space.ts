@@ -30,7 +30,7 @@ const MAX_FILL_PAUSE_MS = 16_000;
 const REMEASURE_FRACTION = 1 / 16;
 /** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
 const RESUME_MARGIN = 1 / 4;
-/** `makeRoom` is called when the free space above the reserve is below both this fraction and this size. */
+/** The reclaimers are called when the free space above the reserve is below both this fraction and this size. */
 const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
 /** The same for inodes, of which a new topic takes many at once. */
@@ -71,11 +71,11 @@ export class FolderSpace {
   /** Why producers are refused; null if they are not. */
   refusal: string | null = null;
   /**
-   * Removes snapshots and deleted topics for as long as `isShort` returns true. Called well before producers are
+   * Each removes files, such as snapshots, for as long as `isShort` returns true. Called well before producers are
    * refused.
    * @throws {DiskError}
    */
-  makeRoom: ((isShort: () => Promise<boolean>) => Promise<void>) | null = null;
+  readonly reclaimers = new Set<(isShort: () => Promise<boolean>) => Promise<void>>();
   #makingRoom: Promise<void> | null = null;
   #writer: FolderWriter | null = null;
   #isLow = false;
@@ -229,9 +229,12 @@ export class FolderSpace {
     this.#headroomBytes = this.#freeBytes - unwrittenBytes - reserveBytes;
     this.#isLow = this.#headroomBytes <= (this.#isLow ? Math.min(reserveBytes * RESUME_MARGIN, 64 * MIB) : 0);
     this.#publish();
-    if (!this.#isShort || this.makeRoom === null || this.#stopping.signal.aborted) return;
-    this.#makingRoom ??= this.makeRoom(() => this.#isStillShort()).catch(ignoreDiskError)
-      .finally(() => this.#makingRoom = null);
+    if (!this.#isShort || this.#stopping.signal.aborted) return;
+    this.#makingRoom ??= this.#makeRoom().finally(() => this.#makingRoom = null);
+  }
+
+  async #makeRoom(): Promise<void> {
+    for (const reclaim of this.reclaimers) await reclaim(() => this.#isStillShort()).catch(ignoreDiskError);
   }
 
   /** Under a quota, only writing the ballast shows that there is room again. */

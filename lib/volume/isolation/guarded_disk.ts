@@ -12,9 +12,17 @@ import type { Logger } from "../../base/observability/logger.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
 import { affordableSpareThreads } from "../../config/memory_plan.ts";
-import { WAL_FOLDER } from "../../partition_state.ts";
-import { type Disk, DiskError, type Entry, type FileHandle, type FileStat, type OpenMode } from "../disk/disk.ts";
+import {
+  type Disk,
+  DiskError,
+  type Entry,
+  type FileHandle,
+  type FileStat,
+  type OpenHints,
+  type OpenMode,
+} from "../disk/disk.ts";
 import type { DiskPool } from "../disk/disk_thread.ts";
+import { CLUSTER_FOLDER, WAL_FOLDER } from "../layout.ts";
 import { Descriptors, SETTLE_MS } from "./descriptors.ts";
 import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
@@ -138,7 +146,7 @@ export class GuardedDisk implements Disk {
     }
   }
 
-  open(path: string, mode: OpenMode): Promise<FileHandle> {
+  open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     const route = this.#routeOf(path);
     const { descriptors } = this;
     if (mode.startsWith("create")) route.space.created();
@@ -147,7 +155,7 @@ export class GuardedDisk implements Disk {
       run: (operation, mayRepeat) => this.#retrying(route, mayRepeat, () => route.threads.run(operation)),
       closed: () => descriptors.closed(),
     };
-    const run = async (pool: Disk) => new GuardedHandle(await pool.open(path, mode), pool, mode, guard);
+    const run = async (pool: Disk) => new GuardedHandle(await pool.open(path, mode, hints), pool, mode, guard);
     const open = () => route.threads.run({ name: "open", path, scope: route.scope, ifHung: "refuse", run });
     return this.#retrying(route, true, () => descriptors.open(open, route.isClusterState));
   }
@@ -198,20 +206,25 @@ export class GuardedDisk implements Disk {
     return this.#retrying(route, mayRepeat, () => route.threads.run({ name, path, scope: route.scope, ifHung, run }));
   }
 
-  #retrying<T>({ space, isClusterState }: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {
-    const isRetriable = async (error: unknown, attempts: number) => {
-      const kind = error instanceof DiskError ? error.kind : null;
-      if (kind === "no-descriptor") {
-        this.descriptors.exhausted();
-        return attempts <= DESCRIPTOR_RETRIES;
-      }
-      if (kind !== "no-space") return false;
-      const madeRoom = space.exhausted();
-      if (!mayRepeat || !isClusterState) return false;
-      await madeRoom;
-      return attempts <= SPACE_RETRIES;
-    };
-    return retry(this.options.clock, run, { backoff: BACKOFF, isRetriable });
+  #retrying<T>(route: Route, mayRepeat: boolean, run: () => Promise<T>): Promise<T> {
+    return retry(this.options.clock, run, {
+      backoff: BACKOFF,
+      isRetriable: async (error, failures) => failures <= await this.#retriesAfter(error, route, mayRepeat),
+    });
+  }
+
+  /** Notes a shortage of descriptors or space. Returns how often an operation that fails with `error` is retried. */
+  async #retriesAfter(error: unknown, { space, isClusterState }: Route, mayRepeat: boolean): Promise<number> {
+    const kind = error instanceof DiskError ? error.kind : null;
+    if (kind === "no-descriptor") {
+      this.descriptors.exhausted();
+      return DESCRIPTOR_RETRIES;
+    }
+    if (kind !== "no-space") return 0;
+    const madeRoom = space.exhausted();
+    if (!mayRepeat || !isClusterState) return 0;
+    await madeRoom;
+    return SPACE_RETRIES;
   }
 
   #routeOf(path: string): Route {
@@ -220,7 +233,7 @@ export class GuardedDisk implements Disk {
         path.startsWith(folder) && (path.length === folder.length || path[folder.length] === "/")
       ) ?? this.#folders[0];
     const [top, second = "", third = ""] = path.slice(space.folder.length + 1).split("/", 3);
-    if (top !== "__cluster") return { threads, space, scope: `${top}/${second}`, isClusterState: false };
+    if (top !== CLUSTER_FOLDER) return { threads, space, scope: `${top}/${second}`, isClusterState: false };
     // Journals are written as often as partitions are, so they need as many threads.
     const isJournal = second === "groups" || second === "transactions" || second === "schemas";
     // A renewal of the controller's lease also lists and syncs `__cluster` itself.

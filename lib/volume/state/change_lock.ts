@@ -20,9 +20,8 @@ import { type Disk, DiskError, type Entry, ignoreDiskError, ignoreGone, isGone }
 import type { FileReplacer } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { FencedError, OwnerFolder } from "../fence.ts";
+import { clusterPath, DELETED_FOLDER } from "../layout.ts";
 
-/** The folder in the data folder whose content awaits removal. */
-export const DELETED_FOLDER = ".deleted";
 /** How long a change may wait if its request has no timeout. */
 export const DEFAULT_CHANGE_TIMEOUT_MS = 30_000;
 /** Most changes that run under one claim. After them, other processes get their turn. */
@@ -36,6 +35,7 @@ const MAX_POLL_MS = 100;
 export class ChangeTimeoutError extends DiskError {
   constructor(path: string, operation = "hold the metadata lock") {
     super("io", operation, path);
+    this.message = `${operation} ${path}: timed out`;
   }
 }
 
@@ -71,8 +71,8 @@ export interface ChangeLockOptions {
   readonly holder: string;
   /** Time without progress after which a claim is removed. */
   readonly expiryMs: number;
-  /** Returns whether the cluster may acknowledge no change any more. */
-  isFrozen?(): boolean;
+  /** Returns whether the cluster may acknowledge no change any more. Only brokers are ever frozen. */
+  isFrozen(): boolean;
 }
 
 interface LockClaim {
@@ -106,7 +106,7 @@ export class ChangeLock {
   #serving: Promise<void> | null = null;
 
   constructor(private readonly options: ChangeLockOptions) {
-    this.#folder = `${options.dataFolder}/__cluster/changes`;
+    this.#folder = clusterPath(options.dataFolder, "changes");
   }
 
   /**
@@ -120,7 +120,7 @@ export class ChangeLock {
     const client = currentClient();
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     const unlessFrozen = <V>(value: V): V => {
-      if (this.options.isFrozen?.()) throw new FencedError(this.options.dataFolder, "another site is taking over");
+      if (this.options.isFrozen()) throw new FencedError(this.options.dataFolder, "another site is taking over");
       return value;
     };
     return new Promise((resolve, reject) => {

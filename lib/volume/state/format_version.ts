@@ -8,6 +8,7 @@ import * as z from "zod";
 import type { Disk } from "../disk/disk.ts";
 import { JsonFile } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
+import { clusterFolderOf, clusterPath } from "../layout.ts";
 
 /** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
 export const FORMAT_VERSION = 3;
@@ -22,7 +23,7 @@ export class UnknownFormatError extends Error {
 
 /** Returns the path of the empty file that announces a format, before `cluster.json` has that format. */
 export function announcementPath(dataFolder: string, format: number): string {
-  return `${dataFolder}/__cluster/format-${format}`;
+  return `${clusterPath(dataFolder, "format-")}${format}`;
 }
 
 /**
@@ -42,14 +43,14 @@ export async function requireKnownFormat(
       `unknown data format: ${finding}, and this kaas supports only 1 to ${known}; ` +
         "use the version of kaas that wrote the folder",
     );
-  const path = `${dataFolder}/__cluster/cluster.json`;
+  const path = clusterPath(dataFolder, "cluster.json");
   const content = await new JsonFile(disk, path, versioned.or(unversioned).parse).read();
   const found = content.kind === "damaged" ? legibleVersion(await disk.readFile(path)) : content.value ?? null;
   if (found?.formatVersion === null) throw refusal(`${path} has no formatVersion`);
   const format = z.int().min(1).max(known).optional().safeParse(found?.formatVersion);
   if (!format.success) throw refusal(`${path} has formatVersion ${JSON.stringify(found?.formatVersion)}`);
 
-  for (const { name } of await listIfExists(disk, `${dataFolder}/__cluster`)) {
+  for (const { name } of await listIfExists(disk, clusterFolderOf(dataFolder))) {
     const announced = Number(/^format-(\d+)$/.exec(name)?.[1]);
     if (announced > known) throw refusal(`${dataFolder} is being upgraded to formatVersion ${announced}`);
   }

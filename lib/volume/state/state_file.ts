@@ -18,6 +18,7 @@ import { type Disk, DiskError, ignoreDiskError } from "../disk/disk.ts";
 import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { JsonFile } from "../disk/json_file.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
+import { type ClusterEntry, clusterFolderOf } from "../layout.ts";
 import { type ChangeLock, refusalOfChange } from "./change_lock.ts";
 import { FileWatch, WATCH_INTERVAL_MS } from "./file_watch.ts";
 import { Witness } from "./witness.ts";
@@ -47,11 +48,14 @@ export interface StateOptions {
   readonly dataFolder: string;
 }
 
+/** Where a file is. All files in `configs/` are backed up; for the others, `../layout.ts` decides. */
+type StateLocation =
+  | { readonly name: string; readonly isPrivate?: false }
+  /** A file that controls access is in `DATA/__cluster/` itself, and only its owner may read it. */
+  | { readonly name: ClusterEntry; readonly isPrivate: true };
+
 /** Describes one file. `T` is its JSON content. */
-export interface StateFormat<T> {
-  readonly name: string;
-  /** Whether the file controls access. It is then in `DATA/__cluster/` itself, and only its owner may read it. */
-  readonly isPrivate?: boolean;
+export type StateFormat<T> = StateLocation & {
   /** Whether the file grows with the number of users. No ordinary user may be able to fill such a file. */
   readonly isLarge?: boolean;
   /** The content while there is no file. */
@@ -62,7 +66,7 @@ export interface StateFormat<T> {
   parse(json: unknown): T;
   /** Puts new content into effect. */
   apply(content: T): void;
-}
+};
 
 /** Keeps a process in sync with one file. */
 export class StateFile<T extends object> {
@@ -78,7 +82,7 @@ export class StateFile<T extends object> {
 
   constructor(private readonly options: StateOptions, private readonly format: StateFormat<T>) {
     const name = format.isPrivate ? format.name : `configs/${format.name}`;
-    const path = `${options.dataFolder}/__cluster/${name}`;
+    const path = `${clusterFolderOf(options.dataFolder)}/${name}`;
     this.#folder = folderOf(path);
     this.#witness = new Witness(options.disk, options.dataFolder, name);
     this.#file = new JsonFile(options.disk, path, format.parse, { hasCopy: true, isPrivate: format.isPrivate });
@@ -97,7 +101,7 @@ export class StateFile<T extends object> {
   /** Like {@link load}, but never reads a version that another machine has replaced. @throws {DiskError} */
   async loadCurrent(): Promise<void> {
     const { disk, dataFolder } = this.options;
-    for (const folder of new Set([`${dataFolder}/__cluster`, this.#folder])) await listIfExists(disk, folder);
+    for (const folder of new Set([clusterFolderOf(dataFolder), this.#folder])) await listIfExists(disk, folder);
     await this.load();
   }
 

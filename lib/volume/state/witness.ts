@@ -9,6 +9,7 @@ import { makeDurableFolder } from "../disk/durable_folder.ts";
 import { exists } from "../disk/exists.ts";
 import { listIfExists } from "../disk/list_if_exists.ts";
 import { createMarker } from "../disk/marker_file.ts";
+import { clusterPath } from "../layout.ts";
 
 /** The witness of one file or folder. Every method throws `DiskError`. */
 export class Witness {
@@ -44,5 +45,5 @@ export class Witness {
 }
 
 function witnessesFolder(dataFolder: string): string {
-  return `${dataFolder}/__cluster/witnesses`;
+  return clusterPath(dataFolder, "witnesses");
 }

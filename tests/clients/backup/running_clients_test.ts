@@ -1,13 +1,14 @@
 /** Real clients that nobody restarts, while their cluster is restored or their topic is undeleted. */
 
 import assert from "node:assert/strict";
-import { admin, temporaryFolder } from "../../support/backup/support.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../support/clients/committed_values.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, type Running } from "../../support/processes/client_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 function untilRead(member: Running<unknown>, key: string): Promise<void> {
   const hasKey = () =>

@@ -8,23 +8,16 @@ import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetc
 import { s3Store } from "../../../lib/storage/remote/s3_store.ts";
 import { ACCOUNTS, bank } from "../../support/backup/bank.ts";
 import { loseSite } from "../../support/backup/site_loss.ts";
-import {
-  admin,
-  assertRefused,
-  temporaryFolder,
-  tiered,
-  tryAdmin,
-  untilLocalFrom,
-  valuesOf,
-  write,
-} from "../../support/backup/support.ts";
+import { assertRefused, tiered, untilLocalFrom, valuesOf, write } from "../../support/backup/support.ts";
 import { fetchedValues, WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
 import { installedFolder } from "../../support/clients/toolchain.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { roleServices, S3Server, s3Tool } from "../../support/processes/s3_server.ts";
 import { hasOpenssl, Pki } from "../../support/security/pki.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const noKeys = {
   AWS_ACCESS_KEY_ID: "",

@@ -5,6 +5,7 @@ import { Load, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 Deno.test({
   name: "kafka-reassign-partitions and kafka-leader-election move leaders and bring them back; no record is lost",
@@ -13,7 +14,7 @@ Deno.test({
   sanitizeResources: false,
   async fn() {
     const cluster = await TestCluster.start(2);
-    const folder = await Deno.makeTempDir();
+    using folder = temporaryFolder();
     try {
       await cluster.createTopic("orders", 2);
       await cluster.spread("orders", cluster.brokers);
@@ -26,7 +27,7 @@ Deno.test({
       const before = await leaderIdOf(0);
       const other = await leaderIdOf(1);
 
-      const plan = `${folder}/plan.json`;
+      const plan = `${folder.path}/plan.json`;
       const moveTo = async (nodeId: number) => {
         const partitions = [{ topic: "orders", partition: 0, replicas: [nodeId] }];
         await Deno.writeTextFile(plan, JSON.stringify({ version: 1, partitions }));
@@ -53,7 +54,19 @@ Deno.test({
       assert.match(elected, /orders-0/);
       await until(async () => await leaderIdOf(0) === other, "the chosen broker to lead again");
 
-      await moveTo(before);
+      // A plan for all listed topics also moves the coordinators of groups.
+      const topics = ["orders", "__consumer_offsets"];
+      const reassign = (...args: string[]) => tool("kafka-reassign-partitions", [...at, ...args]);
+      await Deno.writeTextFile(plan, JSON.stringify({ version: 1, topics: topics.map((topic) => ({ topic })) }));
+      const proposal = await reassign("--generate", "--topics-to-move-json-file", plan, "--broker-list", `${before}`);
+      await Deno.writeTextFile(plan, proposal.match(/^\{.*/gm)!.at(-1)!);
+      await reassign("--execute", "--reassignment-json-file", plan, "--throttle", "1000000");
+      await until(async () => {
+        const partitions = (await cluster.metadata(topics, second)).topics.flatMap(({ partitions }) => partitions);
+        return partitions.every(({ leaderId }) => leaderId === before);
+      }, "all partitions to move");
+      const verified = await reassign("--verify", "--reassignment-json-file", plan);
+      assert.match(verified, /__consumer_offsets-5 is completed[^]*Clearing topic-level throttles/);
       for (const load of loads) await load.progress(5);
       for (const load of loads) await load.verify();
     } catch (error) {
@@ -61,7 +74,6 @@ Deno.test({
       throw error;
     } finally {
       await cluster.stop();
-      await Deno.remove(folder, { recursive: true });
     }
   },
 });

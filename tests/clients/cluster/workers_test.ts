@@ -21,8 +21,8 @@ import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { askAny, Load, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { kcat } from "../../support/clients/kcat.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
-import { run } from "../../support/processes/command_line.ts";
 import { ask, healthPortOf, healthSays } from "../../support/processes/health_checks.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { PASSWORD, SecuredBroker, securityTest } from "../../support/security/secured_broker.ts";
@@ -37,12 +37,6 @@ async function started(broker: BrokerProcess, count = 1) {
   const line = () => broker.logs().match(/^.*"kaas broker started".*\n/gm)?.[count - 1];
   await until(() => line() !== undefined, "the start", 60_000);
   return JSON.parse(line()!);
-}
-
-async function admin(...args: string[]): Promise<string> {
-  const { code, out, err } = await run(["admin", ...args]);
-  assert.equal(code, 0, err);
-  return out;
 }
 
 /** Waits until exactly these nodes have the partitions, the group shards and the transaction shards, and one of them the registry. */
@@ -71,16 +65,16 @@ function load(cluster: TestCluster, topic: string, partitions: number) {
 }
 
 async function showsOneBroker(broker: BrokerProcess): Promise<void> {
-  const table = await admin("brokers", "--bootstrap", broker.bootstrap);
+  const table = await adminText(["brokers", "--bootstrap", broker.bootstrap]);
   assert.match(table, new RegExp(`^.*WORKERS\\n +0 +up +\\d+ +3 +13 .* 0 ${SECOND} ${THIRD}\\n$`));
-  assert.match(await admin("cluster", "--bootstrap", broker.bootstrap), /1 broker up of 1 known/);
+  assert.match(await adminText(["cluster", "--bootstrap", broker.bootstrap]), /1 broker up of 1 known/);
   assert.match(
-    await admin("configs", "describe", `--broker=${THIRD}`, "--bootstrap", broker.bootstrap),
+    await adminText(["configs", "describe", `--broker=${THIRD}`, "--bootstrap", broker.bootstrap]),
     /num\.workers/,
   );
   await healthSays(broker, "/healthz", new RegExp(`"healthy":true.*"nodeId":${THIRD}`));
   const page = async (path: string) => await (await fetch(`http://127.0.0.1:${healthPortOf(broker)}${path}`)).text();
-  assert.doesNotMatch(await page("/partitions"), /follower/);
+  assert.equal((await page("/partitions")).match(/"state"/g)?.length, 3);
   const metrics = await page("/metrics");
   assert.match(metrics, /leadercount\{worker="0"\} 1\n.*\{worker="1"\} 1\n.*\{worker="2"\} 1\n/);
   assert.match(metrics, /^kafka_brokers\S* 1$/m);
@@ -150,10 +144,10 @@ clusterTest("A broker drains as a whole, and can return with fewer workers", {
   const producers = load(cluster, "orders", 4);
   await producers.progress();
 
-  assert.match(await admin("drain", "1", "--data", cluster.dataFolder), /broker 1 is drained/);
+  assert.match(await adminText(["drain", "1", "--data", cluster.dataFolder]), /broker 1 is drained/);
   const { partitions } = (await readAssignment(cluster.dataFolder))!;
   assert.deepEqual(partitions.map(({ broker }) => brokerIdByName(broker)), [0, 0, 0, 0]);
-  await admin("drain", "1", "--cancel", "--data", cluster.dataFolder);
+  await adminText(["drain", "1", "--cancel", "--data", cluster.dataFolder]);
   await ledBy(cluster, all);
 
   assert.equal(await other.terminate(), 0);
@@ -162,7 +156,7 @@ clusterTest("A broker drains as a whole, and can return with fewer workers", {
   await other.restart();
   await until(async () => (await lists()).every((list) => list.includes(1)), "the lists to be mended");
   await ledBy(cluster, [0, 1, SECOND]);
-  assert.doesNotMatch(await admin("brokers", "--bootstrap", other.bootstrap), new RegExp(`${SECOND + 1}`));
+  assert.doesNotMatch(await adminText(["brokers", "--bootstrap", other.bootstrap]), new RegExp(`${SECOND + 1}`));
   await producers.progress();
   await producers.verify();
 });

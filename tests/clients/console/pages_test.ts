@@ -205,7 +205,8 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await tab.sees("broker 2 is down", "li");
   Deno.kill(last.pid(), "SIGCONT");
   await card(/up.*20 partitions/);
-  await tab.sees(/cluster is degraded.*broker 2: session expired.*Recent warnings/, "[aria-label=Health]");
+  // The controller revokes a silent broker. The session expires as well if the steps above outlast it.
+  await tab.sees(/cluster is degraded.*broker 2: session (expired|revoked).*Recent warnings/, "[aria-label=Health]");
   await tab.inspect("degraded");
 
   await last.kill();

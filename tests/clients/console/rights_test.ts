@@ -1,10 +1,12 @@
 /** The console of two brokers with TLS, SCRAM and ACLs. */
 
 import assert from "node:assert/strict";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { browserTest, type Tab } from "./browser.ts";
-import { admin, orders, searchOf, type Served, startServed } from "./served.ts";
+import { orders, searchOf, type Served, startServed } from "./served.ts";
 
 const PASSWORD = "öld:chéddar";
 
@@ -138,15 +140,15 @@ async function fromElsewhere(folder: string, broker: Served) {
   const alice = { "kaas-token": await call("127.0.0.1", "login", basic("alice")) };
   assert.equal((await call("127.0.0.1", "topics", alice)).length, 1);
   assert.deepEqual(await call("127.0.0.2", "topics", alice), []);
-  await admin(`certificates create ${folder}/renewed`);
+  await adminText(`certificates create ${folder}/renewed`);
   for (const file of ["ca.crt", "broker.pem"]) await Deno.rename(`${folder}/renewed/${file}`, `${folder}/${file}`);
   await until(() => call("127.0.0.1", "topics", alice).then(Array.isArray, () => false), "the new certificate");
 }
 
 browserTest("The console of secured brokers", async (tab, t) => {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-console-" });
-  await using _folder = { [Symbol.asyncDispose]: () => Deno.remove(folder, { recursive: true }) };
-  await admin(`certificates create ${folder}`);
+  using temporary = temporaryFolder();
+  const folder = temporary.path;
+  await adminText(`certificates create ${folder}`);
   await Deno.writeTextFile(`${folder}/password`, PASSWORD);
   await using broker = await startSecured(folder, {}, "--node-id", "0");
   await using other = await startSecured(folder, {}, "--node-id", "1", "--console-listen", "0.0.0.0:0");

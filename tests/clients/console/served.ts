@@ -1,21 +1,13 @@
 /** Brokers with a console, and ways to use them without a browser. */
 
-import assert from "node:assert/strict";
 import type { Search, SearchEvent } from "../../../lib/admin/console/api.ts";
 import { systemRandom } from "../../../lib/base/clock.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { type NewRecord, RecordWriter } from "../../../lib/network/client/record_writer.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { type BrokerOptions, startBroker, until } from "../../support/processes/broker_process.ts";
-import { run } from "../../support/processes/command_line.ts";
 
 export type Served = Awaited<ReturnType<typeof startServed>>;
-
-/** Runs `kaas admin`, which must succeed, and returns its output. */
-export async function admin(line: string): Promise<string> {
-  const { code, out, err } = await run(["admin", ...line.split(" ")]);
-  assert.equal(code, 0, err);
-  return out;
-}
 
 /** Starts a broker. `url` is the console's address in its start line, or empty. */
 export async function startServed(options: BrokerOptions = {}) {
@@ -36,7 +28,7 @@ export async function startServed(options: BrokerOptions = {}) {
     registryUrl: String(JSON.parse(startLine()!).registry ?? ""),
     post,
     client,
-    admin: (line: string) => admin(`${line} --bootstrap ${broker.bootstrap} --timeout 120`),
+    admin: (line: string) => adminText(`${line} --bootstrap ${broker.bootstrap} --timeout 120`),
     async call(...request: Parameters<typeof post>) {
       const response = await post(...request);
       return { status: response.status, body: await response.json() };

@@ -3,14 +3,15 @@
 import assert from "node:assert/strict";
 import { systemClock } from "../../../lib/base/clock.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
-import { admin, temporaryFolder } from "../../support/backup/support.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { browserTest } from "./browser.ts";
 import { type Served, startServed } from "./served.ts";
 

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { ownedPartitions, recordsOf } from "../../support/groups/group_members.ts";
@@ -105,7 +105,7 @@ for (const [strategy, meanwhile] of [["cooperative-sticky", "the broker dies"], 
   test(`Members of the classic protocol (${strategy}) go over to the consumer protocol, and back, while ${meanwhile}`, () =>
     withBroker(async (broker, client, writer) => {
       const topic = `migrating-${strategy}-${run}`;
-      await createTopic(writer, topic, PARTITIONS);
+      await createAndAwaitTopic(writer, topic, PARTITIONS);
       const written = writing(writer, topic);
       const groupId = `of-${topic}`;
       const group = new Group(client, groupId, topic);
@@ -155,7 +155,7 @@ test("kafka-consumer-groups and kafka-groups tell of a group of the consumer pro
   withBroker(async (broker, client, writer) => {
     const topic = `told-${run}`;
     const groupId = `of-${topic}`;
-    await createTopic(writer, topic, PARTITIONS);
+    await createAndAwaitTopic(writer, topic, PARTITIONS);
     await writer.produce({ topic, generate: { count: 60, prefix: "k", partitions: PARTITIONS }, acks: -1 });
     const members = [0, 1].map((at) =>
       client.member({ groupId, topics: [topic], protocol: "consumer", clientId: `client-${at}`, commit: "each" })

@@ -6,7 +6,7 @@
  */
 
 import assert from "node:assert/strict";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { clientCommand, type Part } from "../../support/clients/toolchain.ts";
 import {
   anyEvent,
@@ -54,7 +54,7 @@ class Group {
   private constructor(readonly topic: string) {}
 
   static async create(topic: string): Promise<Group> {
-    await createTopic(writer, topic, PARTITIONS);
+    await createAndAwaitTopic(writer, topic, PARTITIONS);
     return new Group(topic);
   }
 

@@ -4,7 +4,7 @@
  */
 
 import assert from "node:assert/strict";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { clientCommand, type Part } from "../../support/clients/toolchain.ts";
 import { anyEvent, ownedPartitions, recordsOf } from "../../support/groups/group_members.ts";
 import { type BrokerProcess, startBroker } from "../../support/processes/broker_process.ts";
@@ -81,7 +81,7 @@ async function shareHandOverAndResume(part: Part, kind: Kind): Promise<void> {
   const topic = `group-${part}-${how(kind)}-${run}`;
   const groupId = `of-${topic}`;
   const writer = processOf("franz-go");
-  await createTopic(writer, topic, 4);
+  await createAndAwaitTopic(writer, topic, 4);
   const write = (prefix: string) => writer.produce({ topic, generate: { count: 40, prefix, partitions: 4 }, acks: -1 });
   await write("first");
   const command = { ...kind, groupId, topics: [topic], commit: "each" as const, heartbeatMs: 300 };

@@ -4,7 +4,7 @@
 
 import assert from "node:assert/strict";
 import { SESSION_MS } from "../../support/brokers/cluster_load.ts";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { allEnded, committed } from "../../support/clients/read_committed.ts";
 import { clientCommand, type Part } from "../../support/clients/toolchain.ts";
@@ -17,6 +17,7 @@ import {
   until,
 } from "../../support/processes/broker_process.ts";
 import { ClientError, ClientProcess } from "../../support/processes/client_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const sanitized = { sanitizeOps: false, sanitizeResources: false };
 
@@ -84,7 +85,7 @@ for (const part of ["kafka-clients-4.4", "kafka-clients-2.0"] as const) {
       withBroker(async (_, start) => {
         const writer = start(part);
         const reader = start("kafka-clients-4.4");
-        await createTopic(writer, "t", 2);
+        await createAndAwaitTopic(writer, "t", 2);
         const of = (prefix: string, count: number) => ({ topic: "t", generate: { prefix, count, partitions: 2 } });
         await writer.transact({
           transactionalId: "writer",
@@ -107,7 +108,7 @@ for (const part of ["confluent", "franz-go", "kafkajs"] as const) {
       withBroker(async (_, start) => {
         const writer = start(part);
         const reader = start("kafka-clients-4.4");
-        await createTopic(writer, "t");
+        await createAndAwaitTopic(writer, "t");
         const of = (prefix: string, count: number) => ({ topic: "t", generate: { prefix, count } });
         await writer.transact({
           transactionalId: "writer",
@@ -135,8 +136,8 @@ for (const [part, protocol] of copiers) {
           const reader = start("kafka-clients-4.4");
           const partitions = 3;
           const count = 3_000;
-          await createTopic(reader, "in", partitions);
-          await createTopic(reader, "out", partitions);
+          await createAndAwaitTopic(reader, "in", partitions);
+          await createAndAwaitTopic(reader, "out", partitions);
           await reader.produce({ topic: "in", generate: { count, prefix: "k", partitions } });
           const command = {
             topic: "in",
@@ -208,7 +209,7 @@ for (const part of ["kafka-clients-4.4", "kafka-clients-2.0", "confluent", "fran
     fn: () =>
       withBroker(async (_, start) => {
         const reader = start("kafka-clients-4.4");
-        await createTopic(reader, "t");
+        await createAndAwaitTopic(reader, "t");
         const zombie = await held(start, part, "one");
         await start(part).transact({
           transactionalId: "one",
@@ -232,7 +233,7 @@ for (const part of clientsOf<Part>(["confluent", "franz-go"], ["kafka-clients-4.
     fn: () =>
       withBroker(async (broker, start) => {
         const reader = start("kafka-clients-4.4");
-        await createTopic(reader, "t");
+        await createAndAwaitTopic(reader, "t");
         await reader.offset({ topic: "t", at: "latest" }); // warms the reader up before the timeouts run
         // Together, so that the first timeout does not run while the second client starts.
         const [dead, late] = await Promise.all(
@@ -260,7 +261,7 @@ Deno.test({
   fn: () =>
     withBroker(async (broker, start) => {
       const reader = start("kafka-clients-4.4");
-      await createTopic(reader, "t");
+      await createAndAwaitTopic(reader, "t");
       await reader.transact({
         transactionalId: "done",
         transactions: [{ topic: "t", generate: { prefix: "done", count: 1 } }],
@@ -297,7 +298,8 @@ for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-cl
     ignore: !brokersAreOwned || !brokerIsKaas || isMissing(part, "kafka-clients-4.4"),
     ...sanitized,
     fn: async () => {
-      const dataFolder = await Deno.makeTempDir({ prefix: "kaas-test-" });
+      using temporary = temporaryFolder();
+      const dataFolder = temporary.path;
       const start = (id: number) =>
         startBroker({ dataFolder, settings: { "node.id": String(id), "broker.session.timeout.ms": `${SESSION_MS}` } });
       const brokers: BrokerProcess[] = [await start(1), await start(2), await start(3)];
@@ -307,8 +309,8 @@ for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-cl
       try {
         const partitions = 6;
         const count = 6_000;
-        await createTopic(reader, "in", partitions);
-        await createTopic(reader, "out", partitions);
+        await createAndAwaitTopic(reader, "in", partitions);
+        await createAndAwaitTopic(reader, "out", partitions);
         await reader.produce({ topic: "in", generate: { count, prefix: "k", partitions } });
         const going = copier.copy({
           topic: "in",
@@ -348,7 +350,6 @@ for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-cl
       } finally {
         for (const client of clients) await client.close();
         for (const broker of brokers) await broker.stop();
-        await Deno.remove(dataFolder, { recursive: true });
       }
     },
   });

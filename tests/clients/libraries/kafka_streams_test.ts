@@ -4,14 +4,15 @@
  */
 
 import assert from "node:assert/strict";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { committed } from "../../support/clients/read_committed.ts";
 import { Application, countsOf, GROUPS } from "../../support/clients/streams_application.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
+import { adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { brokersAreOwned, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
-import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const RECORDS = 100_000;
 const PARTITIONS = 2;
@@ -20,9 +21,12 @@ const PARTITIONS = 2;
 async function scaleAndManage(bootstrap: string, first: Application, second: Application): Promise<void> {
   const groups = (...args: string[]) => tool("kafka-streams-groups", ["--bootstrap-server", bootstrap, ...args]);
   const counter = (...args: string[]) => groups("--group", "counter", ...args);
-  const admin = async (...args: string[]) => (await run(["admin", ...args, "--bootstrap", bootstrap])).out;
   const becomes = (wanted: RegExp) =>
-    until(async () => wanted.test(await admin("groups", "describe", "counter")), `${wanted}`, 60_000);
+    until(
+      async () => wanted.test((await tryAdmin(["groups", "describe", "counter", "--bootstrap", bootstrap])).out),
+      `${wanted}`,
+      60_000,
+    );
   try {
     await becomes(
       /streams group, Stable, assignor sticky, 2 members[^]*STANDBY\n(.* in:\d +[01]_\d,[01]_\d +1_\d\n){2}/,
@@ -40,9 +44,13 @@ async function scaleAndManage(bootstrap: string, first: Application, second: App
   await becomes(/Empty/);
   await counter("--reset-offsets", "--input-topic", "in", "--to-offset", "7", "--execute");
   await becomes(/\nin +0 +7 /);
-  assert.match(await admin("topics", "list"), /counter-counts-changelog/);
+  assert.match(await adminText(["topics", "list", "--bootstrap", bootstrap]), /counter-counts-changelog/);
   await counter("--delete", "--delete-all-internal-topics");
-  assert.doesNotMatch(await admin("groups", "list") + await admin("topics", "list"), /counter/);
+  assert.doesNotMatch(
+    await adminText(["groups", "list", "--bootstrap", bootstrap]) +
+      await adminText(["topics", "list", "--bootstrap", bootstrap]),
+    /counter/,
+  );
 }
 
 const settings = {
@@ -62,13 +70,14 @@ for (const protocol of ["classic", "streams"]) {
     sanitizeResources: false,
     fn: async () => {
       const broker = await startBroker({ settings });
-      const stateFolder = await Deno.makeTempDir({ prefix: "kaas-streams-" });
+      using temporary = temporaryFolder();
+      const stateFolder = temporary.path;
       const client = ClientProcess.start("kafka-clients-4.4", broker.bootstrap)!;
       let application: Application | null = null;
       try {
-        await createTopic(client, "in", PARTITIONS);
+        await createAndAwaitTopic(client, "in", PARTITIONS);
         // One partition: the counts of a group are in order there.
-        await createTopic(client, "out");
+        await createAndAwaitTopic(client, "out");
         await client.produce({
           topic: "in",
           generate: { count: RECORDS, prefix: "k", partitions: PARTITIONS },
@@ -124,7 +133,6 @@ for (const protocol of ["classic", "streams"]) {
         await application?.kill().catch(() => {});
         await client.close();
         await broker.stop();
-        await Deno.remove(stateFolder, { recursive: true });
       }
     },
   });

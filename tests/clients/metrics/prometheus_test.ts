@@ -11,7 +11,6 @@ import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { askAny, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { batchOf, WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
-import { scratchFolder } from "../../support/kubernetes/installation.ts";
 import { commit, scrapeText } from "../../support/metrics/scrape.ts";
 import { type BrokerProcess, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
@@ -21,6 +20,7 @@ import { freePort } from "../../support/processes/ports.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { spawnStandby } from "../../support/processes/standby_process.ts";
 import { readSource } from "../../support/source/source_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !isAvailable("prometheus", succeeds("promtool", "--version"));
 const flags = ["--health-listen", "127.0.0.1:0"];
@@ -153,7 +153,7 @@ const settings = {
   "broker.session.timeout.ms": "6000",
 };
 
-const backups = scratchFolder();
+const backups = temporaryFolder();
 addEventListener("unload", backups[Symbol.dispose]);
 
 clusterTest("Dashboards and alerts have data, and each fact is reported once while brokers leave", {
@@ -245,7 +245,7 @@ Deno.test(
   "The alerts for a backup and a standby that are behind fire just above their thresholds",
   { ignore },
   async () => {
-    using folder = scratchFolder();
+    using folder = temporaryFolder();
     const backup = (lag: number, interval: number) => ({
       kaas_backup_lag_seconds: lag,
       kaas_backup_increment_interval_seconds: interval,

@@ -25,6 +25,7 @@ import { checkRegistry } from "../../support/schemas/rest.ts";
 import { securityTest } from "../../support/security/secured_broker.ts";
 import { commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 /** The runtime alone has 92 MB. */
 const MAX_BYTES = 110_000_000;
@@ -108,13 +109,9 @@ async function* linesOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<stri
 }
 
 async function withDataFolder(test: (data: string) => Promise<void>): Promise<void> {
-  const data = await Deno.makeTempDir({ prefix: "kaas-data-" });
-  try {
-    if (asRoot) await Deno.chown(data, NOBODY, NOBODY);
-    await test(data);
-  } finally {
-    await Deno.remove(data, { recursive: true });
-  }
+  using data = temporaryFolder();
+  if (asRoot) await Deno.chown(data.path, NOBODY, NOBODY);
+  await test(data.path);
 }
 
 async function produce(client: RawClient, topic: string, value: string): Promise<number> {
@@ -295,7 +292,8 @@ Deno.test(
     const notModules = ["axe-core", "hash-wasm", "kafkajs", "playwright-core", "sucrase", "preact", "uplot"];
     const declared = Object.keys(manifest.imports).filter((name) => !notModules.includes(name));
     const needed = withDependencies(declared);
-    assert.deepEqual(declared.filter((name) => !embedded.has(name)), []);
+    // extra-typings only re-exports commander, so the bundle has no code of it.
+    assert.deepEqual(declared.filter((name) => !embedded.has(name)), ["@commander-js/extra-typings"]);
     assert.deepEqual([...embedded].filter((name) => !needed.has(name)), []);
     const notices = await Deno.readTextFile(`${repositoryFolder}dist/NOTICES.txt`);
     const headings = new Set([...notices.matchAll(/^(\S+) \d\S* \(.+\)$/gm)].map(([, name]) => name));

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { execFileSync, spawnSync } from "node:child_process";
 import { installedFolder } from "../../support/clients/toolchain.ts";
-import { withFolder } from "../../support/processes/broker_task.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { readSource } from "../../support/source/source_files.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const tools = installedFolder("deploy-tools");
 const hasSystemd = isAvailable("systemd-analyze", succeeds("systemd-analyze", "--version"));

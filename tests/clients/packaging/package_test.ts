@@ -17,7 +17,8 @@ const runners = installedFolder("test-runners");
 const examples: Record<string, string> = {
   "bun.test.ts": `${runners}/node_modules/@oven/bun-*/bin/bun test --timeout 60000`,
   "deno.test.ts": `cp -r ${runners}/node_modules/{@types,undici-types} node_modules; deno test -A`,
-  "jest.test.cjs": `${runners}/node_modules/.bin/jest --testTimeout 60000 --no-cache`,
+  "jest.test.cjs":
+    `NODE_OPTIONS=--experimental-vm-modules ${runners}/node_modules/.bin/jest --testTimeout 60000 --no-cache`,
   "node.test.mjs": "node --test",
   "vitest.test.ts":
     `ln -s ${runners}/node_modules/vitest node_modules; node_modules/vitest/vitest.mjs run --testTimeout 60000`,
@@ -29,11 +30,12 @@ Deno.test("The npm package", { ignore: runners === null }, async (t) => {
     "the README and the quick start work as written, in a fresh clone with only Node",
     () => quickStart(project),
   );
-  await project.add("./kaas-*.tgz kafkajs@2.2.4");
+  await project.add("./kaas-*.tgz kafkajs@2.2.4 @platformatic/kafka@2.12.1");
 
   for (const { name } of Deno.readDirSync(`${repositoryFolder}deploy/npm/examples`)) {
     await t.step(`example ${name}`, async () => {
       await project.says(`mkdir "for ${name}"; cp -al package.json node_modules "for ${name}"; cd "for ${name}"
+        PATH="${installedFolder("node")}:$PATH"
         cp node_modules/kaas/examples/${name} .; ${examples[name]} ./${name}`);
     });
   }

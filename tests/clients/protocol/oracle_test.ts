@@ -4,6 +4,7 @@ import { recordingsOf, runOracle, setupNames } from "../../oracle/setups.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { brokersAreOwned, lacksKafka } from "../../support/processes/broker_process.ts";
 import { seeds } from "../../support/seeds.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !brokersAreOwned || clientCommand("oracle") === null;
 
@@ -19,13 +20,12 @@ for (const setup of setupNames) {
 }
 
 Deno.test("A replay reports an answer that differs", { ignore }, async () => {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-test-" });
-  try {
-    await Deno.writeTextFile(`${folder}/wrong.txt`, '# that is wrong on purpose\n> Heartbeat v0 {Group: "$g"}\n< {}\n');
-    assert.equal(await runOracle("single", ["-replay", folder]), 1);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  await Deno.writeTextFile(
+    `${folder.path}/wrong.txt`,
+    '# that is wrong on purpose\n> Heartbeat v0 {Group: "$g"}\n< {}\n',
+  );
+  assert.equal(await runOracle("single", ["-replay", folder.path]), 1);
 });
 
 Deno.test("kaas answers as a running Kafka does", { ignore: ignore || lacksKafka("the live oracle") }, async () => {

@@ -6,6 +6,7 @@ import { tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 interface LogDir {
   readonly logDir: string;
@@ -14,13 +15,13 @@ interface LogDir {
 }
 
 Deno.test({
-  name:
-    "Partitions are spread over data folders, move between them under load, and a folder that is away takes only its own down",
+  name: "Partitions are spread over data folders and move under load, and an unavailable folder affects only its own",
   ignore: clientCommand("kafka-tools") === null || !brokersAreOwned || !brokerIsKaas,
   sanitizeOps: false,
   sanitizeResources: false,
   async fn() {
-    const root = await Deno.makeTempDir({ prefix: "kaas-folders-" });
+    using temporary = temporaryFolder();
+    const root = temporary.path;
     const other = `${root}/other`;
     const cluster = await TestCluster.start(2, { otherFolders: [other] });
     const home = cluster.dataFolder;
@@ -105,7 +106,6 @@ Deno.test({
       throw error;
     } finally {
       await cluster.stop();
-      await Deno.remove(root, { recursive: true });
     }
   },
 });

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { base64 } from "../../support/clients/client_records.ts";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { clientCommand, type Part } from "../../support/clients/toolchain.ts";
 import { brokersAreOwned, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, codecs, type SentRecord } from "../../support/processes/client_process.ts";
@@ -67,7 +67,7 @@ for (const part of ["confluent", "kafka-clients-4.4", "franz-go"] as const) {
     ignore: !brokersAreOwned || clientCommand(part) === null,
     fn: () =>
       withClient(part, async (client, broker) => {
-        await createTopic(client, "table", 1, compacted);
+        await createAndAwaitTopic(client, "table", 1, compacted);
         const last = await produceRounds(client, "table", 200);
         let records = await readAll(client, "table");
         await until(async () => {
@@ -89,12 +89,12 @@ for (const part of ["confluent", "kafka-clients-4.4", "franz-go"] as const) {
 const ignore = !brokersAreOwned || clientCommand("confluent") === null;
 
 Deno.test({
-  name: "Records leave by retention.ms and retention.bytes within seconds",
+  name: "retention.ms and retention.bytes delete records within seconds",
   ignore,
   fn: () =>
     withClient("confluent", async (client) => {
-      await createTopic(client, "old", 1, { "retention.ms": "60000" });
-      await createTopic(client, "large", 1, { "retention.bytes": "20000", "segment.bytes": "10000" });
+      await createAndAwaitTopic(client, "old", 1, { "retention.ms": "60000" });
+      await createAndAwaitTopic(client, "large", 1, { "retention.bytes": "20000", "segment.bytes": "10000" });
       const aged = { key: null, value: base64("old"), timestamp: Date.now() - 3_600_000 };
       await client.produce({ topic: "old", records: [aged, aged, aged] });
       const value = base64("x".repeat(900));
@@ -115,7 +115,7 @@ Deno.test({
   fn: () =>
     withClient("confluent", async (client, broker) => {
       // All segments become old enough for compaction at the same time, and are too large to be merged.
-      await createTopic(client, "table", 1, { ...compacted, "min.compaction.lag.ms": "8000" });
+      await createAndAwaitTopic(client, "table", 1, { ...compacted, "min.compaction.lag.ms": "8000" });
       const timestamp = Date.now();
       const rounds = 30;
       for (let round = 0; round < rounds; round++) {
@@ -133,8 +133,8 @@ Deno.test({
   ignore,
   fn: () =>
     withClient("confluent", async (client, broker) => {
-      await createTopic(client, "busy", 1, { ...compacted, "segment.bytes": "60000" });
-      await createTopic(client, "leaving", 1, { "retention.bytes": "200000", "segment.bytes": "20000" });
+      await createAndAwaitTopic(client, "busy", 1, { ...compacted, "segment.bytes": "60000" });
+      await createAndAwaitTopic(client, "leaving", 1, { "retention.bytes": "200000", "segment.bytes": "20000" });
       const others = Array.from({ length: 10 }, () => ClientProcess.start("confluent", broker.bootstrap)!);
       try {
         let isWriting = true;
@@ -182,8 +182,8 @@ Deno.test({
     try {
       await withClient("confluent", async (client) => {
         const dataFolder = volume.folder;
-        await createTopic(client, "table", 1, compacted);
-        await createTopic(client, "large", 1, { "retention.bytes": "20000", "segment.bytes": "10000" });
+        await createAndAwaitTopic(client, "table", 1, compacted);
+        await createAndAwaitTopic(client, "large", 1, { "retention.bytes": "20000", "segment.bytes": "10000" });
         const reading = client.start("consume", { topic: "table", from: "earliest", timeoutMs: 6_000 });
         await produceRounds(client, "table", 200);
         await client.produce({

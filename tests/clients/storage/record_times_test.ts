@@ -28,7 +28,7 @@ const cases: readonly Case[] = [
 
 for (const { part, codecs, ages, firstRecent } of cases) {
   Deno.test(
-    `${part}: records are judged by their own times`,
+    `${part}: lookups and retention use the records' own timestamps`,
     { ignore: clientCommand(part) === null },
     async (test) => {
       let aheadMs = 0;

@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { assertSameRecords, base64, canonicalRecords } from "../../support/clients/client_records.ts";
-import { createTopic } from "../../support/clients/client_suite.ts";
+import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { brokersAreOwned, startBroker } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
@@ -22,7 +22,7 @@ Deno.test({
       const topic = "killed";
       const partitions = 3;
       const count = 12_000;
-      await createTopic(client, topic, partitions);
+      await createAndAwaitTopic(client, topic, partitions);
       const writing = client.start<{ acked: [number, number][] }>("produce", {
         topic,
         acks: 1,
@@ -73,8 +73,8 @@ Deno.test({
     const broker = await startBroker();
     const client = ClientProcess.start("franz-go", broker.bootstrap)!;
     try {
-      await createTopic(client, "kept", 2, { "retention.ms": "7200000" });
-      await createTopic(client, "removed");
+      await createAndAwaitTopic(client, "kept", 2, { "retention.ms": "7200000" });
+      await createAndAwaitTopic(client, "removed");
       await client.deleteTopic("removed");
       const before = await client.describeTopic("kept");
       const records = canonicalRecords();
@@ -100,14 +100,14 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A broker that is told to stop while it is written to ends with 0, and its writer goes on with the next",
+  name: "A broker that is stopped under load exits with 0, and its producer continues after the restart",
   ignore,
   fn: async () => {
     const broker = await startBroker();
     const client = ClientProcess.start("franz-go", broker.bootstrap)!;
     try {
       const count = 6_000;
-      await createTopic(client, "stopped", 1);
+      await createAndAwaitTopic(client, "stopped", 1);
       const writing = client.start<{ acked: [number, number][] }>("produce", {
         topic: "stopped",
         acks: -1,

@@ -13,7 +13,9 @@ interface Life {
 
 for (const idempotent of [true, false]) {
   Deno.test({
-    name: `An open Java producer${idempotent ? ", idempotent," : ""} and consumer go on with a topic that is recreated`,
+    name: `An open Java producer${
+      idempotent ? ", idempotent," : ""
+    } and consumer continue with a topic that is recreated`,
     ignore: !brokersAreOwned || clientCommand("kafka-clients-4.4") === null,
     fn: async () => {
       // Nobody but the test's own administrator makes the topic.

@@ -9,6 +9,7 @@ import { kcat } from "../../support/clients/kcat.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 
@@ -20,12 +21,6 @@ const settings = {
   "metadata.log.max.record.bytes.between.snapshots": "2000",
 };
 const topics = ["plain", "compacted", "paid", "again", "empty"];
-
-async function admin({ bootstrap }: BrokerProcess, ...args: string[]) {
-  const { code, out, err } = await run(["admin", ...args, "--bootstrap", bootstrap, "--json"]);
-  assert.equal(code, 0, err);
-  return JSON.parse(out);
-}
 
 async function fill(kafka: BrokerProcess): Promise<void> {
   using client = await RawClient.connect(kafka.port);
@@ -86,7 +81,7 @@ async function contentOf(broker: BrokerProcess) {
     await succeeds(async () => (await fetch()).errorCode);
     offsets.push((await fetch()).topics);
   }
-  const described: Record<string, unknown>[] = await admin(broker, "topics", "describe", ...topics);
+  const described: Record<string, unknown>[] = await admin(["topics", "describe", ...topics], broker);
   return {
     offsets,
     topics: Object.fromEntries(described.map(({ topic, topicId, configs }) => [topic, { topicId, configs }])),
@@ -115,7 +110,7 @@ Deno.test("Kafka's folder is refused as a data folder, and its import reads the 
   assert.deepEqual(expected.records.map(({ length }) => length), [7, 5, 1, 1, 0]);
   assert.deepEqual(expected.offsets.map(([{ partitions }]) => partitions[0].committedOffset), [4, 5]);
   assert.match((await importIt()).err, /is running/);
-  await admin(kafka, "configs", "alter", "--all-brokers", "--set", "log.retention.ms=9999999999");
+  await admin("configs alter --all-brokers --set log.retention.ms=9999999999", kafka);
   for (const { configs } of Object.values<{ configs: Record<string, string> }>(expected.topics)) {
     configs["retention.ms"] ??= "9999999999";
   }

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
-import { admin } from "../../support/backup/support.ts";
 import {
   assertSameTopics,
   clientAt,
@@ -16,6 +15,7 @@ import { Application, countsOf, GROUPS } from "../../support/clients/streams_app
 import { clientCommand, installedFolder } from "../../support/clients/toolchain.ts";
 import { goesOn } from "../../support/clients/written_records.ts";
 import { isFullSize } from "../../support/full_size.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, codecs } from "../../support/processes/client_process.ts";
 import {
@@ -26,6 +26,7 @@ import {
   tryImport,
 } from "../../support/processes/import_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = lacksKafka("the import") || clientCommand("kcat") === null ||
   clientCommand("kafka-clients-4.4") === null || clientCommand("kafka-streams") === null;
@@ -186,14 +187,16 @@ async function importUnderLoad(
   await client.transact({ transactionalId: "payer", transactions: [] }).result;
   for (const partition of [0, 1, 2]) await allEnded(client, "paid", partition);
 
+  await assertImportFails(/open has an open transaction at the source, of the transactional ID holder/, ends);
+
   // The cut-over is killed too, later each time.
   for (let delayMs = 2500; (await topicsAt(kaas.port)).length === 0; delayMs += Math.random() * 1000) {
-    await using cutOver = new ImportProcess(ends, "");
+    await using cutOver = new ImportProcess(ends, "--force");
     const code = await Promise.race([cutOver.ended, pause(delayMs)]);
     assert.ok(!code, cutOver.err);
   }
-  await until(async () => (await tryImport(ends)).code === 0, "the cut-over to be complete");
-  await imported(ends);
+  await until(async () => (await tryImport(ends, "--force")).code === 0, "the cut-over to be complete");
+  await imported(ends, "--dry-run --force");
 
   await assertSameTopics({ source: kafka.port, copy: kaas.port }, ["plain", "paid", "trimmed", "cleaned"]);
   assert.ok((await contentOf(kaas.port, "trimmed"))[0].startOffset > 0);
@@ -264,7 +267,7 @@ Deno.test(
     await using cleanup = new AsyncDisposableStack();
     const [[kafka], kaas] = await Promise.all([startKafka(cleanup, 1), startKaas(cleanup)]);
     const ends = { port: kafka.port, folder: kaas.dataFolder };
-    const stateFolder = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+    const stateFolder = cleanup.use(temporaryFolder()).path;
     const feed = (broker: BrokerProcess) =>
       produceLines(broker, "in", Array.from({ length: half }, (_, at) => `k-${at}:v`));
     const keysAt = async ({ port }: BrokerProcess) =>

@@ -10,6 +10,7 @@ import {
   startBroker,
   until,
 } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 let broker: BrokerProcess;
 const ignore = !(brokerIsKaas && brokersAreOwned) || clientCommand("kafka-tools") === null;
@@ -188,24 +189,20 @@ test("kafka-dump-log reads the indexes of a segment once their names are Kafka's
     ...["--topic", "rolled", "--num-records", "8000", "--record-size", "200", "--throughput", "-1"],
   ]);
   const folder = `${broker.dataFolder}/rolled/0`;
-  const copies = await Deno.makeTempDir();
-  try {
-    // Kafka's names have no leader epoch in front.
-    for (const { name } of Deno.readDirSync(folder)) {
-      const [, kafkas] = /^\d+-(\d{20}\.(?:log|index|timeindex))$/.exec(name) ?? [];
-      if (kafkas !== undefined) await Deno.copyFile(`${folder}/${name}`, `${copies}/${kafkas}`);
-    }
-    const stem = `${copies}/${"0".repeat(20)}`;
-    const dump = (...args: string[]) => tool("kafka-dump-log", ["--files", ...args]);
-    assert.match(await dump(`${stem}.index`, "--index-sanity-check"), /passed sanity check/);
-    assert.match(await dump(`${stem}.timeindex`, "--index-sanity-check"), /passed sanity check/);
-    // Entries are held against the log: a wrong one would be listed.
-    for (const index of [`${stem}.index`, `${stem}.timeindex`]) {
-      assert.doesNotMatch(await dump(index), /mismatch|non-monoton|out of order|Found/i);
-    }
-    assert.match(await dump(`${stem}.index`), /offset: \d+ position: \d+/);
-    assert.match(await dump(`${stem}.timeindex`), /timestamp: \d{13} offset: \d+/);
-  } finally {
-    await Deno.remove(copies, { recursive: true });
+  using copies = temporaryFolder();
+  // Kafka's names have no leader epoch in front.
+  for (const { name } of Deno.readDirSync(folder)) {
+    const [, kafkas] = /^\d+-(\d{20}\.(?:log|index|timeindex))$/.exec(name) ?? [];
+    if (kafkas !== undefined) await Deno.copyFile(`${folder}/${name}`, `${copies.path}/${kafkas}`);
   }
+  const stem = `${copies.path}/${"0".repeat(20)}`;
+  const dump = (...args: string[]) => tool("kafka-dump-log", ["--files", ...args]);
+  assert.match(await dump(`${stem}.index`, "--index-sanity-check"), /passed sanity check/);
+  assert.match(await dump(`${stem}.timeindex`, "--index-sanity-check"), /passed sanity check/);
+  // Entries are held against the log: a wrong one would be listed.
+  for (const index of [`${stem}.index`, `${stem}.timeindex`]) {
+    assert.doesNotMatch(await dump(index), /mismatch|non-monoton|out of order|Found/i);
+  }
+  assert.match(await dump(`${stem}.index`), /offset: \d+ position: \d+/);
+  assert.match(await dump(`${stem}.timeindex`), /timestamp: \d{13} offset: \d+/);
 });

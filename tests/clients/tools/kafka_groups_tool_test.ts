@@ -1,15 +1,16 @@
 /** kafka-consumer-groups in every mode it has, on a group without members. */
 
 import assert from "node:assert/strict";
-import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
+import { createTopic } from "../../support/clients/create_topic.ts";
 import { runTool, tool } from "../../support/clients/kafka_tools.ts";
+import { commitOffset } from "../../support/clients/offsets.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { startBroker } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const run = Math.random().toString(36).slice(2, 8);
 const GROUP = `billing-${run}`;
@@ -21,12 +22,12 @@ Deno.test({
   ignore: clientCommand("kafka-tools") === null,
   async fn() {
     const broker = await startBroker();
-    const folder = await Deno.makeTempDir();
+    using folder = temporaryFolder();
     try {
       using client = await RawClient.connect(broker.port);
-      await createTopic(client);
+      await createTopic(client, TOPIC);
       for (let i = 0; i < 10; i++) await produce(client, `record ${i}`, START + i * 60_000);
-      await commit(client, 5);
+      await commitOffset(client, GROUP, TOPIC, 5);
       const groups = (...args: string[]) =>
         tool("kafka-consumer-groups", ["--bootstrap-server", broker.bootstrap, ...args]);
       const describedOffset = async () =>
@@ -59,8 +60,8 @@ Deno.test({
       );
       const csv = exported.split("\n").find((line) => line.includes(`${TOPIC}`));
       assert.match(csv ?? "", new RegExp(`"?${TOPIC}"?,0,2`));
-      await Deno.writeTextFile(`${folder}/offsets.csv`, `${csv}\n`);
-      await groups("--reset-offsets", "--group", GROUP, "--from-file", `${folder}/offsets.csv`, "--execute");
+      await Deno.writeTextFile(`${folder.path}/offsets.csv`, `${csv}\n`);
+      await groups("--reset-offsets", "--group", GROUP, "--from-file", `${folder.path}/offsets.csv`, "--execute");
       assert.equal(await describedOffset(), "2");
       await groups("--reset-offsets", "--group", GROUP, "--all-topics", "--to-latest", "--execute");
       assert.equal(await describedOffset(), "10");
@@ -69,7 +70,7 @@ Deno.test({
         await groups("--delete-offsets", "--group", GROUP, "--topic", TOPIC),
         new RegExp(`${TOPIC}\\s+0\\s+Successful`),
       );
-      await commit(client, 1);
+      await commitOffset(client, GROUP, TOPIC, 1);
       assert.match(await groups("--delete", "--group", GROUP), /successful/);
       assert.doesNotMatch(await groups("--list"), new RegExp(GROUP));
       const gone = await runTool(
@@ -79,17 +80,9 @@ Deno.test({
       assert.match(gone.stdout + gone.stderr, /GroupIdNotFound|not exist|not found/i);
     } finally {
       await broker.stop();
-      await Deno.remove(folder, { recursive: true });
     }
   },
 });
-
-async function createTopic(client: RawClient): Promise<void> {
-  const { topics } = await client.call(createTopicsRequest, createTopicsResponse, 7, {
-    topics: [{ name: TOPIC, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
-  });
-  assert.equal(topics[0].errorCode, 0);
-}
 
 async function produce(client: RawClient, value: string, timestamp: number): Promise<void> {
   const { responses } = await client.call(produceRequest, produceResponse, 9, {
@@ -102,17 +95,4 @@ async function produce(client: RawClient, value: string, timestamp: number): Pro
     }],
   });
   assert.equal(responses[0].partitionResponses[0].errorCode, 0);
-}
-
-async function commit(client: RawClient, committedOffset: number): Promise<void> {
-  const { topics } = await client.call(offsetCommitRequest, offsetCommitResponse, 8, {
-    groupId: GROUP,
-    memberId: "",
-    topics: [{
-      name: TOPIC,
-      topicId: ZERO_UUID,
-      partitions: [{ partitionIndex: 0, committedOffset, committedMetadata: "" }],
-    }],
-  });
-  assert.equal(topics[0].partitions[0].errorCode, 0);
 }

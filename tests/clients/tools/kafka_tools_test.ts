@@ -11,6 +11,7 @@ import {
   until,
 } from "../../support/processes/broker_process.ts";
 import { assertServed } from "../../support/source/served_apis.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 let broker: BrokerProcess;
 const run = Math.random().toString(36).slice(2, 8);
@@ -42,7 +43,7 @@ function at(name: KafkaTool, args: string[], input?: string): Promise<string> {
   return tool(name, name === "kafka-cluster" ? [...args, ...address] : [...address, ...args], input);
 }
 
-async function createTopic(name: string, ...args: string[]): Promise<string> {
+async function createWithKafkaTopics(name: string, ...args: string[]): Promise<string> {
   const topic = topicOf(name);
   const printed = await at("kafka-topics", ["--create", "--topic", topic, ...args]);
   assert.match(printed, new RegExp(`Created topic ${topic}`));
@@ -67,7 +68,7 @@ async function readLines(topic: string, from: string, count: number, ...args: st
 }
 
 test("kafka-topics creates, describes, extends, lists and deletes a topic", async () => {
-  const topic = await createTopic("life", "--partitions", "3", "--config", "retention.ms=3600000");
+  const topic = await createWithKafkaTopics("life", "--partitions", "3", "--config", "retention.ms=3600000");
   const described = await at("kafka-topics", ["--describe", "--topic", topic]);
   assert.match(described, /PartitionCount: 3\s+ReplicationFactor: 1\s+Configs:.*retention\.ms=3600000/);
   assert.match(described, /Partition: 2\s+Leader: \d+\s+Replicas: \d+\s+Isr: \d+/);
@@ -79,7 +80,7 @@ test("kafka-topics creates, describes, extends, lists and deletes a topic", asyn
 });
 
 test("kafka-topics says why a topic cannot be created, extended or described", async () => {
-  const topic = await createTopic("refused");
+  const topic = await createWithKafkaTopics("refused");
   const attempt = async (...args: string[]) => {
     const { code, stdout, stderr } = await runTool("kafka-topics", ["--bootstrap-server", broker.bootstrap, ...args]);
     assert.notEqual(code, 0);
@@ -95,7 +96,7 @@ test("kafka-topics says why a topic cannot be created, extended or described", a
 });
 
 test("kafka-console-producer and kafka-console-consumer carry keys, nulls and offsets", async () => {
-  const topic = await createTopic("console");
+  const topic = await createWithKafkaTopics("console");
   for (const codec of ["none", "zstd"]) {
     await writeLines(topic, [`${codec}\tvalue`, `${codec}-null\tNULL`], "--compression-codec", codec);
   }
@@ -118,7 +119,7 @@ test("kafka-console-producer creates the topic it writes to", async () => {
 });
 
 test("kafka-get-offsets tells earliest, latest, youngest and by time", async () => {
-  const topic = await createTopic("offsets");
+  const topic = await createWithKafkaTopics("offsets");
   const before = Date.now();
   await writeLines(topic, ["a\t1", "b\t2", "c\t3"]);
   const offset = async (time: string) =>
@@ -132,7 +133,7 @@ test("kafka-get-offsets tells earliest, latest, youngest and by time", async () 
 });
 
 test("kafka-configs shows and changes settings of a topic", async () => {
-  const topic = await createTopic("configs");
+  const topic = await createWithKafkaTopics("configs");
   const entity = ["--entity-type", "topics", "--entity-name", topic];
   const describe = (...args: string[]) => at("kafka-configs", ["--describe", ...entity, ...args]);
   assert.match(
@@ -205,7 +206,7 @@ test("kafka-metadata-quorum names the controller, and kafka-cluster does not unr
 });
 
 test("kafka-log-dirs tells the size of each partition", async () => {
-  const topic = await createTopic("dirs", "--partitions", "2");
+  const topic = await createWithKafkaTopics("dirs", "--partitions", "2");
   await writeLines(topic, ["a\t1"]);
   const printed = await at("kafka-log-dirs", ["--describe", "--topic-list", topic]);
   const { brokers } = JSON.parse(printed.trim().split("\n").at(-1)!);
@@ -215,7 +216,7 @@ test("kafka-log-dirs tells the size of each partition", async () => {
 });
 
 test("kafka-delete-records moves the start of the log", async () => {
-  const topic = await createTopic("delete");
+  const topic = await createWithKafkaTopics("delete");
   await writeLines(topic, ["a\t1", "b\t2", "c\t3", "d\t4"]);
   const file = await Deno.makeTempFile();
   try {
@@ -233,7 +234,7 @@ test("kafka-delete-records moves the start of the log", async () => {
 });
 
 test("kafka-producer-perf-test writes what it counts", async () => {
-  const topic = await createTopic("performance");
+  const topic = await createWithKafkaTopics("performance");
   const printed = await at("kafka-producer-perf-test", [
     ...["--topic", topic, "--num-records", "20000", "--record-size", "200", "--throughput", "-1"],
     ...["--command-property", "compression.type=lz4"],
@@ -244,7 +245,7 @@ test("kafka-producer-perf-test writes what it counts", async () => {
 });
 
 test("kafka-transactions describes the producers of a partition", async () => {
-  const topic = await createTopic("producers");
+  const topic = await createWithKafkaTopics("producers");
   // Of its own accord the producer is idempotent.
   await writeLines(topic, ["a\t1", "b\t2"]);
   const printed = await at("kafka-transactions", ["describe-producers", "--topic", topic, "--partition", "0"]);
@@ -257,7 +258,7 @@ test("kafka-transactions describes the producers of a partition", async () => {
 });
 
 test("kafka-e2e-latency sees each of its records come back", async () => {
-  const topic = await createTopic("latency");
+  const topic = await createWithKafkaTopics("latency");
   const printed = await at("kafka-e2e-latency", [
     ...["--topic", topic, "--num-records", "200", "--producer-acks", "all", "--record-size", "100"],
   ]);
@@ -265,7 +266,7 @@ test("kafka-e2e-latency sees each of its records come back", async () => {
 });
 
 test("kafka-consumer-perf-test reads by group what kafka-producer-perf-test wrote", async () => {
-  const topic = await createTopic("perf", "--partitions", "3");
+  const topic = await createWithKafkaTopics("perf", "--partitions", "3");
   await at("kafka-producer-perf-test", [
     ...["--topic", topic, "--num-records", "20000", "--record-size", "200", "--throughput", "-1"],
   ]);
@@ -275,22 +276,18 @@ test("kafka-consumer-perf-test reads by group what kafka-producer-perf-test wrot
 });
 
 test("kafka-dump-log reads a segment, whose batches are as Kafka writes them", async () => {
-  const topic = await createTopic("dump");
+  const topic = await createWithKafkaTopics("dump");
   await writeLines(topic, ["a\t1", "b\t2"], "--compression-codec", "gzip");
   await writeLines(topic, ["c\t3"]);
   const folder = `${broker.dataFolder}/${topic}/0`;
   const segments = [...Deno.readDirSync(folder)].map(({ name }) => name).filter((name) => name.endsWith(".log")).sort();
-  const copies = await Deno.makeTempDir();
-  try {
-    // The tool takes the base offset from the name, which in Kafka is nothing else.
-    const file = `${copies}/${segments.at(-1)!.split("-")[1]}`;
-    await Deno.copyFile(`${folder}/${segments.at(-1)}`, file);
-    const printed = await tool("kafka-dump-log", ["--files", file, "--print-data-log", "--deep-iteration"]);
-    assert.match(printed, /baseOffset: 0 lastOffset: 1 count: 2 .*compresscodec: gzip .*isvalid: true/);
-    assert.match(printed, /baseOffset: 2 lastOffset: 2 count: 1 .*compresscodec: none .*isvalid: true/);
-    assert.match(printed, /offset: 2 .*key: c payload: 3/);
-    assert.doesNotMatch(printed, /isvalid: false|mismatch/i);
-  } finally {
-    await Deno.remove(copies, { recursive: true });
-  }
+  using copies = temporaryFolder();
+  // The tool takes the base offset from the name, which in Kafka is nothing else.
+  const file = `${copies.path}/${segments.at(-1)!.split("-")[1]}`;
+  await Deno.copyFile(`${folder}/${segments.at(-1)}`, file);
+  const printed = await tool("kafka-dump-log", ["--files", file, "--print-data-log", "--deep-iteration"]);
+  assert.match(printed, /baseOffset: 0 lastOffset: 1 count: 2 .*compresscodec: gzip .*isvalid: true/);
+  assert.match(printed, /baseOffset: 2 lastOffset: 2 count: 1 .*compresscodec: none .*isvalid: true/);
+  assert.match(printed, /offset: 2 .*key: c payload: 3/);
+  assert.doesNotMatch(printed, /isvalid: false|mismatch/i);
 }, !(brokerIsKaas && brokersAreOwned));

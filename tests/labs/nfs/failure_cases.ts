@@ -26,7 +26,7 @@ const REPLAY_ATTEMPTS = 3;
 type Progress = () => Promise<void>;
 
 /** Runs `fault` beside an idempotent and a transactional Java producer, and then checks every acknowledgement. */
-async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Promise<void>): Promise<void> {
+export async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Promise<void>): Promise<void> {
   const partitions = cluster.brokers.length;
   const topics = [crypto.randomUUID(), crypto.randomUUID()];
   for (const topic of topics) {
@@ -59,10 +59,31 @@ async function underLoad(cluster: LabCluster, fault: (progress: Progress) => Pro
   }
 }
 
+/** Creates a topic on `leader`, and writes to it until all its partitions use the WAL. */
+export async function loadThroughWal(
+  cluster: LabCluster,
+  topic: string,
+  partitions: number,
+  leader: LabBroker,
+): Promise<KeyedLoad> {
+  await cluster.createTopic(topic, partitions, {}, leader.nodeId);
+  const load = new KeyedLoad(cluster, topic, partitions, 200);
+  await load.progress(5, TIMEOUT_MS);
+  // On a busy host, the first use can be so slow that the controller moves some partitions away.
+  await cluster.reassign(topic, [...Array(partitions).keys()], leader);
+  const usesWal = async () => await pointerCount(cluster, topic, leader) >= partitions;
+  await until(() => load.send().then(usesWal), "all partitions to use the WAL", TIMEOUT_MS);
+  return load;
+}
+
+function pointerCount(cluster: LabCluster, topic: string, { nodeId }: LabBroker): Promise<number> {
+  return cluster.count(`${topic}/*/*-${nodeId}-*.wal`);
+}
+
 /** The producers go on while `victim` is away, and the other brokers keep their sessions. */
 export function survivesLossOf(cluster: LabCluster, victim: LabBroker, fault: "off" | "cut"): Promise<void> {
   const others = cluster.brokers.filter((broker) => broker !== victim);
-  const expiries = () => others.map(({ logs }) => logs.split("session expired").length);
+  const expiries = () => others.map(({ logs }) => logs.split(/session (?:expired|revoked)/).length);
   return underLoad(cluster, async (progress) => {
     const before = expiries();
     await victim.guest.turn(fault);
@@ -112,15 +133,9 @@ export async function survivesLossDuringReplay(cluster: LabCluster): Promise<voi
 
 /** Checks every acknowledgement. Resolves to whether the successor lost power before the replay had ended. */
 async function interruptReplay(cluster: LabCluster, topic: string): Promise<boolean> {
-  const { lab: { server }, brokers } = cluster;
   const survivor = await cluster.controller();
-  const [leader, successor] = brokers.filter((broker) => broker !== survivor);
-  const count = async (pattern: string) => Number(await server.sh(`ls -d ${DATA}/${pattern} 2>/dev/null | wc -l`));
-  const pointerCount = () => count(`${topic}/*/*-${leader.nodeId}-*.wal`);
-  await cluster.createTopic(topic, 200, {}, leader.nodeId);
-  const load = new KeyedLoad(cluster, topic, 200, 200);
-  await load.progress(5, TIMEOUT_MS);
-  await until(async () => await load.send().then(pointerCount) >= 200, "all partitions to use the WAL", TIMEOUT_MS);
+  const [leader, successor] = cluster.brokers.filter((broker) => broker !== survivor);
+  const load = await loadThroughWal(cluster, topic, 200, leader);
 
   // The successor is frozen from within its machine, as soon as it has a segment of the topic open.
   const freezing = successor.guest.sh(
@@ -131,30 +146,53 @@ async function interruptReplay(cluster: LabCluster, topic: string): Promise<bool
   await leader.guest.turn("off");
   const isFrozen = await Promise.race([freezing, busy.then(() => false)]);
   await successor.guest.turn("off");
-  const isInterrupted = isFrozen && await pointerCount() > 0;
-  await expireLeaseIfSegmentIsDelegated(cluster, successor.guest.name);
+  const isInterrupted = isFrozen && await pointerCount(cluster, topic, leader) > 0;
 
   await busy;
   await load.progress(1, TIMEOUT_MS);
   await load.verify();
-  const isSwept = async () => await count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
+  const isSwept = async () => await cluster.count(`.wal@kaas/${leader.nodeId}/*.wal`) === 0;
   await until(isSwept, "the dead machine's WAL to be removed", TIMEOUT_MS);
-  assert.equal(await count(".wal@kaas/*/.nfs*"), 0);
+  assert.equal(await cluster.count(".wal@kaas/*/.nfs*"), 0);
   await deleteTopic(survivor, topic);
   for (const { guest } of [leader, successor]) await guest.turn("on");
   return isInterrupted;
 }
 
-/**
- * A machine that dies between opening a segment and returning its delegation blocks that partition for the NFS lease;
- * see docs/reference/failures.md. The lab's lease outlasts every test, so the server ends it early in this one case.
- */
-async function expireLeaseIfSegmentIsDelegated({ lab }: LabCluster, machine: string): Promise<void> {
-  const delegations = await lab.server.sh(`for client in /proc/fs/nfsd/clients/*; do
-    grep -qs '^name: .* ${machine}"' $client/info || continue
-    if grep 'type: deleg.*[.]log"' $client/states; then echo expire >$client/ctl; fi
-  done`);
-  if (delegations.trim() !== "") console.log(`The NFS lease of ${machine} was ended because of:\n${delegations}`);
+/** Busy partitions move to another broker. One of the two loses power when it has done its part for only some of them. */
+export async function survivesLossDuringHandover(cluster: LabCluster, role: "leader" | "successor"): Promise<void> {
+  const topic = `lost-${role}`;
+  const partitions = 60;
+  const survivor = await cluster.controller();
+  const [leader, successor] = cluster.brokers.filter((broker) => broker !== survivor);
+  const load = await loadThroughWal(cluster, topic, partitions, leader);
+  const { guest } = role === "leader" ? leader : successor;
+  // The old leader ends by removing its owner folder, and the successor by beginning a segment.
+  const list = () => cluster.paths(`${topic}/*/${role === "leader" ? ".owner.leader.*" : "*.log"}`);
+  const before = await list();
+  const doneCount = () =>
+    list().then((now) => (role === "leader" ? before.difference(now) : now.difference(before)).size);
+
+  let isLoading = true;
+  const loading = until(() => load.send().then(() => !isLoading), "the power cut", 2 * TIMEOUT_MS);
+  try {
+    await cluster.lab.delay(40);
+    const moving = cluster.reassign(topic, [...Array(partitions).keys()], successor, survivor);
+    const cutting = until(async () => await doneCount() > 0, "a handover", TIMEOUT_MS).then(async () => {
+      await guest.turn("off");
+      assert.ok(await doneCount() < partitions, "the power cut came after the last handover");
+    });
+    await Promise.all([moving, cutting]);
+  } finally {
+    isLoading = false;
+    await cluster.lab.delay(0);
+  }
+  await loading;
+  await load.progress(2, TIMEOUT_MS);
+  await load.verify();
+  await deleteTopic(survivor, topic);
+  await guest.turn("on");
+  for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /write-ahead log is damaged|synced records/);
 }
 
 /** On a slow volume, a leader's commits overlap. Its link is cut, so that all of them are in flight, and then its power. */
@@ -193,7 +231,7 @@ async function mostCommitsInFlight(server: Guest, { nodeId }: LabBroker): Promis
   if (bytes.length === 0) return 0;
   const read = (position: number, into: Uint8Array) => Promise.resolve(Buffer.from(bytes).copy(into, 0, position));
   let most = 0;
-  const range = { position: 0, endPosition: bytes.length, isSynced: false };
+  const range = { position: 0, endPosition: bytes.length };
   await scanEntries({ read }, readUint32(bytes, 0), range, (entry) => {
     const table = tableIn(entry);
     if (table !== null) most = Math.max(most, table.number - table.durableCount + 1);

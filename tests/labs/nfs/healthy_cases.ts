@@ -13,19 +13,12 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { askAny } from "../../support/brokers/cluster_load.ts";
 import { overload } from "../../support/brokers/overload.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { run } from "../../support/processes/command_line.ts";
 import { type Lab, MOUNT, outputOf } from "./lab/lab.ts";
 import { DATA, kaasInGuest, type LabBroker, type LabCluster, TIMEOUT_MS } from "./lab/lab_cluster.ts";
 
 const RECREATIONS = 30;
-
-/** Runs `kaas admin` on this machine, with `broker` as its first contact. */
-async function admin({ host, port }: LabBroker, command: string): Promise<string> {
-  const { code, out, err } = await run(["admin", ...command.split(" "), `--bootstrap=${host}:${port}`]);
-  assert.equal(code, 0, err);
-  return out;
-}
 
 export async function deleteTopic(broker: LabBroker, name: string): Promise<void> {
   const request = { topics: [{ name, topicId: ZERO_UUID }], topicNames: [], timeoutMs: TIMEOUT_MS };
@@ -73,29 +66,12 @@ export async function onlyLeadersHoldFiles(cluster: LabCluster): Promise<void> {
   }
   const hiddenFiles = () => server.sh(`find ${DATA} -name '.nfs*' || true`);
   await becomes(hiddenFiles, "");
-  for (const topic of Object.keys(policies)) await admin(brokers[0], `topics delete ${topic} --purge --yes`);
-  await becomes(() => server.sh(`ls -A ${DATA}/.deleted`), "");
+  // Topics that earlier cases have deleted are kept for an undelete.
+  const deletedTopics = () => server.sh(`ls -A ${DATA}/.deleted 2>/dev/null || true`);
+  const kept = await deletedTopics();
+  for (const topic of Object.keys(policies)) await adminText(`topics delete ${topic} --purge --yes`, brokers[0]);
+  await becomes(deletedTopics, kept);
   await becomes(hiddenFiles, "");
-}
-
-export async function noDelegationIsKept(cluster: LabCluster): Promise<void> {
-  const { brokers, lab: { server, clients: [client] } } = cluster;
-  const delegations = async () =>
-    (await server.sh("cat /proc/fs/nfsd/clients/*/states")).match(/.*type: deleg.*/g) ?? [];
-  await cluster.createTopic("read", 1, {}, 1);
-  for (const leader of brokers) {
-    await cluster.move("read", 0, leader);
-    await cluster.produce("read", 0);
-    await cluster.readAll("read", 0);
-  }
-  await outputOf(client.spawn(...kaasInGuest(), "admin", "inspect-partition", `${DATA}/read/0`, "--verify"));
-  // A broker has a delegation for a moment when it opens a segment. No delegation may be in two listings.
-  const first: string[] = await delegations();
-  await cluster.produce("read", 0);
-  assert.deepEqual((await delegations()).filter((line) => first.includes(line)), []);
-  await server.sh(`echo >${MOUNT}/canary`);
-  await client.sh(`cat ${MOUNT}/canary`);
-  assert.match((await delegations()).join(), /canary/, "the server delegates to other programs");
 }
 
 export async function recreatedTopicsAgree(cluster: LabCluster): Promise<void> {
@@ -125,7 +101,7 @@ export async function recreatedTopicsAgree(cluster: LabCluster): Promise<void> {
 
 export async function topicsComeBack(cluster: LabCluster): Promise<void> {
   const { brokers } = cluster;
-  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${TIMEOUT_MS / 1000}`);
+  const patiently = (command: string) => adminText(`${command} --timeout=${TIMEOUT_MS / 1000}`, brokers[0]);
   const onEach = <T>(run: (partition: number) => Promise<T>) =>
     Promise.all(brokers.map((_, partition) => run(partition)));
   const has = (topic: string, ...values: string[]) =>
@@ -152,7 +128,7 @@ export async function topicsComeBack(cluster: LabCluster): Promise<void> {
 
 export async function backupsRestore(cluster: LabCluster): Promise<void> {
   const { brokers, lab: { server } } = cluster;
-  const patiently = (command: string) => admin(brokers[0], `${command} --timeout=${TIMEOUT_MS / 1000}`);
+  const patiently = (command: string) => adminText(`${command} --timeout=${TIMEOUT_MS / 1000}`, brokers[0]);
   const readAll = (topic: string) => Promise.all(brokers.map((_, partition) => cluster.readAll(topic, partition)));
   await cluster.createTopic("tiered", brokers.length);
   for (const value of ["a", "b", "c"]) {
@@ -201,7 +177,7 @@ export async function changesReachAllBrokers(cluster: LabCluster): Promise<void>
         await alterConfigs(client, resource, new Map([[name, String((i + 1) * 1e9)]]), false);
       }
       await storePassword(await servedUsers(client), `user${i}`, "secret");
-      await admin(cluster.brokers[i], `acls allow user${i} --topic other --describe`);
+      await adminText(`acls allow user${i} --topic other --describe`, cluster.brokers[i]);
       for (const other of clients) await becomes(() => stateOf(other), Array(4).fill(i + 1));
     }
   } finally {
@@ -219,7 +195,7 @@ export async function queuesMove(cluster: LabCluster): Promise<void> {
     await consumer.output();
     assert.deepEqual(new Set(consumer.lines()), new Set([value]));
   }
-  await admin(cluster.brokers[0], `groups delete workers --timeout=${TIMEOUT_MS / 1000}`);
+  await adminText(`groups delete workers --timeout=${TIMEOUT_MS / 1000}`, cluster.brokers[0]);
   assert.doesNotMatch(await cluster.lab.server.sh(`ls -A ${DATA}/jobs/0`), /\.nfs/);
   await deleteTopic(cluster.brokers[0], "jobs");
 }

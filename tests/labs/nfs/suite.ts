@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { chosenCases } from "../cases.ts";
+import { onlySealedSegmentsAreDelegated } from "./delegation_case.ts";
 import {
   exitsWithoutVolume,
   keepsSchemaIds,
@@ -15,7 +16,6 @@ import {
 import {
   changesReachAllBrokers,
   checkAsPair,
-  noDelegationIsKept,
   onlyLeadersHoldFiles,
   queuesMove,
   recreatedTopicsAgree,
@@ -24,7 +24,7 @@ import {
 import { Lab, type LabOptions } from "./lab/lab.ts";
 import { LabCluster } from "./lab/lab_cluster.ts";
 
-type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
+export type Cases = Record<string, (cluster: LabCluster) => Promise<void>>;
 
 const canRun = isAvailable("root on Debian, for the NFS lab,", Deno.uid() === 0 && succeeds("apt-get", "--version")) &&
   clientCommand("kafka-clients-4.4") !== null;
@@ -47,7 +47,7 @@ export const essentials: Cases = {
   "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
 };
 
-export const everyMount: Cases = {
+const everyMount: Cases = {
   ...essentials,
   "all brokers agree on a topic that is recreated thirty times": recreatedTopicsAgree,
   "settings, ACLs and users reach all brokers": changesReachAllBrokers,
@@ -65,6 +65,15 @@ export const everyMount: Cases = {
   "a broker that is cut off exits on SIGTERM": exitsWithoutVolume,
 };
 
+export const version3: Cases = {
+  async "check-volume confirms the assumptions of the fence"({ lab }) {
+    const { checks } = await checkAsPair(lab);
+    const judged = checks.filter(({ name }) => name === "folder-removed" || name === "folder-renamed");
+    assert.deepEqual(judged.map(({ verdict }) => verdict), ["pass", "pass"], JSON.stringify(judged));
+  },
+  ...everyMount,
+};
+
 export const version4: Cases = {
   async "check-volume passes on two machines, with the assumptions of the fence"({ lab }) {
     const { checks, advice } = await checkAsPair(lab);
@@ -73,7 +82,7 @@ export const version4: Cases = {
     assert.deepEqual(judged.filter(({ verdict }) => verdict === "fail" || verdict === "not-tested"), []);
     assert.match(advice.join(), /leases-enable/);
   },
-  "brokers and admin commands keep no delegation": noDelegationIsKept,
+  "only sealed segments are delegated, and only for a moment": onlySealedSegmentsAreDelegated,
   ...everyMount,
 };
 

@@ -4,6 +4,7 @@ import { stripVTControlCharacters } from "node:util";
 import { longSessions, TestCluster } from "../../support/brokers/cluster_load.ts";
 import { mainClasses } from "../../support/clients/kafka_tools.ts";
 import { installedFolder } from "../../support/clients/toolchain.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { chosenCases } from "../cases.ts";
 import { type Outcome, runForeignTests } from "./foreign_tests.ts";
 import { classicOfLibrdkafka, skippedOfLibrdkafka } from "./skipped.ts";
@@ -74,7 +75,7 @@ for (const [kind, setup] of Object.entries(setups)) {
         optionsOf: (index) => ({ flags: [`--set=node.id=${index + 1}`, `--set=broker.rack=RACK${index + 1}`] }),
       });
       stack.defer(() => cluster.stop());
-      const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+      const folder = stack.use(temporaryFolder()).path;
       const environment = await prepare(folder, cluster, setup);
       await runForeignTests(t, setup.numbers, (number) => run(number, environment));
     },

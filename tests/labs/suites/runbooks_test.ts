@@ -13,6 +13,7 @@ import { askAny, Load, longSessions, TestCluster } from "../../support/brokers/c
 import { type KafkaTool, runTool, tool } from "../../support/clients/kafka_tools.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { type BrokerProcess, until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { chosenCases } from "../cases.ts";
 
 const BROKER_IDS = [1, 2, 3];
@@ -377,7 +378,7 @@ Deno.test({
   sanitizeResources: false,
   async fn(t) {
     await using stack = new AsyncDisposableStack();
-    const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+    const folder = stack.use(temporaryFolder()).path;
     await Deno.mkdir(`${folder}/data`);
     const cluster = await TestCluster.start(BROKER_IDS.length, {
       otherFolders: [`${folder}/data`],

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { atNextTick, nextTurn, onTicks, until } from "../../../lib/base/clock.ts";
+import { atNextTick, nextTurn, onTicks, until, yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { Unhandled } from "../../support/processes/unhandled.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
@@ -66,4 +66,15 @@ Deno.test("A poll that began before the deadline is not the last, however long t
   await nextTurn();
   clock.advance(0);
   assert.deepEqual([await waiting, polls], [false, 2]);
+});
+
+Deno.test("Yielding to an event loop with long turns ends after few of them", async () => {
+  let turns = 0;
+  let hasResumed = false;
+  void yieldToEventLoop().then(() => hasResumed = true);
+  for (; !hasResumed; turns++) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    await nextTurn();
+  }
+  assert.ok(turns < 8, `${turns} turns`);
 });

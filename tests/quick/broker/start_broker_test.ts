@@ -4,9 +4,7 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { type BrokerEnvironment, type RunningBroker, startBroker } from "../../../lib/broker/start_broker.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
-import { listOffsetsRequest, listOffsetsResponse } from "../../../lib/protocol/messages/list_offsets.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
@@ -15,24 +13,18 @@ import { type MachineLocks, machineLocks } from "../../../lib/volume/disk/machin
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { fetchOf } from "../../support/brokers/wire_broker.ts";
+import { createTopic } from "../../support/clients/create_topic.ts";
+import { latestOffset } from "../../support/clients/offsets.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import { parseUnchecked, replaceJson } from "../../support/volumes/json_files.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 import { failing, HookedDisk } from "../storage/support.ts";
 
 /** As if each broker of this process were a process of its own. */
 const locks: MachineLocks = { lockForLife: () => Promise.resolve("locked"), isLockFree: () => Promise.resolve(false) };
-
-async function withFolder(test: (folder: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir();
-  try {
-    await test(folder);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
-}
 
 function start(
   folder: string,
@@ -46,13 +38,6 @@ function start(
 }
 
 const connect = (broker: RunningBroker) => RawClient.connect(broker.listeners[0].port);
-
-async function createTopic(client: RawClient, name: string, numPartitions: number): Promise<void> {
-  const { topics } = await client.call(createTopicsRequest, createTopicsResponse, 7, {
-    topics: [{ name, numPartitions, replicationFactor: 1, assignments: [], configs: [] }],
-  });
-  assert.equal(topics[0].errorCode, ErrorCode.NONE);
-}
 
 async function produce(client: RawClient, name: string, count: number): Promise<number> {
   const records = buildBatch({
@@ -82,22 +67,6 @@ async function pictureOf(client: RawClient) {
       { name, topicId, partitions },
     ) => [name, topicId, partitions.length]),
   };
-}
-
-async function latestOffset(client: RawClient, name: string): Promise<number> {
-  const ask = async () => {
-    const { topics } = await client.call(listOffsetsRequest, listOffsetsResponse, 7, {
-      replicaId: -1,
-      isolationLevel: 0,
-      topics: [{ name, partitions: [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp: -1 }] }],
-      timeoutMs: 10_000,
-    });
-    return topics[0].partitions[0];
-  };
-  await until(async () => (await ask()).errorCode !== ErrorCode.NOT_LEADER_OR_FOLLOWER, "the log to open");
-  const { errorCode, offset } = await ask();
-  assert.equal(errorCode, ErrorCode.NONE);
-  return offset;
 }
 
 Deno.test("After a stop everything is closed in order, and the next start finds cluster, topics and offsets", async () => {
@@ -301,7 +270,7 @@ Deno.test("A broker that is restarted within one process keeps its node id", () 
     // A busy machine can take longer to grant a free lock than a broker waits.
     const locks = { ...machineLocks, lockForLife: (path: string) => machineLocks.lockForLife(path, 5000) };
     const run = async () => {
-      const broker = await startBroker(config, silentLogger, { locks });
+      const broker = await startBroker(config, silentLogger, { locks, clock: steadyClock });
       await broker.stop();
       return broker.nodeId;
     };

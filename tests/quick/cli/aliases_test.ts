@@ -8,8 +8,8 @@ import type { CommandContext } from "../../../cli/command_context.ts";
 import { addCommands } from "../../../cli/commands.ts";
 import { Profiles } from "../../../cli/profiles/store.ts";
 import { withoutUnit } from "../../../lib/base/units.ts";
-import { temporaryFolder } from "../../support/backup/support.ts";
 import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 Deno.test("The words of other tools become those of kaas, and values stay as they are", () => {
   const context = { environment: {} } as CommandContext;

@@ -7,8 +7,9 @@ import { existsSync } from "node:fs";
 import manifest from "../../../deno.json" with { type: "json" };
 import { denoFlags } from "../../../deploy/build/deno_flags.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { brokerCommand, start, withFolder } from "../../support/processes/broker_task.ts";
+import { brokerCommand, start } from "../../support/processes/broker_task.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 Deno.test("The start line says in JSON where the broker listens and what it serves, and SIGTERM ends it with 0", async () => {
   await withFolder(async (folder) => {

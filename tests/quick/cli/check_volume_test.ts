@@ -8,19 +8,11 @@ import { formatAddress } from "../../../lib/base/ip_address.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const context = { nextStopSignal: () => new Promise<string>(() => {}) };
 const check = (...args: string[]) => run(["admin", "check-volume", "--seconds", "1", ...args], context);
 const namesIn = (folder: string) => [...Deno.readDirSync(folder)].map((entry) => entry.name);
-
-async function withFolder(test: (folder: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-volume-" });
-  try {
-    await test(folder);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
-}
 
 /** The command line of the `admin` task. */
 function command(...args: string[]): Deno.Command {

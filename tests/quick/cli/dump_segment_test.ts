@@ -3,6 +3,7 @@ import { Compression } from "../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const time = Date.UTC(2024, 1, 29, 12);
 
@@ -87,18 +88,14 @@ Deno.test("A batch that the file cuts short at its end does not make the dump fa
 });
 
 Deno.test("Of several files each is named in front of what it holds, in JSON with each batch", async () => {
-  const folder = await Deno.makeTempDir();
-  const paths = [`${folder}/a.log`, `${folder}/b.log`];
-  try {
-    for (const path of paths) await Deno.writeFile(path, segment());
-    const { out } = await run(["admin", "dump-segment", ...paths]);
-    const lines = out.split("\n");
-    assert.deepEqual([lines[0], lines[3]], paths.map((path) => `${path}:`));
-    const json = (await run(["admin", "dump-segment", "--json", ...paths])).out.trimEnd().split("\n");
-    assert.deepEqual(json.map((line) => JSON.parse(line).file), [paths[0], paths[0], paths[1], paths[1]]);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  const paths = [`${folder.path}/a.log`, `${folder.path}/b.log`];
+  for (const path of paths) await Deno.writeFile(path, segment());
+  const { out } = await run(["admin", "dump-segment", ...paths]);
+  const lines = out.split("\n");
+  assert.deepEqual([lines[0], lines[3]], paths.map((path) => `${path}:`));
+  const json = (await run(["admin", "dump-segment", "--json", ...paths])).out.trimEnd().split("\n");
+  assert.deepEqual(json.map((line) => JSON.parse(line).file), [paths[0], paths[0], paths[1], paths[1]]);
 });
 
 Deno.test("A file that cannot be read is named on stderr", async () => {

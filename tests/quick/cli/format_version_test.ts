@@ -10,9 +10,11 @@ import { requireKnownFormat } from "../../../lib/volume/state/format_version.ts"
 import { run } from "../../support/processes/command_line.ts";
 import { replaceJson } from "../../support/volumes/json_files.ts";
 import { writeRustFolder } from "../../support/volumes/rust_folder.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const commands = [
   "broker --listen 127.0.0.1:0 --data DIR",
+  "broker --secure --listen 127.0.0.1:0 --data DIR",
   "controller --data DIR",
   "admin cluster --data DIR",
   "admin brokers --data DIR",
@@ -38,17 +40,13 @@ async function initialize(folder: string): Promise<void> {
   });
 }
 
-function folderTest(name: string, test: (folder: string, clusterFile: string) => Promise<void>): void {
-  Deno.test(name, async () => {
-    const folder = await Deno.makeTempDir({ prefix: "kaas-test-" });
-    try {
+function formatTest(name: string, test: (folder: string, clusterFile: string) => Promise<void>): void {
+  Deno.test(name, () =>
+    withFolder(async (folder) => {
       await writeRustFolder(folder);
       await initialize(folder);
       await test(folder, `${folder}/__cluster/cluster.json`);
-    } finally {
-      await Deno.remove(folder, { recursive: true });
-    }
-  });
+    }));
 }
 
 function pathsIn(folder: string): string[] {
@@ -59,6 +57,17 @@ function edit(file: string, from: string, to: string): Promise<void> {
   return Deno.writeTextFile(file, Deno.readTextFileSync(file).replace(from, to));
 }
 
+async function assertRefused(folder: string, message: RegExp): Promise<void> {
+  for (const path of pathsIn(folder)) Deno.utimeSync(path, 1, 1);
+  for (const command of commands) {
+    const args = command.split(" ").map((word) => word.replace("DIR", folder));
+    const { code, err } = await run(args, { nextStopSignal: () => new Promise(() => {}) });
+    assert.match(err, message, command);
+    assert.equal(code, 1, command);
+    assert.deepEqual(pathsIn(folder).filter((path) => Deno.statSync(path).mtime!.getTime() !== 1000), [], command);
+  }
+}
+
 const unknownFormats: Record<string, (file: string) => Promise<void>> = {
   "a later version": (file) => replaceJson(realDisk, file, { formatVersion: 4, clusterId: "a" }),
   "a later version with other keys": (file) => replaceJson(realDisk, file, { formatVersion: "2.0" }),
@@ -67,20 +76,16 @@ const unknownFormats: Record<string, (file: string) => Promise<void>> = {
 };
 
 for (const [what, write] of Object.entries(unknownFormats)) {
-  folderTest(`Every command refuses a folder of ${what}, and writes nothing`, async (folder, file) => {
+  formatTest(`Every command refuses a folder of ${what}, and writes nothing`, async (folder, file) => {
     await write(file);
-    for (const path of pathsIn(folder)) Deno.utimeSync(path, 1, 1);
-    for (const command of commands) {
-      const args = command.split(" ").map((word) => word.replace("DIR", folder));
-      const { code, err } = await run(args, { nextStopSignal: () => new Promise(() => {}) });
-      assert.match(err, /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 3;.*\n$/);
-      assert.equal(code, 1, command);
-      assert.deepEqual(pathsIn(folder).filter((path) => Deno.statSync(path).mtime!.getTime() !== 1000), [], command);
-    }
+    await assertRefused(
+      folder,
+      /^kaas .*unknown data format: .*cluster.json has .*formatVersion.*supports only 1 to 3;.*\n$/,
+    );
   });
 }
 
-folderTest("A damaged cluster.json that shows no other version is restored, with its version", async (folder, file) => {
+formatTest("A damaged cluster.json that shows no other version is restored, with its version", async (folder, file) => {
   const intact = Deno.readTextFileSync(file);
   assert.equal(JSON.parse(intact).formatVersion, 3);
   for (const damaged of ["{", "formatVersion", "clusterId"]) {
@@ -89,3 +94,24 @@ folderTest("A damaged cluster.json that shows no other version is restored, with
     assert.equal(Deno.readTextFileSync(file), intact);
   }
 });
+
+for (
+  const [what, formatVersion, place] of [["of 0.2.0", 2, "."], ["that 0.3.0 has raised", 3, "."], [
+    "with a second data folder",
+    2,
+    "second",
+  ]] as const
+) {
+  formatTest(
+    `Every command refuses a volume ${what} if a WAL of 0.2.0 has records, and writes nothing`,
+    async (folder, file) => {
+      await replaceJson(realDisk, file, { formatVersion, clusterId: "a" });
+      await replaceJson(realDisk, `${folder}/__cluster/folders.json`, {
+        folders: [{ id: "b", path: `${folder}/second` }],
+      });
+      await Deno.mkdir(`${folder}/${place}/.wal@kaas/7`, { recursive: true });
+      await Deno.writeTextFile(`${folder}/${place}/.wal@kaas/7/c29a0449-1-0.wal`, "records");
+      await assertRefused(folder, /^kaas .*c29a0449-1-0.wal has records .* run kaas 0.3.0 .*\n$/);
+    },
+  );
+}

@@ -12,6 +12,7 @@ import { type BatchInput, buildBatch } from "../../../lib/protocol/records/recor
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { type Ran, run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { HookedDisk } from "../storage/support.ts";
 
 /** For each broker, by partition and base offset, the pieces of its segments. */
@@ -151,22 +152,21 @@ Deno.test("An import completes a commit that Kafka had decided, and aborts other
 });
 
 Deno.test("No broker starts on an import that was interrupted", async () => {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-import-" });
+  using folder = temporaryFolder();
   const onStart = () => assert.fail("interrupted");
   const options = { disk: realDisk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
-  await assert.rejects(importFolders({ ...options, dataFolder: folder, onStart }), /interrupted/);
-  const config = BrokerConfig.of({ "log.dir": folder, listeners: "A://127.0.0.1:0" });
+  await assert.rejects(importFolders({ ...options, dataFolder: folder.path, onStart }), /interrupted/);
+  const config = BrokerConfig.of({ "log.dir": folder.path, listeners: "A://127.0.0.1:0" });
   await assert.rejects(startBroker(config, silentLogger), /has not finished/);
-  await Deno.remove(folder, { recursive: true });
 });
 
 Deno.test("An import leaves the folder to a broker that has started on it meanwhile", async () => {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-import-" });
+  using temporary = temporaryFolder();
+  const folder = temporary.path;
   const disk = new HookedDisk();
   disk.hook = (operation) =>
     operation === "makeFolder" ? Deno.mkdir(`${folder}/__cluster`, { recursive: true }) : undefined;
   const options = { disk, clock: systemClock, random: systemRandom, sources: [], allowsUnclean: false };
   await assert.rejects(importFolders({ ...options, dataFolder: folder, onStart: () => () => {} }), /is not empty/);
   assert.deepEqual([...Deno.readDirSync(folder)].map(({ name }) => name), ["__cluster"]);
-  await Deno.remove(folder, { recursive: true });
 });

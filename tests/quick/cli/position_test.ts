@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { parsePosition } from "../../../cli/records/position.ts";
 
+const terminal = { err() {} };
 const nowMs = new Date(2026, 2, 1, 15, 30).getTime();
 
 Deno.test("Times in words", () => {
@@ -16,14 +17,25 @@ Deno.test("Times in words", () => {
     "@17": 17,
   };
   for (const [text, timeMs] of Object.entries(times)) {
-    assert.deepEqual(parsePosition("--from", text, nowMs), { timeMs }, text);
+    assert.deepEqual(parsePosition(terminal, "--from", text, nowMs), { timeMs }, text);
   }
 });
 
 Deno.test("What is no position is refused", () => {
   for (
-    const text of ["", "soon", "1M", "2 months ago", "1.5.5h", "2026-02-30", "2026-13-01", "2026-01-31 25:00", "5 ago"]
+    const text of [
+      "",
+      "soon",
+      "1M",
+      "2 months ago",
+      "1.5.5h",
+      "2026-02-30",
+      "2026-13-01",
+      "2026-01-31 25:00",
+      "5 ago",
+      "@9000000000000000",
+    ]
   ) {
-    assert.throws(() => parsePosition("--from", text, nowMs), /--from: .* is not accepted/, text);
+    assert.throws(() => parsePosition(terminal, "--from", text, nowMs), /--from: .* is not accepted/, text);
   }
 });

@@ -9,30 +9,30 @@ import { stateOptions } from "../../support/brokers/cluster_state.ts";
 import { CachingDisk } from "../../support/simulation/caching_disk.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 import { readJson, replaceJson } from "../../support/volumes/json_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-async function withFolder(
+async function withConfigStores(
   test: (open: () => Promise<{ store: ConfigStore; config: BrokerConfig }>, folder: string) => Promise<void>,
   clock: Clock = new SimulatedClock(),
 ) {
-  const folder = await Deno.makeTempDir();
+  using folder = temporaryFolder();
   const locks: ChangeLock[] = [];
   try {
     await test(async () => {
       const config = BrokerConfig.of();
-      const options = stateOptions({ disk: realDisk, clock, dataFolder: folder, nodeId: 3 });
+      const options = stateOptions({ disk: realDisk, clock, dataFolder: folder.path, nodeId: 3 });
       locks.push(options.lock);
       const store = new ConfigStore(options, config, 3);
       await store.load();
       return { store, config };
-    }, folder);
+    }, folder.path);
   } finally {
     for (const lock of locks) await lock.stop();
-    await Deno.remove(folder, { recursive: true });
   }
 }
 
-Deno.test("What ConfigStore.alter() answers null to is in effect, and still is after a restart", async () => {
-  await withFolder(async (open) => {
+Deno.test("A successful ConfigStore.alter() takes effect and survives a restart", async () => {
+  await withConfigStores(async (open) => {
     const { store, config } = await open();
     assert.equal(await store.alter("dynamic-default", () => new Map([["log.retention.ms", 1000]])), null);
     assert.equal(
@@ -47,7 +47,7 @@ Deno.test("What ConfigStore.alter() answers null to is in effect, and still is a
 });
 
 Deno.test("A refused alteration changes nothing", async () => {
-  await withFolder(async (open) => {
+  await withConfigStores(async (open) => {
     const { store, config } = await open();
     const refusal = refuse(ErrorCode.INVALID_CONFIG, "no");
     assert.equal(await store.alter("dynamic-default", () => refusal), refusal);
@@ -55,8 +55,8 @@ Deno.test("A refused alteration changes nothing", async () => {
   });
 });
 
-Deno.test("Alterations run one after the other, each on what the one before left", async () => {
-  await withFolder(async (open) => {
+Deno.test("Alterations are serialized, and each sees the result of the previous one", async () => {
+  await withConfigStores(async (open) => {
     const { store, config } = await open();
     const more = (bytes: number) =>
       store.alter(
@@ -69,7 +69,7 @@ Deno.test("Alterations run one after the other, each on what the one before left
 });
 
 Deno.test("Settings of a newer kaas in the file have no effect and are kept", async () => {
-  await withFolder(async (open, folder) => {
+  await withConfigStores(async (open, folder) => {
     await Deno.mkdir(`${folder}/__cluster/configs`, { recursive: true });
     const path = `${folder}/__cluster/configs/brokers.json`;
     await replaceJson(realDisk, path, { version: 1, settings: { "from.the.future": "1", "message.max.bytes": "77" } });
@@ -81,9 +81,9 @@ Deno.test("Settings of a newer kaas in the file have no effect and are kept", as
   });
 });
 
-Deno.test("What one broker alters for all is altered further by another, not undone, and reaches the first by itself", async () => {
+Deno.test("Cluster-wide changes by two brokers are merged, and propagate to both", async () => {
   const clock = new SimulatedClock();
-  await withFolder(async (open) => {
+  await withConfigStores(async (open) => {
     const one = await open();
     const other = await open();
     one.store.start();
@@ -106,16 +106,16 @@ Deno.test("What one broker alters for all is altered further by another, not und
 });
 
 Deno.test("A read-only setting has no effect if a client stored it through a broker that did not know it", async () => {
-  await withFolder(async (open) => {
+  await withConfigStores(async (open) => {
     const planted = new Map([["health.anonymous.enable", true]]);
     assert.equal(await (await open()).store.alter("dynamic-default", () => planted), null);
     assert.equal((await open()).config.get("health.anonymous.enable"), false);
   });
 });
 
-Deno.test("A reload finds the first setting of a cluster, although the volume remembers that there was none", async () => {
+Deno.test("A reload finds a cluster's first setting, despite a cached lookup of the missing file", async () => {
   const clock = new SimulatedClock();
-  await withFolder(async (open, dataFolder) => {
+  await withConfigStores(async (open, dataFolder) => {
     const { store: other } = await open();
     const disk = new CachingDisk(realDisk, clock, 60_000, "all");
     const config = BrokerConfig.of();

@@ -114,3 +114,19 @@ Deno.test("Only what has the label is seen, and nothing is asked after the end",
   await pass(60_000);
   assert.equal(kube.requests.length, before);
 });
+
+Deno.test("A watch reports a problem from its first failure until it is open again, even if lists succeed", async () => {
+  const { api, kube, pass, watch, lists } = await world();
+  const allowed = api.watch;
+  const forbidden = new KubeError(403, "Forbidden", "forbidden");
+  api.watch = () => Promise.reject(forbidden);
+  kube.endWatches(forbidden);
+  while (lists() < 3) {
+    await pass(1_000);
+    assert.match(watch.problem ?? "", /cannot watch configmaps/);
+  }
+  api.watch = allowed;
+  await pass(30_000);
+  assert.equal(watch.problem, null);
+  await watch.stop();
+});

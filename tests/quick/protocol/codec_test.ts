@@ -11,6 +11,7 @@ import { fetchRequest } from "../../../lib/protocol/messages/fetch.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import * as schema from "../../../lib/protocol/schema.ts";
 import { Writer } from "../../../lib/protocol/writer.ts";
+import { withoutStackTraces } from "../../support/stack_traces.ts";
 import { forEachVersion } from "./support/all_messages.ts";
 import { interpretDecode, interpretEncode, type UnknownTag } from "./support/interpreter.ts";
 import { randomMessage } from "./support/random_message.ts";
@@ -95,6 +96,7 @@ Deno.test("Unknown tagged fields are skipped wherever they stand", () => {
 });
 
 Deno.test("A message cut at any byte is malformed", () => {
+  using _ = withoutStackTraces();
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(3));
     const bytes = encoded(message, version, value);
@@ -114,6 +116,7 @@ Deno.test("Bytes behind a message are malformed, unless only its front was asked
 });
 
 Deno.test("Changed bytes give a message or MalformedFrame, as the interpreter finds them whole or not", () => {
+  using _ = withoutStackTraces();
   versions((message, version) => {
     const random = new Seeded(5);
     const bytes = encoded(message, version, randomMessage(message, version, random));

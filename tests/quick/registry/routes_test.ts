@@ -286,7 +286,7 @@ registryTest("A parameter is obeyed", async (rest) => {
   await rest.ok("DELETE /mode/:.c:?recursive=true");
   await rest.is("GET /mode/:.c:s?defaultToGlobal=true", { mode: "READWRITE" });
   await rest.is("GET /mode/s", { mode: "READONLY" });
-  assert.equal((await rest.ok("GET /v1/metadata/id")).scope.clusters["kafka-cluster"], "simulated");
+  assert.equal((await rest.ok("GET /v1/metadata/id")).scope.clusters["kafka-cluster"], "test-cluster");
   assert.match((await rest.ok("GET /v1/metadata/version")).version, /^\d+\./);
 });
 

@@ -26,7 +26,7 @@ const layers: Record<string, readonly string[]> = {
   ],
   "lib/base": [".", "async observability"],
   "lib/protocol": [". records", "messages"],
-  "lib/volume": ["disk", ".", "state isolation"],
+  "lib/volume": ["layout.ts", "disk", ".", "state isolation"],
   "lib/storage": [
     "commit_barrier.ts remote",
     "journal segment",
@@ -50,7 +50,7 @@ const layers: Record<string, readonly string[]> = {
     ".",
   ],
   "lib/kubernetes": [".", "operator"],
-  "lib/admin": [". check_volume http operations", "import_kafka schemas", "console"],
+  "lib/admin": [". check_volume http operations", "schemas", "import_kafka", "console"],
   "lib/admin/import_kafka": [".", "from_cluster from_folders"],
   "lib/registry": ["formats", "."],
 };
@@ -115,7 +115,7 @@ const packages: Record<string, readonly string[]> = {
     "lib/kubernetes",
   ],
   "node:events": ["lib/network", "lib/security/tls"],
-  "node:fs": ["cli"],
+  "node:fs": ["cli", "lib/volume/disk"],
   "node:fs/promises": ["lib/volume/disk"],
   "node:http": ["lib/base/observability"],
   "node:https": ["lib/kubernetes"],
@@ -247,9 +247,10 @@ Deno.test("Only lib/deno_internals uses Deno's private parts, and each of its fi
 
 Deno.test("Every exported value is used by the product and imported somewhere", () => {
   const wordsOf = (path: string) => codeOnly(readSource(path)).match(/\w+/g) ?? [];
-  const uses = Map.groupBy([...code, "main.ts"].flatMap(wordsOf), (word) => word);
-  const all = [...code, "main.ts", ...["tests", "bench", "deploy/build"].flatMap(sourceFiles)];
-  const files = Map.groupBy(all.flatMap((path) => [...new Set(wordsOf(path))]), (word) => word);
+  const product = [...code, "main.ts"].map(wordsOf);
+  const others = ["tests", "bench", "deploy/build"].flatMap(sourceFiles).map(wordsOf);
+  const uses = Map.groupBy(product.flat(), (word) => word);
+  const files = Map.groupBy([...product, ...others].flatMap((words) => [...new Set(words)]), (word) => word);
   const wrong: string[] = [];
   // The conformance tests import every message by reflection.
   for (const path of code.filter((path) => !path.startsWith("lib/protocol/messages/"))) {
@@ -281,6 +282,14 @@ Deno.test("No variable of the tests is taken for a setting by the brokers that i
   );
   assert.ok(variables.includes("KAAS_TEST_CLIENTS"));
   assert.deepEqual(variables.filter(isSettingVariable), []);
+});
+
+Deno.test("Only the layout spells out the names on the volume, so that none escapes its rules for backups", () => {
+  const spelledOut = /["`/]__cluster\b(?!\\)|@kaas\b|(clusterFolder(Of\(.*\))?|CLUSTER_FOLDER)\}\/[a-z]/;
+  const wrong = code.filter((path) => path !== "lib/volume/layout.ts").flatMap((path) =>
+    readSource(path).split("\n").filter((line) => !/^\s*(\/?\*|\/\/)/.test(line) && spelledOut.test(line))
+  );
+  assert.deepEqual(wrong, []);
 });
 
 Deno.test("Nothing is left open in the code", () => {

@@ -3,10 +3,11 @@
 import assert from "node:assert/strict";
 import { runBatch } from "../../runner/batch.ts";
 import { runJob } from "../../runner/job.ts";
-import { batchesOf, LONGEST, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
+import { batchesOf, LEAK_CHECKED, LONGEST, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
 import { summaryOf } from "../../runner/report.ts";
 import { outcomeOf } from "../../runner/test_output.ts";
 import { importsOf, readSource, sourceFiles } from "../../support/source/source_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const suite = `
   Deno.test("passes", () => {});
@@ -31,14 +32,10 @@ async function runSource(source: string) {
 
 /** Runs the sources as the files `0_test.js`, `1_test.js`, … of one batch. */
 async function summaryOfBatch(...sources: string[]): Promise<string> {
-  const folder = await Deno.makeTempDir();
-  try {
-    const jobs = sources.map((_, i) => ({ file: `${folder}/${i}_test.js`, environment: {}, isBackground: false }));
-    for (const [i, { file }] of jobs.entries()) await Deno.writeTextFile(file, sources[i]);
-    return summaryOf(await runBatch(jobs, options), 1);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  const jobs = sources.map((_, i) => ({ file: `${folder.path}/${i}_test.js`, environment: {}, isBackground: false }));
+  for (const [i, { file }] of jobs.entries()) await Deno.writeTextFile(file, sources[i]);
+  return summaryOf(await runBatch(jobs, options), 1);
 }
 
 Deno.test("A run ends with what is missing, each failure in a few lines, and the counts", async () => {
@@ -53,6 +50,16 @@ Deno.test("A file that does not load, or whose process dies, counts as failed", 
   for (const source of ['import "./none.js";', 'Deno.test("dies", () => Deno.kill(Deno.pid, "SIGKILL"));']) {
     assert.equal((await runSource(source)).failed, 1, source);
   }
+});
+
+Deno.test("A test of storage fails if relinquishing leaves a handle open", async () => {
+  const [job] = planJobs("quick", ["tests/quick/storage/partition_log_test.ts"]);
+  const [{ passed, failures }] = await runBatch([{ ...job, file: "tests/quick/repository/leaking_log.ts" }], {
+    ...options,
+    flags: [],
+  });
+  assert.equal(passed, 1);
+  assert.match(failures.join(), /^leaves its segment open [^]*opened during the test, but not closed/);
 });
 
 Deno.test("A failure in a batch names its file and test", async () => {
@@ -94,7 +101,7 @@ Deno.test("The quick tests and the rest make up the full run, and nothing runs t
 
 Deno.test("A path without tests is refused, and the lists of the plan have none", () => {
   assert.throws(() => planJobs("quick", ["tests/uni"]), /tests\/uni has no tests/);
-  planJobs("full", [...LONGEST, ...UNBATCHED, ...SECOND_ROUND]);
+  planJobs("full", [...LONGEST, ...UNBATCHED, ...SECOND_ROUND, ...LEAK_CHECKED]);
 });
 
 const testFiles = sourceFiles("tests").filter((file) => file.endsWith("_test.ts"));

@@ -53,7 +53,7 @@ storageTest("Nothing is acknowledged or consumed before its sync has returned", 
   await log.relinquish();
 });
 
-storageTest("Appends that wait share a sync", async (bench) => {
+storageTest("Pending appends share a sync", async (bench) => {
   const log = await bench.takeOver(1);
   const isSync = (operation: string) => /^sync .*\.log$/.test(operation);
   const before = bench.hooked.operations.filter(isSync).length;
@@ -124,7 +124,7 @@ storageTest("A lower flush.ms applies to the next append", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A high watermark never falls when flush settings are taken back", async (bench) => {
+storageTest("The high watermark does not decrease when flush settings are removed", async (bench) => {
   const log = await bench.takeOver(1, { flushMs: 500 });
   await produce(log, batchOf(2));
   log.applyConfig({ ...defaultLogConfig });
@@ -143,14 +143,14 @@ storageTest("A log rolls by size, and reads cross the segments", async (bench) =
   await log.relinquish();
 });
 
-storageTest("A log rolls by the time stamps of its records", async (bench) => {
+storageTest("A log rolls by the timestamps of its records", async (bench) => {
   const log = await bench.takeOver(1, { segmentMs: 1_000 });
   for (const timestamp of [100, 1_100, 1_101, 1_500]) await produce(log, batchOf(1, { timestamp }));
   assert.deepEqual(log.segmentBaseOffsets(), [0, 2]);
   await log.relinquish();
 });
 
-storageTest("Records without time stamps let a log roll by the clock", async (bench) => {
+storageTest("A log whose records have no timestamps rolls by the clock", async (bench) => {
   const log = await bench.takeOver(1, { segmentMs: 1_000 });
   const startMs = bench.clock.wallMs();
   for (const afterMs of [0, 1_000, 1_001]) await produce(log, batchOf(1, { timestamp: -1 }), startMs + afterMs);
@@ -166,7 +166,7 @@ storageTest("A log rolls when an index is full", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A batch larger than a segment may be is refused", async (bench) => {
+storageTest("A batch larger than the segment size is rejected", async (bench) => {
   const log = await bench.takeOver(1, { segmentBytes: 300 });
   const outcome = log.append(batchOfBytes(500), 0);
   assert.equal(outcome.kind === "refused" && outcome.errorCode, ErrorCode.RECORD_LIST_TOO_LARGE);
@@ -235,7 +235,7 @@ storageTest(
 );
 
 storageTest(
-  "A write that the volume has no room for stalls the partition, and a takeover heals it",
+  "A write to a full volume stalls the partition, and a takeover recovers it",
   async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOf(2));
@@ -254,7 +254,7 @@ storageTest(
   },
 );
 
-storageTest("A segment that cannot be begun stalls the partition", async (bench) => {
+storageTest("A failure to create a segment stalls the partition", async (bench) => {
   const log = await bench.takeOver(1, { segmentBytes: 700 });
   await produce(log, batchOfBytes(500));
   bench.hooked.hook = failing("open-create", /\.log\./, "no-space");
@@ -265,7 +265,7 @@ storageTest("A segment that cannot be begun stalls the partition", async (bench)
 });
 
 storageTest(
-  "Relinquishing makes durable what was accepted, writes the side files and closes every handle",
+  "Relinquishing syncs accepted records, writes the side files and closes every handle",
   async (bench) => {
     const log = await bench.takeOver(1);
     const { ticket } = append(log, batchOf(3));
@@ -283,7 +283,7 @@ storageTest(
   },
 );
 
-storageTest("A superseded leader writes nothing when it relinquishes, and closes all the same", async (bench) => {
+storageTest("A superseded leader closes its files without writing when it relinquishes", async (bench) => {
   const old = await bench.takeOver(1);
   await produce(old, batchOf(2));
   const successor = await bench.takeOver(2);
@@ -304,8 +304,9 @@ storageTest("Records do not become readable if the session ends while they are w
   let epoch = 0;
   for (const config of [{}, { flushMessages: 1000 }, { segmentBytes: batchOf(2).length }]) {
     let hasSession = true;
+    const confirm = () => hasSession || Promise.resolve(false);
     const log = await bench.takeOver(++epoch, config, {
-      barrier: new CommitBarrier(bench.clock, () => hasSession || Promise.resolve(false)),
+      barrier: new CommitBarrier(bench.clock, confirm, confirm),
     });
     const { highWatermark } = log;
     append(log, batchOf(2));
@@ -317,7 +318,7 @@ storageTest("Records do not become readable if the session ends while they are w
   }
 });
 
-storageTest("A deposed leader that goes on writing, and even rolls, never becomes visible", async (bench) => {
+storageTest("A deposed leader's late writes and new segments never become visible", async (bench) => {
   const config = { segmentBytes: 900, checkpointIntervalBytes: 1 };
   const zombie = await bench.takeOver(1, config);
   await produce(zombie, batchOf(2));
@@ -337,7 +338,7 @@ storageTest("A deposed leader that goes on writing, and even rolls, never become
   await next.relinquish();
 });
 
-storageTest("Abandoning closes every handle, writes nothing and answers who waits", async (bench) => {
+storageTest("Abandoning closes every handle, writes nothing and fails pending appends", async (bench) => {
   await bench.kill(await bench.takeOver(0));
   const log = await bench.takeOver(1);
   await produce(log, batchOf(1));
@@ -414,7 +415,7 @@ storageTest("Nothing is acknowledged any more when the active segment alone was 
   assert.equal(log.ending, "stalled");
 });
 
-storageTest("A look at the segment that fails for another reason than its absence changes nothing", async (bench) => {
+storageTest("The active segment's existence check ignores errors other than not-found", async (bench) => {
   const log = await bench.takeOver(1);
   bench.hooked.hook = failing("stat", /\.log$/, "stale");
   bench.clock.advance(1_000);
@@ -423,7 +424,7 @@ storageTest("A look at the segment that fails for another reason than its absenc
   await log.relinquish();
 });
 
-storageTest("The active segment is looked for once in a while, not at each sync", async (bench) => {
+storageTest("The active segment's existence is checked periodically, not at each sync", async (bench) => {
   const log = await bench.takeOver(1);
   const looks = () => bench.hooked.operations.filter((operation) => /^stat .*\.log$/.test(operation)).length;
   const before = looks();

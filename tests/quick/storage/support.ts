@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
 import { lastOffset, nextOffset, sizeInBytes } from "../../../lib/protocol/records/batch.ts";
+import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { type BatchInput, buildBatch, recordsOf } from "../../../lib/protocol/records/record.ts";
 import type { AppendOutcome } from "../../../lib/storage/log/log_appender.ts";
 import { defaultLogConfig, type LogConfig } from "../../../lib/storage/log/log_config.ts";
@@ -17,13 +18,16 @@ import {
   DiskError,
   type DiskErrorKind,
   type FileHandle,
+  type OpenHints,
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
-import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { Fence } from "../../../lib/volume/fence.ts";
 import { isFencedRemoval, isOwnerName } from "../../support/volumes/fenced_names.ts";
 import { HandleRegistry } from "../../support/volumes/handle_registry.ts";
 import { parseUnchecked } from "../../support/volumes/json_files.ts";
+import { noSession } from "../../support/volumes/no_session.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { unsyncedDisk } from "../../support/volumes/unsynced_disk.ts";
 
 /** Time that stands still until `advance`. */
 export class ManualClock implements Clock {
@@ -66,7 +70,7 @@ export class HookedDisk implements Disk {
 
   readonly #running = new Set<Promise<unknown>>();
 
-  constructor(readonly inner: Disk = realDisk) {}
+  constructor(readonly inner: Disk = unsyncedDisk) {}
 
   /** Resolves when each operation has ended, or waits in the hook. */
   async settled(): Promise<void> {
@@ -120,8 +124,8 @@ export class HookedDisk implements Disk {
       close: () => this.#track(handle.close()),
     };
   }
-  async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return this.#wrap(await this.#run(`open-${mode}`, path, () => this.inner.open(path, mode)));
+  async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    return this.#wrap(await this.#run(`open-${mode}`, path, () => this.inner.open(path, mode, hints)));
   }
   async list(path: string) {
     return await this.#run("list", path, () => this.inner.list(path));
@@ -186,6 +190,7 @@ export class Bench {
       this.messages.push(`${message} ${JSON.stringify(fields)}`);
     };
     return PartitionLog.takeOver(this.disk, this.folder, {
+      barrier: noSession,
       leaderEpoch,
       config: { ...defaultLogConfig, ...config },
       clock: this.clock,
@@ -236,14 +241,10 @@ export class Bench {
 /** A test with a partition's folder of its own, removed afterwards. */
 export function storageTest(name: string, test: (bench: Bench) => Promise<void>): void {
   Deno.test(name, async () => {
-    const folder = Deno.makeTempDirSync();
-    try {
-      const bench = new Bench(folder);
-      await test(bench);
-      bench.assertClosed();
-    } finally {
-      Deno.removeSync(folder, { recursive: true });
-    }
+    using folder = temporaryFolder();
+    const bench = new Bench(folder.path);
+    await test(bench);
+    bench.assertClosed();
   });
 }
 
@@ -341,4 +342,8 @@ export function damage(path: string, position: number): void {
 /** `count` numbers from `first` on. */
 export function numbers(first: number, count: number): number[] {
   return Array.from({ length: count }, (_, i) => first + i);
+}
+
+export function endMarker(producerId: number, result: "commit" | "abort"): Uint8Array {
+  return buildEndTransactionMarker({ result, producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 1_000);
 }

@@ -24,7 +24,7 @@ function overdue(bench: Bench, changed: Partial<LogConfig>): Promise<boolean> {
   );
 }
 
-storageTest("The oldest segment's newest time stamp says whether retention.ms may have passed", async (bench) => {
+storageTest("The oldest segment's newest timestamp decides whether retention.ms may have passed", async (bench) => {
   await closedLog(bench, [NOW - 2 * DAY, NOW - DAY, NOW, NOW], NOW);
   assert.equal(await overdue(bench, { retentionMs: DAY }), false);
   assert.equal(await overdue(bench, { retentionMs: DAY - 1 }), true);
@@ -32,27 +32,27 @@ storageTest("The oldest segment's newest time stamp says whether retention.ms ma
   assert.equal(await overdue(bench, {}), false);
 });
 
-storageTest("Without a time index the first batch speaks for a segment", async (bench) => {
+storageTest("Without a time index, a segment's age comes from its first batch", async (bench) => {
   await closedLog(bench, [NOW - 2 * DAY], NOW);
   for (const name of bench.names()) if (name.endsWith(".timeindex")) Deno.removeSync(bench.path(name));
   assert.equal(await overdue(bench, { retentionMs: 3 * DAY }), false);
   assert.equal(await overdue(bench, { retentionMs: DAY }), true);
 });
 
-storageTest("Without time stamps, or with ones in the future, the time of the last write does", async (bench) => {
+storageTest("With missing or future timestamps, a segment's age comes from its modification time", async (bench) => {
   await closedLog(bench, [-1, -1], NOW - 2 * DAY);
   assert.equal(await overdue(bench, { retentionMs: 3 * DAY }), false);
   assert.equal(await overdue(bench, { retentionMs: DAY }), true);
   await closedLog(bench, [], NOW);
 });
 
-storageTest("A segment with time stamps in the future is as old as its file", async (bench) => {
+storageTest("A segment with timestamps in the future is as old as its file", async (bench) => {
   await closedLog(bench, [NOW + 50 * DAY, NOW], NOW - 2 * DAY);
   assert.equal(await overdue(bench, { retentionMs: 3 * DAY }), false);
   assert.equal(await overdue(bench, { retentionMs: DAY }), true);
 });
 
-storageTest("By size a log may be due while what would remain is at least retention.bytes", async (bench) => {
+storageTest("Retention by size may be due if at least retention.bytes would remain", async (bench) => {
   await closedLog(bench, [NOW, NOW, NOW, NOW], NOW);
   const bytes = bench.names().filter((name) => name.endsWith(".log"))
     .reduce((sum, name) => sum + Deno.statSync(bench.path(name)).size, 0);

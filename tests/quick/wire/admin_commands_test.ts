@@ -4,10 +4,9 @@ import assert from "node:assert/strict";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { connectTcp } from "../../../lib/network/client/transport.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../lib/protocol/messages/join_group.ts";
-import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";
 import { describeBackupRequest, describeBackupResponse } from "../../../lib/protocol/messages/snapshots.ts";
-import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { type WireBroker, withWireBroker } from "../../support/brokers/wire_broker.ts";
+import { commitOffset } from "../../support/clients/offsets.ts";
 import { run as runCommand } from "../../support/processes/command_line.ts";
 
 interface Admin {
@@ -42,23 +41,10 @@ async function withAdmin(test: (admin: Admin) => Promise<void>): Promise<void> {
   });
 }
 
-async function commit(wire: WireBroker, groupId: string, topic: string, offset: number): Promise<void> {
-  const { topics } = await wire.client.call(offsetCommitRequest, offsetCommitResponse, 8, {
-    groupId,
-    memberId: "",
-    topics: [{
-      name: topic,
-      topicId: ZERO_UUID,
-      partitions: [{ partitionIndex: 0, committedOffset: offset, committedMetadata: "" }],
-    }],
-  });
-  assert.equal(topics[0].partitions[0].errorCode, 0);
-}
-
 Deno.test("A command without a subcommand lists things, and a mistyped subcommand is an error", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await says("topics", "create", "orders");
-    await commit(wire, "billing", "orders", 0);
+    await commitOffset(wire.client, "billing", "orders", 0);
     assert.match(await says("topics"), /orders/);
     assert.match(await says("groups"), /billing/);
     for (const name of ["topics", "groups", "schemas", "transactions", "users", "quotas", "snapshots"]) {
@@ -185,7 +171,7 @@ Deno.test("Groups are listed and described with their lag, and deleted", async (
   await withAdmin(async ({ wire, says, json, complains }) => {
     await wire.createTopic("orders");
     await wire.append("orders", { records: [{ value: "a" }, { value: "b" }, { value: "c" }] });
-    await commit(wire, "billing", "orders", 1);
+    await commitOffset(wire.client, "billing", "orders", 1);
     assert.match(
       await says("groups", "list"),
       /GROUP +TYPE +PROTOCOL +STATE +COORDINATOR\nbilling +classic +- +Empty +0\n/,
@@ -206,7 +192,7 @@ Deno.test("Groups are listed and described with their lag, and deleted", async (
       await says("groups", "delete-offsets", "billing", "--topic", "orders:0"),
       "offsets deleted: orders:0\n",
     );
-    await commit(wire, "billing", "orders", 2);
+    await commitOffset(wire.client, "billing", "orders", 2);
     assert.equal(await says("groups", "delete", "billing"), "group billing deleted\n");
     assert.match(await complains(1, "groups", "delete", "billing"), /there is no such group/);
     assert.match(await complains(1, "groups", "describe", "billing"), /there is no such group/);
@@ -220,7 +206,7 @@ Deno.test("Offsets are reset to wherever one says, shown first and done with --e
     for (const ms of [10, 20, 30]) {
       await wire.append("orders", { records: [{ value: String(ms), timestamp: 1_700_000_000_000 + ms }] });
     }
-    await commit(wire, "billing", "orders", 2);
+    await commitOffset(wire.client, "billing", "orders", 2);
     const where = async (...args: string[]) =>
       (await json("groups", "reset-offsets", "billing", "--topic", "orders", ...args))[0].newOffset;
     assert.equal(await where("--to-earliest"), 0);
@@ -234,6 +220,7 @@ Deno.test("Offsets are reset to wherever one says, shown first and done with --e
     assert.equal(await where("--to-datetime", "2023-11-14 23:13:20.015+01:00"), 1);
     assert.equal(await where("--to-datetime", "2023-11-14"), 0);
     assert.equal(await where("--to-datetime", "2030-01-01T00:00:00Z"), 3);
+    assert.equal(await where("--to-datetime", "10m ago"), 3);
     assert.equal(await where("--by-duration", "P1D"), 3);
     assert.equal((await json("groups", "describe", "billing"))[0].offsets[0].currentOffset, 2, "nothing was done yet");
     const shown = await says("groups", "reset-offsets", "billing", "--topic", "orders", "--to-earliest");
@@ -264,7 +251,7 @@ Deno.test("Offsets are reset to wherever one says, shown first and done with --e
     const unread = await complains(1, "groups", "reset-offsets", "other", "--topic", "orders", "--shift-by", "-1");
     assert.match(unread, /orders\/0 has no committed offset/);
     assert.match(await wrong("--to-latest"), /use --topic or --all-topics/);
-    assert.match(await wrong("--topic", "orders", "--to-datetime", "yesterday"), /expected 2026-01-31T12:00:00Z/);
+    assert.match(await wrong("--topic", "orders", "--to-datetime", "soon"), /expected 2026-01-31T12:00:00Z/);
     assert.match(await wrong("--topic", "orders", "--by-duration", "1 moon"), /expected PT1H30M/);
     const missing = await complains(1, "groups", "reset-offsets", "billing", "--topic", "orders:7", "--to-latest");
     assert.match(missing, /topic orders has no partition 7/);

@@ -5,6 +5,7 @@ import { existsSync, readdirSync } from "node:fs";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { intercept } from "../../support/volumes/intercept.ts";
 
 /** Returns the path that a file system which ignores case would open. */
 function asStored(path: string): string {
@@ -19,14 +20,10 @@ function asStored(path: string): string {
   }
 }
 
-const caselessDisk = new Proxy(realDisk, {
-  get(disk, key) {
-    const member = Reflect.get(disk, key);
-    if (typeof member !== "function") return member;
-    return (...args: unknown[]) =>
-      member.apply(disk, args.map((one) => String(one)[0] === "/" ? asStored(String(one)) : one));
-  },
-});
+const caselessDisk = intercept(
+  realDisk,
+  ({ args, proceed }) => proceed(args.map((one) => String(one)[0] === "/" ? asStored(String(one)) : one)),
+);
 
 Deno.test("Where the volume ignores case, a topic is never served from the folder of another", async () => {
   await using wire = await WireBroker.start({}, { disk: caselessDisk });

@@ -61,6 +61,38 @@ Deno.test("A gap in the sequence is refused, what follows in order is taken", as
   });
 });
 
+Deno.test("A gap of librdkafka is retriable, until librdkafka has repeated it three times", async () => {
+  await withWireBroker(async (wire) => {
+    const { NONE, NOT_LEADER_OR_FOLLOWER: RETRY, OUT_OF_ORDER_SEQUENCE_NUMBER } = ErrorCode;
+    await wire.createTopic("t");
+    await wire.opened("t");
+    await wire.nameSoftware("librdkafka", "2.0.2");
+    const answersTo = async (...sequences: number[]) => {
+      const producer = await newProducer(wire);
+      const codes = [];
+      for (const sequence of sequences) {
+        codes.push((await wire.produce("t", numbered(producer, sequence, 1))).errorCode);
+      }
+      return codes;
+    };
+    assert.deepEqual(await answersTo(0, 2, 3, 0, 2, 1, 2), [NONE, RETRY, RETRY, NONE, RETRY, NONE, NONE]);
+    assert.deepEqual(await answersTo(1, 0, 1), [RETRY, NONE, NONE], "the first batch was overtaken");
+    assert.deepEqual(await answersTo(0, 2, 3, 2, 2, 2), [
+      NONE,
+      RETRY,
+      RETRY,
+      RETRY,
+      RETRY,
+      OUT_OF_ORDER_SEQUENCE_NUMBER,
+    ]);
+    assert.deepEqual(
+      await answersTo(7, 7, 7, 8, 7, 8),
+      [RETRY, RETRY, RETRY, RETRY, NONE, NONE],
+      "an expired producer",
+    );
+  });
+});
+
 Deno.test("A higher epoch begins with sequence 0, and the lower one is over", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");

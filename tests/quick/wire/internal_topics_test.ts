@@ -5,8 +5,8 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { OFFSETS_TOPIC } from "../../../lib/cluster/topics/topic_name.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
-import { admin } from "../../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 
 for (const name of ["__consumer_offsets", "__transaction_state"]) {
   Deno.test(`${name} cannot be created, written, grown or deleted`, async () => {
@@ -23,10 +23,10 @@ for (const name of ["__consumer_offsets", "__transaction_state"]) {
     await assert.rejects(wire.deleteRecords(name, 0), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
     await assert.rejects(wire.deleteTopic(name), { actual: ErrorCode.INVALID_TOPIC_EXCEPTION });
     for (const command of ["create", "alter --partitions 99", "delete --yes"]) {
-      assert.match((await admin(wire, `topics ${command} ${name}`)).err, /reserved for an internal topic/);
+      assert.match((await tryAdmin(`topics ${command} ${name}`, wire)).err, /reserved for an internal topic/);
     }
     assert.match(
-      (await admin(wire, `configs alter --topic ${name} --set retention.ms=1`)).err,
+      (await tryAdmin(`configs alter --topic ${name} --set retention.ms=1`, wire)).err,
       /internal topic|not exist/,
     );
     await assert.rejects(Deno.stat(`${wire.folder}/${name}`), Deno.errors.NotFound);

@@ -12,9 +12,9 @@ import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol
 import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/messages/offset_fetch.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../lib/protocol/messages/txn_offset_commit.ts";
 import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/protocol/messages/write_txn_markers.ts";
-import { admin } from "../../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { commitOf } from "../../support/groups/group_requests.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { HookedDisk } from "../storage/support.ts";
 
@@ -50,7 +50,7 @@ Deno.test("Committed offsets are exact, after a restart and on the command line"
   assert.deepEqual(await committed(wire), offsets);
   await wire.restart();
   for (const command of ["describe g", "describe g --json", "reset-offsets g --all-topics --shift-by 1 --json"]) {
-    assert.match((await admin(wire, `groups ${command}`)).out, / 1766000000123456789\b/);
+    assert.match((await tryAdmin(`groups ${command}`, wire)).out, / 1766000000123456789\b/);
   }
   assert.deepEqual(await committed(wire), offsets);
 });
@@ -77,7 +77,7 @@ Deno.test("Topic and broker settings are exact after a restart", async () => {
   await using wire = await WireBroker.start({ "log.retention.bytes": `${LARGE}` });
   for (const value of values) await wire.createTopic(`t${value}`, { "retention.ms": `${value}` });
   await wire.createTopic("plain");
-  await admin(wire, `configs alter --all-brokers --set log.retention.ms=${LARGE}`);
+  await tryAdmin(`configs alter --all-brokers --set log.retention.ms=${LARGE}`, wire);
   await wire.restart();
   for (const value of values) assert.equal(await setting(wire, `t${value}`), `${value}`);
   for (const name of ["retention.ms", "retention.bytes"]) assert.equal(await setting(wire, "plain", name), `${LARGE}`);

@@ -4,8 +4,8 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../lib/protocol/messages/describe_configs.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
-import { admin } from "../../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 
 Deno.test("DescribeConfigs with an empty list of names describes all settings", async () => {
   await using wire = await WireBroker.start({ "node.id": 1 });
@@ -23,11 +23,11 @@ Deno.test("Deleting an unknown setting does not prevent the other changes", asyn
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   for (const [resource, name] of [["--topic t", "retention.ms"], ["--all-brokers", "log.retention.ms"]]) {
-    const { code, err } = await admin(wire, `configs alter ${resource} --delete no.such --set ${name}=123456`);
+    const { code, err } = await tryAdmin(`configs alter ${resource} --delete no.such --set ${name}=123456`, wire);
     assert.deepEqual([code, err], [0, "warning: --delete no.such: unknown setting\n"]);
-    assert.match((await admin(wire, `configs describe ${resource}`)).out, /123456/);
+    assert.match((await tryAdmin(`configs describe ${resource}`, wire)).out, /123456/);
   }
-  assert.equal((await admin(wire, "configs alter --all-brokers --delete log.dirs")).code, 0, "a read-only setting");
+  assert.equal((await tryAdmin("configs alter --all-brokers --delete log.dirs", wire)).code, 0, "a read-only setting");
 });
 
 Deno.test("A fetch waits for an idle partition beside unknown ones, but not for unknown ones alone", async () => {

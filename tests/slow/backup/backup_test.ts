@@ -9,20 +9,19 @@ import { ErrorCode } from "../../../lib/base/errors.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
-  admin,
   assertRefused,
   incompleteBackup,
   pathsIn,
-  temporaryFolder,
   tiered,
-  tryAdmin,
   untilLocalFrom,
   valuesOf,
   write,
 } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 backupTest("A backup uploads only what is new, and a restore reads only what is asked for", {}, async (setup) => {
   const { wire, store, restored } = setup;

@@ -5,7 +5,7 @@ import { cp } from "node:fs/promises";
 import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import { promote } from "../../../lib/backup/standby/promotion.ts";
 import { Standby } from "../../../lib/backup/standby/standby.ts";
-import { keepAlive } from "../../../lib/base/clock.ts";
+import { keepAlive, sleep } from "../../../lib/base/clock.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { OBJECT } from "../../support/backup/backup_case.ts";
@@ -19,16 +19,16 @@ import {
   textOf,
 } from "../../support/backup/sites.ts";
 import {
-  admin,
   archived,
   assertRefused,
   follow,
   tiered,
-  tryAdmin,
   untilLocalFrom,
+  valuesOf,
   write,
 } from "../../support/backup/support.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const DAY_MS = 86_400_000;
@@ -341,7 +341,7 @@ Deno.test("An offset that is committed again makes no incremental backup, and is
 
 Deno.test("An undeleted, cloned or rewound topic is in the object store when its command ends, without a second upload", async () => {
   await using sites = new Sites();
-  const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
+  const site = await siteWith(sites, "a".repeat(20), {}, 1e5);
   const middle = new Date().toISOString();
   await site.append("t", { timestamp: Date.now() + 60_000, records: [{ value: "z" }] });
   await admin("backup run", site);
@@ -356,11 +356,31 @@ Deno.test("An undeleted, cloned or rewound topic is in the object store when its
     const before = sites.objects(/./);
     await admin(command, site);
     site.faults.isStoreAway = true;
-    assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5e6, command);
+    assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5e5, command);
     await using copy = await sites.restored();
     assert.equal(await textOf(copy, topic), "a".repeat(20) + end, command);
     site.faults.isStoreAway = false;
   }
+});
+
+Deno.test("An undelete waits for a slow object store, and fails if the topic does not get there", async () => {
+  const speed = 20;
+  await using sites = new Sites(speed);
+  const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
+  await admin("backup run", site);
+  await admin("topics delete t --yes", site);
+  await archived(site);
+  const before = sites.objects(/./);
+  site.faults.storeStall = sleep(fastClock(speed), 60_000);
+  await admin("topics undelete t", site);
+  site.faults.isStoreAway = true;
+  assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5e6);
+  assert.equal((await valuesOf(await sites.restored(), "t")).length, 20);
+
+  await admin("topics delete t --yes", site);
+  await assertRefused(/t is ready for use, but not in the backup yet/, "topics undelete t", site);
+  assert.equal((await valuesOf(site, "t")).length, 20);
+  await assertRefused(/no deleted topic t/, "topics undelete t --as again", site);
 });
 
 Deno.test("A drill writes its pin again, says when it cannot, and the pin lapses when the drill is gone", async () => {

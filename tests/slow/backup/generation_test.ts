@@ -13,14 +13,16 @@ import type { TransactionProtocol } from "../../../lib/coordinator/transactions/
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { admin, assertRefused, temporaryFolder, tryAdmin } from "../../support/backup/support.ts";
+import { assertRefused } from "../../support/backup/support.ts";
 import { withSimulatedBroker } from "../../support/brokers/simulated_broker.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../support/clients/committed_values.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const HOUR_MS = 3_600_000;
 

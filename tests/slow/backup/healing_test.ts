@@ -7,18 +7,17 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
-  admin,
   assertRefused,
   incompleteBackup,
   pathsIn,
   tiered,
-  tryAdmin,
   untilLocalFrom,
   valuesOf,
   write,
 } from "../../support/backup/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { removeWhileInUse, until } from "../../support/processes/broker_process.ts";
 
 /** Two batches of 170 bytes fit into a segment. */
@@ -41,7 +40,7 @@ async function backedUp(wire: WireBroker, letters: string, configs: Record<strin
 
 async function untilHealed({ broker }: WireBroker, segments: number): Promise<void> {
   const healed = async () =>
-    JSON.stringify([...await broker.exported.metrics()].find(({ name }) => name === "kaas_healed_segments_total"));
+    JSON.stringify([...await broker.metricExport.metrics()].find(({ name }) => name === "kaas_healed_segments_total"));
   await until(async () => new RegExp(`\\b${segments}\\b`).test(await healed()), "the metric");
 }
 

@@ -5,9 +5,10 @@ import { cpSync } from "node:fs";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { folderOf } from "../../../lib/volume/disk/atomic_replace.ts";
 import { INCREMENT, offsetOf, Sites, textOf, transaction } from "../../support/backup/sites.ts";
-import { admin, archived, assertRefused, pathsIn, tryAdmin, valuesOf, write } from "../../support/backup/support.ts";
+import { archived, assertRefused, pathsIn, valuesOf, write } from "../../support/backup/support.ts";
 import { batchOf, fetchedValues } from "../../support/brokers/wire_broker.ts";
 import { Queue, Sharer } from "../../support/groups/share_client.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 Deno.test("Each point has the records, transactions, offsets, queues, topics and users of its moment", async () => {

@@ -9,9 +9,11 @@ import { keepAlive } from "../../../lib/base/clock.ts";
 import { type Disk, DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
-import { archived, follow, tryAdmin, write } from "../../support/backup/support.ts";
+import { archived, follow, write } from "../../support/backup/support.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { isFullSize } from "../../support/full_size.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
+import { intercept } from "../../support/volumes/intercept.ts";
 
 /**
  * Of the clocks of both sites. The old site then cancels an attempt that has not been renewed for 6 s, and lists the attempts
@@ -81,14 +83,10 @@ class Pair extends Sites {
       if (fault !== "killed") await run().catch(() => {});
       throw failure;
     };
-    const disk = new Proxy(realDisk, {
-      get(_, name: keyof Disk) {
-        const member = realDisk[name];
-        if (typeof member !== "function") return member;
-        return (...args: unknown[]) =>
-          call(name, args.filter((arg) => typeof arg === "string"), () => Reflect.apply(member, realDisk, args));
-      },
-    });
+    const disk = intercept(
+      realDisk,
+      ({ name, args, proceed }) => call(name, args.filter((arg) => typeof arg === "string"), proceed),
+    );
     const report = await this.#promoteOn(disk).catch((error) => {
       if (!hasFailed) throw error;
     });

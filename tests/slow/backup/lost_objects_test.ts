@@ -14,17 +14,9 @@ import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
-import {
-  admin,
-  archived,
-  follow,
-  pathsIn,
-  tiered,
-  tryAdmin,
-  untilLocalFrom,
-  write,
-} from "../../support/backup/support.ts";
+import { archived, follow, pathsIn, tiered, untilLocalFrom, write } from "../../support/backup/support.ts";
 import { isFullSize } from "../../support/full_size.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 /** Of the sites' clocks. */
@@ -168,33 +160,42 @@ interface Report {
   readonly lacks: { readonly gaps: readonly { topic: string; firstOffset: number; endOffset: number | null }[] };
 }
 
+/**
+ * Only the records can show that nothing lacks. The reported time may be that of the last incremental backup, which can
+ * take a record before its producer gets the acknowledgement.
+ */
+const EVERYTHING: Report = { takenMs: Infinity, lacks: { gaps: [] } };
+
 async function ask(command: string, site?: Site) {
   const { code, out, err } = await tryAdmin(`${command} --json`, site);
   return { isFine: code === 0, err, json: out === "" ? undefined : JSON.parse(out) };
 }
 
-/** Restores with `command`, if need be with the flag, and checks the report. Resolves to that report if nothing lacks. */
-async function checkRestore(history: History, command: (folder: string) => string): Promise<Report | undefined> {
+/**
+ * Restores, if need be with the flag, and checks the report. Resolves to that report if nothing lacks.
+ * @param hasEverything whether the object store still has a copy of each record
+ */
+async function checkRestore(history: History, { hasEverything }: { hasEverything: boolean }) {
   const folder = history.folder();
-  const plain = await ask(command(folder));
-  const forced = plain.isFine ? plain : await ask(`${command(folder)} --accept-data-loss`);
-  if (forced.isFine) await history.assertServes(folder, forced.json);
+  const command = `restore ${history.store.url} --data ${folder} --drill`;
+  const plain = await ask(command);
+  if (hasEverything) assert.ok(plain.isFine, plain.err);
+  const forced = plain.isFine ? plain : await ask(`${command} --accept-data-loss`);
+  if (forced.isFine) await history.assertServes(folder, hasEverything ? EVERYTHING : forced.json);
   else assert.match(forced.err, /no other backup has/);
-  return plain.isFine ? plain.json : undefined;
+  return plain.isFine ? plain.json as Report : undefined;
 }
 
 async function checkCommands(history: History, path: string): Promise<void> {
-  const { store: { url }, acknowledged } = history;
-  const hasAll = (report: Report | undefined) => report !== undefined && report.takenMs >= acknowledged.at(-1)!.atMs;
-  const restored = await checkRestore(history, (folder) => `restore ${url} --data ${folder} --drill`);
+  const { url } = history.store;
+  const isOnlyCopy = history.lastIncrements.includes(path) ||
+    (/\/data\//.test(path) && !history.ofLatestBackup.includes(path));
+  const restored = await checkRestore(history, { hasEverything: !isOnlyCopy });
   for (const command of ["status", "verify"]) {
     const { isFine, json } = await ask(`backup ${command} ${url}`);
     assert.equal(json.isComplete, restored !== undefined, command);
     if (isFine || restored) assert.equal(json.takenMs, restored?.takenMs, command);
   }
-  const isOnlyCopy = history.lastIncrements.includes(path) ||
-    (/\/data\//.test(path) && !history.ofLatestBackup.includes(path));
-  if (!isOnlyCopy) assert.ok(hasAll(restored), "another copy has everything");
 
   // A new standby is healthy only if it has it all, apart from tiered records that it does not read.
   const fresh = history.folder();
@@ -213,9 +214,8 @@ async function checkCommands(history: History, path: string): Promise<void> {
 
   const standby = history.copyOf(history.standbyFolder);
   const promoted = await ask(`promote --data ${standby} --wait 1ms`);
-  if (promoted.isFine) assert.ok(hasAll(promoted.json));
+  if (promoted.isFine) await history.assertServes(standby, EVERYTHING);
   else assert.match(promoted.err, /:\n(- tiered\/0 lacks.*\n)+Add/, "the standby has all but the tiered records");
-  if (promoted.isFine) await history.assertServes(standby, promoted.json);
 }
 
 /** The cluster may mend the object store, so a restore comes after its answers. */
@@ -223,10 +223,7 @@ async function checkCluster(history: History): Promise<void> {
   await using site = await history.startOwner(QUIET);
   const isFine = (await ask("backup status", site)).isFine ||
     !/backup: (?!holds)/.test((await tryAdmin("health", site)).out);
-  const restored = isFine && await checkRestore(history, (to) => `restore ${history.store.url} --data ${to} --drill`);
-  if (isFine) {
-    assert.ok(restored && restored.takenMs >= history.acknowledged.at(-1)!.atMs, "the cluster says that all is well");
-  }
+  if (isFine) await checkRestore(history, { hasEverything: true });
 }
 
 /** A promotion must not trust the objects that its standby has never read. */
@@ -254,7 +251,7 @@ async function checkSwitch(history: History, damage: () => void): Promise<void> 
   }
   assert.ok(report.isLossless);
   await site.broker.superseded;
-  await history.assertServes(standby, { takenMs: Infinity, lacks: { gaps: [] } });
+  await history.assertServes(standby, EVERYTHING);
 }
 
 Deno.test("Whatever happens to one object, no command says more than a restore gives", async (t) => {

@@ -12,21 +12,20 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
-  admin,
   assertRefused,
   incompleteBackup,
   pathsIn,
-  temporaryFolder,
   tiered,
-  tryAdmin,
   untilLocalFrom,
   valuesOf,
   write,
 } from "../../support/backup/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const HOUR_MS = 3_600_000;
 

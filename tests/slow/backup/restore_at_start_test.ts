@@ -5,7 +5,9 @@ import { restoreAtStart } from "../../../lib/backup/standby/restore_at_start.ts"
 import { keepAlive } from "../../../lib/base/clock.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { promotionOptions, Sites, textOf } from "../../support/backup/sites.ts";
-import { admin, archived, assertRefused, temporaryFolder, write } from "../../support/backup/support.ts";
+import { archived, assertRefused, write } from "../../support/backup/support.ts";
+import { admin } from "../../support/processes/admin.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 Deno.test("A restore at the start spares a folder that was filled while the object store was asked", async () => {
   using folder = temporaryFolder();

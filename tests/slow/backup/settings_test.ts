@@ -8,8 +8,10 @@ import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { BrokerConfig, type StaticSettings } from "../../../lib/config/broker_config.ts";
 import { brokerSettings } from "../../../lib/config/settings.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { admin, assertRefused, pathsIn, temporaryFolder, tryAdmin, valuesOf } from "../../support/backup/support.ts";
+import { assertRefused, pathsIn, valuesOf } from "../../support/backup/support.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 /**
  * Starts a broker with an object store. `restore` backs a broker up, stops it, and resolves to a folder that was

@@ -15,9 +15,10 @@ import {
   textOf,
   transaction,
 } from "../../support/backup/sites.ts";
-import { admin, archived, assertRefused, follow, pathsIn, tryAdmin, write } from "../../support/backup/support.ts";
+import { archived, assertRefused, follow, pathsIn, write } from "../../support/backup/support.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { record, Rest } from "../../support/schemas/rest.ts";
 

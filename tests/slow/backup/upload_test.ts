@@ -13,7 +13,7 @@ import { segmentStem } from "../../../lib/partition_state.ts";
 import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { temporaryFolder } from "../../support/backup/support.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const STEM = segmentStem(0, 0);
 const SMALLEST_SIZES = commandSizes(0);

@@ -3,9 +3,8 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { cpSync, existsSync } from "node:fs";
-import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { leaderEpoch, producerId } from "../../../lib/protocol/records/batch.ts";
-import { admin, archived, pathsIn, temporaryFolder, valuesOf, write } from "../../support/backup/support.ts";
+import { archived, assertRefused, pathsIn, valuesOf, write } from "../../support/backup/support.ts";
 import { batchesOf, batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import {
   assertSameTopics,
@@ -14,8 +13,9 @@ import {
   groupOffsetsAt,
   topicsAt,
 } from "../../support/clients/cluster_content.ts";
-import { LooseClient, plainUsers } from "../../support/clients/loose_client.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
 import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import {
@@ -26,38 +26,9 @@ import {
   keepDoing,
   tryImport,
 } from "../../support/processes/import_process.ts";
-import { freePort } from "../../support/processes/ports.ts";
+import { importTest, secured } from "../../support/processes/import_world.ts";
 import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
-
-interface World {
-  /** Keeps its port when it restarts. */
-  readonly source: WireBroker;
-  readonly target: WireBroker;
-  readonly ends: Ends;
-  readonly cleanup: AsyncDisposableStack;
-  /** Compares all batches, apart from the producer IDs and the CRCs that cover those. */
-  assertSame(...topics: string[]): Promise<void>;
-}
-
-function importTest(
-  name: string,
-  settings: { readonly source?: StaticSettings; readonly target?: StaticSettings; readonly ignore?: boolean },
-  test: (world: World) => Promise<void>,
-): void {
-  Deno.test(name, { ignore: settings.ignore }, async () => {
-    await using cleanup = new AsyncDisposableStack();
-    const listeners = [`PLAINTEXT://127.0.0.1:${freePort()}`];
-    const source = cleanup.use(await WireBroker.start({ listeners, ...settings.source }));
-    const target = cleanup.use(await WireBroker.start(settings.target));
-    const assertSame = (...topics: string[]) =>
-      assertSameTopics(
-        { source: source.port, copy: target.port },
-        topics,
-        (batch) => batch.fill(0, 17, 21).fill(0, 43, 51),
-      );
-    await test({ source, target, ends: { port: source.port, folder: target.folder }, cleanup, assertSame });
-  });
-}
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 /** Leaves a copy of the source's present records, and publishes nothing. */
 async function followUntilUpToDate(ends: Ends, partitions: number): Promise<string> {
@@ -112,8 +83,8 @@ importTest("Topics arrive beside those of a running cluster, with offsets, setti
   assert.equal(await target.append("emptied", batchOf(["c"])), 2);
   assert.deepEqual(copyFiles(target.folder, /^(?!.*published-)/), []);
   assert.match(
-    await imported(ends),
-    /Imported 0 topics[^]*Published before: emptied, empty, paid, plain.\nThe source has no records/,
+    await imported(ends, "--dry-run"),
+    /Published before: emptied, empty, paid, plain[^]*offsets of plain: 0:16 1:10[^]*kaas has all records/,
   );
   await target.restart(async () => {
     for (const key of ["plain/0", "plain/1", "paid/0"]) {
@@ -143,7 +114,7 @@ importTest("Topics arrive one by one in an empty folder, and in that of a stoppe
 });
 
 importTest(
-  "An open transaction is aborted, and no producer or leader epoch is taken for the cluster's own",
+  "--force aborts an open transaction, and no producer or leader epoch is taken for the cluster's own",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -153,7 +124,7 @@ importTest(
     await succeeds(() => theirs.produce("t", 0, ["committed"]));
     await succeeds(() => theirs.end(true));
     await succeeds(() => theirs.produce("t", 0, ["open"]));
-    assert.match(await imported(ends), /t: aborted 1 open transaction, of the transactional ID x/);
+    assert.match(await imported(ends, "--force"), /t: aborted 1 open transaction, of the transactional ID x/);
 
     // Without the snapshot, the broker learns the producers from the batches.
     await target.restart(() => Deno.remove(`${target.folder}/t/0/producer-state.snapshot`));
@@ -332,7 +303,7 @@ importTest("Any file of a copy may be missing, damaged, cut short or stale", {},
       cpSync(whole.path, folder, { recursive: true });
       harm(path);
       try {
-        await imported(ends, "--force");
+        await imported(ends, "--sample");
         await assertSame("t");
         for (const time of times) {
           assert.equal((await target.listOffset("t", time)).offset, (await source.listOffset("t", time)).offset);
@@ -377,8 +348,6 @@ importTest(
   },
 );
 
-const secured = { ...plainUsers("alice"), listeners: ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"] };
-
 importTest("Each right that the import lacks is named; ACLs and quotas are added, and none is replaced", {
   source: secured,
   target: secured,
@@ -389,19 +358,20 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
   const atSource = new LooseClient(source.client);
   const atTarget = new LooseClient(target.client);
   await atSource.grant({ principal: "User:bob", name: "u" }, { principal: "User:bob", name: "t", permission: "Deny" });
-  await atTarget.grant({ principal: "User:carol" });
+  await atTarget.grant({ principal: "User:carol", name: "v" });
   await admin("quotas alter --user bob --set producer_byte_rate=1000 --set consumer_byte_rate=2000", source);
   await admin("quotas alter --user bob --set producer_byte_rate=5", target);
   await Deno.writeTextFile(`${source.folder}/.password`, "secret");
   await admin(`users create dave --password-file ${source.folder}/.password`, source);
 
   const ends = { port: source.broker.listeners[1].port, folder: target.folder };
-  const asAlice = [ends, "--topics t --username alice --sasl-mechanism PLAIN", {
+  const asAlice = [ends, "--exclude u --username alice --sasl-mechanism PLAIN", {
     KAAS_CLIENT_PASSWORD: "secret",
   }] as const;
+  await assertImportFails(/t: this user lacks the right Describe/, ends, `${asAlice[1]} --topics t`, asAlice[2]);
   await assertImportFails(/cannot authenticate/, ends, asAlice[1], { KAAS_CLIENT_PASSWORD: "wrong" });
   const steps = [
-    [/t: this user lacks the right Describe on the topic/, { operation: "Describe" }],
+    [/shows this user no topic/, { operation: "Describe" }],
     [/t\/0: this user lacks the right Read/, { operation: "Read" }],
     [/t: this user lacks the right DescribeConfigs/, { operation: "DescribeConfigs" }],
     [/ACLs needs the right Describe on its cluster/, { type: "cluster", operation: "Describe" }],
@@ -423,15 +393,16 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
     asAlice[2],
   );
   const said = await imported(...asAlice);
-  assert.match(said, /quota producer_byte_rate of user bob: kaas already has 5/);
-  assert.match(said, /the passwords of dave[^]*Added 7 ACLs and 1 quota/);
+  assert.match(said, /kaas quotas alter --user bob --set producer_byte_rate=1000/);
+  assert.match(said, /the passwords of dave[^]*Added 8 ACLs and 1 quota/);
   await assertSame("t");
   const acls: { principal: string; name: string }[] = await admin("acls list", target);
   assert.deepEqual(
     acls.filter(({ principal }) => principal !== "User:alice").map((one) => one.principal + one.name).sort(),
     [
       "User:bobt",
-      "User:carolt",
+      "User:bobu",
+      "User:carolv",
     ],
   );
   assert.deepEqual((await admin("quotas list", target)).map(({ value }: { value: number }) => value), [2000, 5]);
@@ -479,10 +450,11 @@ importTest("A published sample does not pass for the whole topic", {}, async ({ 
   for (const name of ["recent", "early"]) await source.createTopic(name);
   await imported(ends, "--sample --topics recent --since 2h");
   await imported(ends, "--sample --topics early");
+  await assertImportFails(/early: kaas has only a sample/, ends, "--topics early --force");
   await write(source, "early", "ab");
   await imported(ends, "--sample --topics recent,early --since 2h");
   await assertImportFails(/recent: kaas already has the topic, but only from/, ends, "--topics recent");
-  await assertImportFails(/early\/0 has grown .* lacks offsets 0 to 1/, ends, "--topics early");
+  await assertImportFails(/early: kaas has only a sample/, ends, "--topics early --dry-run");
 });
 
 importTest("A run that publishes nothing adds no ACL or quota", { source: secured, target: secured }, async (world) => {
@@ -508,6 +480,36 @@ importTest("Damage to a segment is found though the follower has appended to it 
   await follower.stop();
   assert.match(await imported(ends), /is missing or damaged; copying again/);
   await assertSame("t");
+});
+
+importTest("A follower holds its topic's name, and drops what the source has compacted away", {
+  source: { "log.cleaner.backoff.ms": 100 },
+  target: { "log.cleaner.backoff.ms": 100 },
+}, async ({ source, target, ends, cleanup }) => {
+  await source.createTopic("a.b", { "segment.bytes": "200000" });
+  for (let count = 0; count < 20; count++) {
+    await source.append("a.b", { records: [{ key: "k", value: String(count).padEnd(100_000) }] });
+  }
+  await admin("configs alter --topic a.b --set cleanup.policy=compact --set min.compaction.lag.ms=1h", source);
+  const follower = cleanup.use(new ImportProcess(ends));
+  await follower.until("a whole copy", ({ copiedBytes }) => copiedBytes > 2e6);
+  await until(() => copyFiles(target.folder, /\/copy\.json$/).length > 0, "a checkpoint");
+  const early = { topics: [{ name: "a.b" }], allowAutoTopicCreation: true };
+  await new LooseClient(target.client).call("Metadata", early, 9);
+  await assertRefused(/a_b is being imported/, "topics create a_b", target);
+  assert.deepEqual(await topicsAt(target.port), []);
+
+  await admin("configs alter --topic a.b --delete min.compaction.lag.ms", source);
+  await until(() => copyFiles(target.folder, /\.log$/).length < 10, "the copy to shrink");
+  await imported(ends);
+  assert.match((await contentOf(target.port, "a.b"))[0].committed.at(-1)!, /^19 .*k=19/);
+
+  // The last check does not take compaction in kaas for damage.
+  await until(async () => {
+    await target.append("a.b", { records: [{ key: "k", value: "new".padEnd(100_000) }] });
+    return parseInt((await contentOf(target.port, "a.b"))[0].committed[0]) > 19;
+  }, "compaction in kaas");
+  await imported(ends, "--dry-run");
 });
 
 importTest("The rate limit holds, and the status tells the lag and the time left", {}, async (world) => {

@@ -21,12 +21,22 @@ import { commitOffset, succeeds, transactionalAt } from "../../support/clients/w
 import { forEachSeed } from "../../support/seeds.ts";
 import { SeededRandom } from "../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../support/volumes/no_session.ts";
 
 const dataFolder = "/simulated";
 const expected = { values: ["a", "b", "committed"], offsets: [2] };
 
 async function importInto(disk: SimulatedDisk, client: ClusterClient): Promise<void> {
-  const lock = new ChangeLock({ disk, clock, random, logger, dataFolder, holder: random.uuid(), expiryMs: 20 });
+  const lock = new ChangeLock({
+    disk,
+    clock,
+    random,
+    logger,
+    dataFolder,
+    holder: random.uuid(),
+    expiryMs: 20,
+    isFrozen: () => false,
+  });
   const { missing } = await cutOver({
     disk,
     clock,
@@ -37,9 +47,12 @@ async function importInto(disk: SimulatedDisk, client: ClusterClient): Promise<v
     source: new Source(client, { topics: null, excluded: [] }),
     sinceMs: null,
     copiesAcls: false,
+    mayServeOpenly: true,
     copiesQuotas: false,
+    hasLogin: false,
     // This spares the wait for a quiet source.
-    isForced: true,
+    isSample: true,
+    isForced: false,
     rateLimit: Infinity,
     caCerts: [],
     timeoutMs: 60_000,
@@ -55,7 +68,12 @@ async function published(disk: SimulatedDisk): Promise<typeof expected | null> {
   const topicId = (await idFile(disk, `${dataFolder}/t`).read()).value?.topicId;
   if (topicId === undefined) return null;
   const config = logConfigOf(effectiveSettings(new Map(), BrokerConfig.of()), BrokerConfig.of());
-  const log = await PartitionLog.takeOver(disk, `${dataFolder}/t/0`, { leaderEpoch: 2 ** 31 - 1, config, clock });
+  const log = await PartitionLog.takeOver(disk, `${dataFolder}/t/0`, {
+    barrier: noSession,
+    leaderEpoch: 2 ** 31 - 1,
+    config,
+    clock,
+  });
   assert.deepEqual(log.report.damages, []);
   const values: string[] = [];
   for (

@@ -1,8 +1,9 @@
 /** `kaas broker` on a terminal, which the program `script` provides. */
 
 import assert from "node:assert/strict";
-import { brokerCommand, start, withFolder } from "../../support/processes/broker_task.ts";
+import { brokerCommand, start } from "../../support/processes/broker_task.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !isAvailable("script (util-linux)", succeeds("script", "--version"));
 

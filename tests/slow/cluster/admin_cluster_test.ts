@@ -8,19 +8,16 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { Load, longSessions, openFiles } from "../../support/brokers/cluster_load.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { admin, adminText, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 
 clusterTest(
-  "A cluster is shown by its folder alone, and a broker is drained, stays so over its restart, and comes back",
+  "Admin commands describe a cluster from its data folder, and a drain lasts across a restart until it is undone",
   { brokerCount: 2 },
   async (cluster) => {
-    const admin = (...args: string[]) => run(["admin", ...args, "--data", cluster.dataFolder]);
-    const says = async (...args: string[]) => {
-      const { code, out, err } = await admin(...args);
-      assert.equal(code, 0, err);
-      return out;
-    };
+    const data = ["--data", cluster.dataFolder];
+    const says = (...args: string[]) => adminText([...args, ...data]);
     const json = async (...args: string[]) => JSON.parse(await says(...args, "--json"));
     await cluster.createTopic("orders", 4);
     await cluster.spread("orders", cluster.brokers);
@@ -37,7 +34,7 @@ clusterTest(
     );
     assert.equal((await json("partitions", "orders", "--broker", "1")).length, 2);
     assert.match(await says("partitions"), /TOPIC +PARTITION +LEADER +EPOCH +MOVES TO +PREFERRED LEADER\norders +0 /);
-    assert.match((await admin("partitions", "nowhere")).err, /there is no topic nowhere/);
+    assert.match((await tryAdmin(["partitions", "nowhere", ...data])).err, /there is no topic nowhere/);
 
     assert.match(await says("drain", "1"), /^broker 1 is drained: 2 partitions and \d+ coordinators moved\n$/);
     assert.deepEqual(await json("partitions", "--broker", "1"), []);
@@ -57,9 +54,9 @@ clusterTest(
     await cluster.brokers[1].restart();
     await cluster.createTopic("more", 2);
     assert.deepEqual(await json("partitions", "--broker", "1"), [], "the order stands");
-    const alone = await admin("drain", "0");
+    const alone = await tryAdmin(["drain", "0", ...data]);
     assert.deepEqual([alone.code, /no other live broker can take over/.test(alone.err)], [1, true]);
-    const unknown = await admin("drain", "7");
+    const unknown = await tryAdmin(["drain", "7", ...data]);
     assert.match(unknown.err, /no broker 7 has ever registered/);
 
     assert.equal(await says("drain", "1", "--cancel"), "broker 1 is no longer being drained\n");
@@ -87,16 +84,12 @@ clusterTest("An election of a drained broker is refused at once", { brokerCount:
   assert.equal(replicaElectionResults[0].partitionResult[0].errorCode, ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE);
 });
 
-clusterTest("Partitions are spread by load on demand, dry run first, and leaders chosen by hand are let go", {
+clusterTest("A rebalance by load has a dry run, and can reset manually chosen leaders", {
   brokerCount: 2,
   settings: longSessions,
 }, async (cluster) => {
-  const admin = (...args: string[]) => run(["admin", ...args, "--data", cluster.dataFolder]);
-  const json = async (...args: string[]) => {
-    const { code, out, err } = await admin(...args, "--json");
-    assert.equal(code, 0, err);
-    return JSON.parse(out);
-  };
+  const data = ["--data", cluster.dataFolder];
+  const json = (...args: string[]) => admin([...args, ...data]);
   await cluster.createTopic("orders", 4, {}, 0);
   const loads = [0, 1, 2, 3].map((partition) => new Load(cluster, "orders", partition));
   for (const load of loads) await load.progress(3);
@@ -105,11 +98,11 @@ clusterTest("Partitions are spread by load on demand, dry run first, and leaders
   const dry = await json("rebalance", "--release", "--dry-run");
   assert.deepEqual([dry.by, dry.moves.length, dry.shares[0].partitions], ["count", 2, [4, 2]]);
   assert.equal((await json("partitions", "--broker", "0")).length, 4, "a dry run changes nothing");
-  const { code, out, err } = await admin("rebalance", "--release");
+  const { code, out, err } = await tryAdmin(["rebalance", "--release", ...data]);
   assert.equal(code, 0, err);
   assert.match(out, /^by count: 2 moves\nPARTITION +FROM +TO +KIB\/S\norders\//);
   await until(async () => (await json("partitions", "--broker", "0")).length === 2, "the spread by count");
-  assert.equal((await admin("rebalance")).out, "balanced by count\n");
+  assert.equal((await tryAdmin(["rebalance", ...data])).out, "balanced by count\n");
 
   // One partition is as busy as all others together would be with a hundred times their load.
   await Deno.mkdir(`${cluster.dataFolder}/__cluster/loads`, { recursive: true });
@@ -129,5 +122,5 @@ clusterTest("Partitions are spread by load on demand, dry run first, and leaders
   for (const load of loads) await load.progress(3);
   assert.equal((await json("partitions", "--broker", "0")).length, 3, "nothing moves back");
   for (const load of loads) await load.verify();
-  assert.match((await admin("rebalance", "--by", "moon")).err, /Allowed choices are count, load/);
+  assert.match((await tryAdmin(["rebalance", "--by", "moon", ...data])).err, /Allowed choices are count, load/);
 });

@@ -22,7 +22,7 @@ async function verifyAll(all: readonly Load[]): Promise<void> {
 }
 
 clusterTest(
-  "Brokers join by being started: all name each other, and share partitions and coordinators",
+  "Started brokers discover each other, and divide partitions and coordinators",
   { brokerCount: 3 },
   async (cluster) => {
     for (const broker of cluster.brokers) {
@@ -93,7 +93,7 @@ clusterTest("Only a partition's leader has its files open", { brokerCount: 2 }, 
 });
 
 clusterTest(
-  "A leader that is killed is followed, and nothing acknowledged is lost",
+  "A killed leader is replaced, and no acknowledged record is lost",
   { brokerCount: 3 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 6);
@@ -103,7 +103,7 @@ clusterTest(
 );
 
 clusterTest(
-  "A leader that is paused for longer than its session loses what it led, and nothing it writes counts",
+  "A leader paused beyond its session loses its partitions, and its late writes are ignored",
   { brokerCount: 3 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 6);
@@ -118,7 +118,7 @@ clusterTest(
 );
 
 clusterTest(
-  "The controller may die or pause: another broker goes on assigning",
+  "Another broker takes over from a dead or paused controller",
   { brokerCount: 3 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 6);
@@ -141,7 +141,7 @@ clusterTest(
 );
 
 clusterTest(
-  "All brokers are restarted one after the other while producers write: no error, no loss, no duplicate",
+  "All brokers are restarted one at a time while producers write: no error, no loss, no duplicate",
   { brokerCount: 3 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 6);
@@ -157,7 +157,7 @@ clusterTest(
 );
 
 clusterTest(
-  "The last broker closes everything in order, and the next start serves it",
+  "The last broker shuts down cleanly, and serves all data after a restart",
   { brokerCount: 2 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 4);
@@ -171,7 +171,7 @@ clusterTest(
 );
 
 clusterTest(
-  "A broker whose data folder is removed ends, says why, and acknowledges nothing more",
+  "A broker whose data folder is removed exits with the reason, and acknowledges nothing more",
   { brokerCount: 1 },
   async (cluster) => {
     const [broker] = cluster.brokers;

@@ -117,7 +117,7 @@ async function raceSettings(clients: readonly RawClient[], value: number): Promi
 }
 
 clusterTest(
-  "Changes through three brokers at once take effect one after the other",
+  "Changes through three brokers at once take effect one at a time",
   { brokerCount: 3 },
   async (cluster) => {
     await cluster.createTopic("t", 3);

@@ -72,7 +72,7 @@ function folderOf(cluster: TestCluster, topic: string): string {
 }
 
 clusterTest(
-  "What producers still write to a leader that was paused for too long is refused, and nobody ever reads it",
+  "Writes to a leader that was paused beyond its session are rejected and never consumed",
   { brokerCount: 2 },
   async (cluster) => {
     await cluster.createTopic("orders", 1);
@@ -104,7 +104,7 @@ clusterTest(
 );
 
 clusterTest(
-  "Brokers whose clocks are minutes apart keep their sessions, and follow one that dies or pauses",
+  "Brokers whose clocks are minutes apart keep their sessions, and replace a dead or paused broker",
   {
     brokerCount: 3,
     ignore: !hasMachineClocks,
@@ -128,12 +128,12 @@ clusterTest(
     await cluster.spread("orders", cluster.brokers);
     for (const load of loads) await load.progress(5, 60_000);
     for (const load of loads) await load.verify();
-    for (const broker of [first, second]) assert.doesNotMatch(broker.logs(), /session expired/);
+    for (const broker of [first, second]) assert.doesNotMatch(broker.logs(), /session (expired|revoked)/);
   },
 );
 
 clusterTest(
-  "An assignment that a deposed controller writes late is obeyed by nobody, and replaced",
+  "A deposed controller's late assignment is ignored and replaced",
   { brokerCount: 2 },
   async (cluster) => {
     await cluster.createTopic("orders", 2);
@@ -166,7 +166,7 @@ clusterTest(
 );
 
 clusterTest(
-  "Of two controllers one is active: the other goes on when it pauses or dies, and brokers do when there is none",
+  "A standby controller replaces a paused or dead one, and a broker takes over if there is none",
   { brokerCount: 2 },
   async (cluster) => {
     const flags = ["--set", `broker.session.timeout.ms=${SESSION_MS}`];

@@ -14,6 +14,7 @@ import { describeLogDirsRequest, describeLogDirsResponse } from "../../../lib/pr
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { askAny, Load, type TestCluster } from "../../support/brokers/cluster_load.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const TOPIC = "orders";
 const PARTITIONS = [0, 1, 2];
@@ -72,11 +73,10 @@ Deno.test({
   sanitizeOps: false,
   sanitizeResources: false,
   async fn() {
-    const other = await Deno.makeTempDir({ prefix: "kaas-other-" });
-    try {
-      await withCluster({ brokerCount: 2, otherFolders: [other] }, (cluster) => moveBackAndForth(cluster, other));
-    } finally {
-      await Deno.remove(other, { recursive: true });
-    }
+    using other = temporaryFolder();
+    await withCluster(
+      { brokerCount: 2, otherFolders: [other.path] },
+      (cluster) => moveBackAndForth(cluster, other.path),
+    );
   },
 });

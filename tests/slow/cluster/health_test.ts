@@ -2,10 +2,12 @@
 
 import assert from "node:assert/strict";
 import { Load, SESSION_MS, TestCluster } from "../../support/brokers/cluster_load.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { startController } from "../../support/processes/controller_process.ts";
 import { type Answer, ask, healthPortOf } from "../../support/processes/health_checks.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const settings = { "health-listen": "127.0.0.1:0" };
 
@@ -15,7 +17,7 @@ async function statuses(port: number): Promise<(number | null)[]> {
 }
 
 Deno.test({
-  name: "A broker says when it serves and what state its partitions are in: at start, paused, and while it leaves",
+  name: "A broker reports its readiness and partition states at startup, after a pause and during shutdown",
   ignore: !brokersAreOwned || !brokerIsKaas,
   sanitizeOps: false,
   sanitizeResources: false,
@@ -32,28 +34,22 @@ Deno.test({
       const health = JSON.parse((await ask(port, "/healthz"))!.text);
       assert.deepEqual([health.nodeId, health.session.valid, health.partitions], [1, true, {
         leading: 2,
-        follower: 2,
       }]);
 
-      const admin = async (...args: string[]) => {
-        const { code, out, err } = await run(["admin", ...args]);
-        assert.equal(code, 0, err);
-        return JSON.parse(out);
-      };
-      const data = ["--data", cluster.dataFolder, "--json"];
-      const stated = await admin("partitions", "orders", "--states", ...data);
+      const data = ["--data", cluster.dataFolder];
+      const stated = await admin(["partitions", "orders", "--states", ...data]);
       assert.deepEqual(stated.map(({ state }: { state: string }) => state), Array(4).fill("leading"));
-      assert.match(stated[0].why, /^open under epoch \d+; \d+ bytes were read to recover it$/);
+      assert.match(stated[0].why, /^the takeover has read \d+ bytes$/);
       // A broker knows the same, less what only the folder has.
-      const byBroker = await admin("partitions", "orders", "--bootstrap", first.bootstrap, "--json");
-      const plain = await admin("partitions", "orders", ...data);
+      const byBroker = await admin(["partitions", "orders", "--bootstrap", first.bootstrap]);
+      const plain = await admin(["partitions", "orders", ...data]);
       assert.deepEqual(byBroker, plain);
-      const wireBrokers = await admin("brokers", "--bootstrap", second.bootstrap, "--json");
-      const folderBrokers = await admin("brokers", ...data);
+      const wireBrokers = await admin(["brokers", "--bootstrap", second.bootstrap]);
+      const folderBrokers = await admin(["brokers", ...data]);
       const common = (all: { nodeId: number; state: string; partitions: number }[]) =>
         all.map(({ nodeId, state, partitions }) => [nodeId, state, partitions]);
       assert.deepEqual(common(wireBrokers), common(folderBrokers));
-      const facts = await admin("cluster", "--bootstrap", first.bootstrap, "--json");
+      const facts = await admin(["cluster", "--bootstrap", first.bootstrap]);
       assert.deepEqual([facts.brokers.up, facts.partitions, facts.withoutLiveLeader], [2, 4, 0]);
       assert.match((await run(["admin", "cluster", "--bootstrap", "x:1", "--data", "y"])).err, /mutually exclusive/);
 
@@ -69,7 +65,7 @@ Deno.test({
       await until(async () => (await statuses(port)).every((status) => status === 200), "it to be well again", 30_000);
       for (const load of loads) await load.progress(3);
       await until(
-        async () => (await admin("partitions", "--broker", "1", ...data)).length === 2,
+        async () => (await admin(["partitions", "--broker", "1", ...data])).length === 2,
         "it to have its share",
       );
 
@@ -93,7 +89,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A partition that cannot be opened makes its broker unhealthy, with the reason, and not unready",
+  name: "A partition that cannot be opened makes its broker unhealthy, with the reason, but leaves it ready",
   ignore: !brokersAreOwned || !brokerIsKaas,
   sanitizeOps: false,
   sanitizeResources: false,
@@ -134,27 +130,26 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A controller says whether it can do its work, active or standing by",
+  name: "Active and standby controllers report their health",
   ignore: !brokersAreOwned || !brokerIsKaas,
   sanitizeOps: false,
   sanitizeResources: false,
   async fn() {
-    const dataFolder = await Deno.makeTempDir();
+    using dataFolder = temporaryFolder();
     const controllers = [];
     try {
       for (let i = 0; i < 2; i++) {
-        controllers.push(await startController(dataFolder, ["--health-listen", "127.0.0.1:0"]));
+        controllers.push(await startController(dataFolder.path, ["--health-listen", "127.0.0.1:0"]));
       }
       for (const controller of controllers) {
         const port = Number(/"health":(\d+)/.exec(controller.logs())?.[1]);
         await until(async () => (await statuses(port)).every((status) => status === 200), "both to be well");
       }
-      const refused = await startController(dataFolder, ["--health-listen", "nowhere"]);
+      const refused = await startController(dataFolder.path, ["--health-listen", "nowhere"]);
       assert.equal(await refused.end(), 2);
       assert.match(refused.logs(), /--health-listen: "nowhere" is not accepted, expected HOST:PORT/);
     } finally {
       for (const controller of controllers) await controller.end("SIGKILL");
-      await Deno.remove(dataFolder, { recursive: true });
     }
   },
 });

@@ -46,7 +46,7 @@ async function connectIfThere({ port }: BrokerProcess): Promise<RawClient | null
 }
 
 clusterTest(
-  "A broker that leaves takes connections until it leads nothing, and names the new leaders of what it has handed over",
+  "A stopping broker accepts connections until it leads nothing, and names the new leaders of its partitions",
   { brokerCount: 2 },
   async (cluster) => {
     const partitions = 40;
@@ -98,7 +98,7 @@ clusterTest(
 );
 
 clusterTest(
-  "Brokers that are all told to stop at once end in order, and the next start scans no log from its beginning",
+  "Brokers that are stopped together shut down cleanly, and the next start scans no log from its beginning",
   { brokerCount: 3, settings: { "health-listen": "127.0.0.1:0" } },
   async (cluster) => {
     await cluster.createTopic("orders", 6);
@@ -118,14 +118,14 @@ clusterTest(
     assert.equal(states.length, 6);
     for (const { partition, why } of states) {
       // A partition that was being handed over may have records past its checkpoint.
-      const scanned = /^open under epoch \d+; (\d+) bytes were read to recover it$/.exec(why);
+      const scanned = /^the takeover has read (\d+) bytes$/.exec(why);
       assert.ok(Number(scanned?.[1]) < sizes[partition], `${why}, of ${sizes[partition]}`);
     }
   },
 );
 
 clusterTest(
-  "An assignment that is lost is rewritten while brokers run; lost while none did, epochs go on from the segments",
+  "Running brokers rewrite a lost assignment; if none was running, epochs continue from the segments",
   { brokerCount: 2 },
   async (cluster) => {
     await cluster.createTopic("orders", 4);
@@ -156,7 +156,7 @@ clusterTest(
 const outsidePorts = [freePort(), freePort()];
 
 clusterTest(
-  "Clients of each listener are told the addresses of that listener, whichever broker they ask",
+  "Every broker returns the addresses of the listener that the client uses",
   {
     brokerCount: 2,
     optionsOf: (index) => ({

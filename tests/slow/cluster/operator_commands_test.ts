@@ -5,15 +5,16 @@ import type { HealthReason } from "../../../lib/admin/operations/health.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const settings = { "log.retention.ms": "3d", "ssl.key.password": "cheddar", "broker.session.timeout.ms": "6s" };
 
-clusterTest("A cluster is run by its profile, through a drain and the loss of its controller", {
+clusterTest("Admin commands work with a profile during a drain and the loss of the controller", {
   brokerCount: 3,
   settings,
 }, async ({ brokers }) => {
-  const home = await Deno.makeTempDir({ prefix: "kaas-home-" });
-  await using _home = { [Symbol.asyncDispose]: () => Deno.remove(home, { recursive: true }) };
+  using temporary = temporaryFolder();
+  const home = temporary.path;
   const kaas = (line: string) =>
     run(line.split(" "), { environment: { HOME: home }, nextStopSignal: () => new Promise(() => {}) });
   const says = async (line: string) => {
@@ -94,7 +95,7 @@ clusterTest("A cluster is run by its profile, through a drain and the loss of it
   assert.equal((await kaas("forget 2")).code, 1);
 
   await brokers[0].kill();
-  await judges(1, "broker 0 is down", "broker 2 is drained");
+  await judges(1, "broker 0 is down; if it is gone for good, run kaas forget 0", "broker 2 is drained");
   assert.match(await says("brokers"), /0 +down .*\n +1 +up .*\n +2 +drained /);
   assert.match((await kaas("drain 1")).err, /no other live broker/);
   await until(() => brokers[1].logs().includes('"broker is down","broker":0'), "the same word in the log");

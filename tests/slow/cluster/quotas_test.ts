@@ -16,7 +16,7 @@ import { RawClient } from "../../support/clients/raw_client.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 
 Deno.test({
-  name: "A quota that is set through one broker is described and obeyed by the other one soon",
+  name: "A quota set through one broker is soon described and enforced by the other",
   ignore: !brokerIsKaas || !brokersAreOwned,
   sanitizeOps: false,
   sanitizeResources: false,

@@ -12,19 +12,14 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { clusterTest } from "../../support/brokers/cluster_case.ts";
 import { askAny, Load } from "../../support/brokers/cluster_load.ts";
 import { type Loose, LooseClient } from "../../support/clients/loose_client.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { run } from "../../support/processes/command_line.ts";
 
 clusterTest(
-  "A replication factor is reported as it was asked for, whoever leads or is unregistered",
+  "The requested replication factor is reported, whichever broker leads or is unregistered",
   { brokerCount: 3 },
   async (cluster) => {
     const [first, , third] = cluster.brokers;
-    const admin = async (...args: string[]) => {
-      const { code, out, err } = await run(["admin", "topics", ...args, "--bootstrap", first.bootstrap]);
-      assert.equal(code, 0, err);
-      return out;
-    };
     const partitions = async () => (await cluster.metadata(["t"], first)).topics[0].partitions;
     const lists = async () => (await partitions()).map(({ replicaNodes }) => replicaNodes);
     const becomes = (wanted: RegExp) =>
@@ -52,15 +47,15 @@ clusterTest(
       return responses[0].partitions[0].errorCode;
     };
 
-    await admin("create", "t", "--partitions", "2", "--replication-factor", "2", "--config", "min.insync.replicas=3");
-    assert.match(await admin("describe", "t"), /REPLICAS\n.* \d+,\d+\n[^]*one copy/);
+    await adminText("topics create t --partitions 2 --replication-factor 2 --config min.insync.replicas=3", first);
+    assert.match(await adminText("topics describe t", first), /REPLICAS\n.* \d+,\d+\n[^]*one copy/);
     const load = new Load(cluster, "t", 0);
     assert.equal(await reassign([c, a, b], false), ErrorCode.INVALID_REPLICATION_FACTOR);
     assert.equal(await reassign([c, c]), ErrorCode.INVALID_REPLICA_ASSIGNMENT);
     assert.equal(await reassign([c, a, b]), ErrorCode.NONE);
     const healthy = new RegExp(`^${c} of ${[c, a, b]}, in sync ${[c, a, b]}, offline $`);
     await becomes(healthy);
-    await admin("alter", "t", "--partitions", "3");
+    await adminText("topics alter t --partitions 3", first);
     const before = await lists();
     assert.deepEqual(before.map(({ length }) => length), [3, 2, 3]);
 

@@ -8,7 +8,7 @@ import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { type Loose, LooseClient } from "../../support/clients/loose_client.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
-Deno.test("A topic that is created, grown or recreated is led and known to every broker when that is answered", async () => {
+Deno.test("A created, expanded or recreated topic has leaders and is known to every broker when the request returns", async () => {
   await using first = await WireBroker.start({ "node.id": 0 });
   await using second = await WireBroker.start({ "node.id": 1, "log.dir": first.folder });
   await using third = await WireBroker.start({ "node.id": 2, "log.dir": first.folder });

@@ -11,6 +11,7 @@ import {
 import { clusterTest, withCluster } from "../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { succeeds } from "../../support/processes/programs.ts";
@@ -20,12 +21,6 @@ import { onWire, troubleTest } from "./trouble/support.ts";
 
 const PARTITIONS = 16;
 const MIB = 1024 * 1024;
-
-async function admin(command: string, ...flags: string[]): Promise<string> {
-  const result = await run(["admin", ...command.split(" "), ...flags]);
-  assert.equal(result.code, 0, JSON.stringify(result));
-  return JSON.stringify(result);
-}
 
 async function complaintOf(command: string, ...flags: string[]): Promise<string> {
   const result = await run(["admin", ...command.split(" "), ...flags]);
@@ -52,7 +47,7 @@ async function loggedTopic(cluster: TestCluster, topic: string, valueBytes = 0):
 
 clusterTest("Undelete finds all records, and purged ones leave the WAL", { brokerCount: 2 }, async (cluster) => {
   const [leader, other] = cluster.brokers;
-  const ask = (command: string) => admin(command, "--bootstrap", other.bootstrap);
+  const ask = (command: string) => adminText(command, other);
   const early = await loggedTopic(cluster, "early");
   await ask("topics delete early --yes");
   await ask("topics undelete early");
@@ -76,7 +71,7 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
   const store = await Deno.makeTempDir({ prefix: "kaas-store-" });
   await withCluster({ brokerCount: 1, settings: { "backup.url": `file://${store}` } }, async (cluster) => {
     const [broker] = cluster.brokers;
-    const ask = (command: string) => admin(command, "--bootstrap", broker.bootstrap);
+    const ask = (command: string) => adminText(command, broker);
     const load = await loggedTopic(cluster, "orders");
     await ask("topics clone orders copy");
     await load.verify({ topic: "copy" });
@@ -84,10 +79,10 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
     await load.progress();
     await broker.kill();
     assert.match(
-      await admin("inspect-partition orders/15", "--data", cluster.dataFolder),
+      await adminText(`inspect-partition orders/15 --data ${cluster.dataFolder}`),
       /only in the write-ahead log/,
     );
-    await admin("repair --yes", "--data", cluster.dataFolder);
+    await adminText(`repair --yes --data ${cluster.dataFolder}`);
     await broker.restart();
     await ask("snapshots create crashed");
     await ask("topics clone orders past --snapshot crashed");
@@ -96,7 +91,7 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
     await load.progress();
     await ask("backup run");
     const dataFolder = await Deno.makeTempDir({ prefix: "kaas-restored-" });
-    await admin(`restore file://${store} --drill`, "--data", dataFolder);
+    await adminText(`restore file://${store} --drill --data ${dataFolder}`);
     await withCluster({ brokerCount: 1, dataFolder }, (restored) => load.verify({ cluster: restored }));
   }).finally(() => Deno.remove(store, { recursive: true }));
 });
@@ -201,8 +196,8 @@ clusterTest("All commands see a lost WAL, and its records return with it", { bro
   await broker.restart();
   await load.verify();
   assert.doesNotMatch(await health(), /lost records/);
-  assert.match(await admin("inspect-partition orders/15 --verify", "--data", dataFolder), /no corruption/);
-  assert.match(await admin("repair", "--data", dataFolder), /Nothing needs a repair/);
+  assert.match(await adminText(`inspect-partition orders/15 --verify --data ${dataFolder}`), /no corruption/);
+  assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   await broker.terminate();
   assert.deepEqual(walNames(cluster), []);
 });
@@ -214,20 +209,20 @@ clusterTest(
     const { dataFolder, brokers: [broker] } = cluster;
     await loggedTopic(cluster, "secret");
     await loggedTopic(cluster, "vanished");
-    await admin("topics delete secret --purge --yes", "--bootstrap", broker.bootstrap);
+    await adminText("topics delete secret --purge --yes", broker);
     await broker.kill();
     await Deno.remove(`${dataFolder}/vanished`, { recursive: true });
     assert.ok(succeeds("find", dataFolder, "-type", "f", "-exec", "touch", "-d", "30 days ago", "{}", "+"));
     await broker.restart();
     await until(() => !walHas(cluster, "secret "), "the purged records to leave");
     assert.ok(walHas(cluster, "vanished "));
-    assert.match(await admin("repair --yes", "--data", dataFolder), /The topic's folder is missing/);
+    assert.match(await adminText(`repair --yes --data ${dataFolder}`), /The topic's folder is missing/);
     await until(() => walNames(cluster).length === 0, "the WAL to be swept");
   },
 );
 
 clusterTest(
-  "A deleted topic with lost records comes back once those are given up",
+  "A deleted topic with lost records can be restored once the loss is accepted",
   { brokerCount: 1 },
   async (cluster) => {
     const { dataFolder, brokers: [broker] } = cluster;
@@ -237,12 +232,12 @@ clusterTest(
     await broker.restart();
     const later = new KeyedLoad(cluster, "orders", PARTITIONS);
     await later.progress();
-    await admin("topics delete orders --yes", "--bootstrap", broker.bootstrap);
+    await adminText("topics delete orders --yes", broker);
     const undelete = ["topics undelete orders", "--bootstrap", broker.bootstrap] as const;
     assert.match(await complaintOf(...undelete), /lacks records of a damaged write-ahead log: run kaas repair/);
-    assert.match(await admin("repair --yes", "--data", dataFolder), /gives them up permanently/);
-    await admin(...undelete);
+    assert.match(await adminText(`repair --yes --data ${dataFolder}`), /gives them up permanently/);
+    await adminText("topics undelete orders", broker);
     await later.verify();
-    assert.match(await admin("repair", "--data", dataFolder), /Nothing needs a repair/);
+    assert.match(await adminText(`repair --data ${dataFolder}`), /Nothing needs a repair/);
   },
 );

@@ -9,18 +9,19 @@
 
 import assert from "node:assert/strict";
 import { apiVersionsRequest, apiVersionsResponse } from "../../../lib/protocol/messages/api_versions.ts";
-import { createTopicsRequest, createTopicsResponse } from "../../../lib/protocol/messages/create_topics.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
 import { metadataRequest, metadataResponse } from "../../../lib/protocol/messages/metadata.ts";
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { buildBatch, recordsOf } from "../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { Seeded } from "../../quick/protocol/support/seeded.ts";
+import { createTopic } from "../../support/clients/create_topic.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import {
   brokerIsKaas,
   type BrokerProcess,
   brokersAreOwned,
+  residentBytes,
   startBroker,
 } from "../../support/processes/broker_process.ts";
 import { seeds } from "../../support/seeds.ts";
@@ -41,7 +42,7 @@ Deno.test({
   async fn() {
     console.log(`KAAS_TEST_SEED=${seed}`);
     await using broker = await started();
-    const topicId = await createTopic(broker, FUZZED_TOPIC);
+    const topicId = await createTopicInTime(broker, FUZZED_TOPIC);
     await assertServes(broker);
     const apiKeys = await servedApiKeys(broker);
     const before = await residentBytes(broker);
@@ -122,18 +123,9 @@ async function readToEnd(connection: Deno.TcpConn): Promise<void> {
 }
 
 /** Creates a topic and gives its id. */
-async function createTopic(broker: BrokerProcess, name: string): Promise<string> {
+async function createTopicInTime(broker: BrokerProcess, name: string): Promise<string> {
   using client = await RawClient.connect(broker.port);
-  const topic = { name, numPartitions: 2, replicationFactor: 1, assignments: [], configs: [] };
-  const { topics } = await inTime(
-    client.call(createTopicsRequest, createTopicsResponse, 7, {
-      topics: [topic],
-      timeoutMs: 10_000,
-      validateOnly: false,
-    }),
-  );
-  assert.equal(topics[0].errorCode, 0);
-  return topics[0].topicId;
+  return await inTime(createTopic(client, name, 2));
 }
 
 async function servedApiKeys(broker: BrokerProcess): Promise<number[]> {
@@ -154,7 +146,7 @@ async function assertServes(broker: BrokerProcess): Promise<void> {
 
 async function assertProducesAndFetches(broker: BrokerProcess): Promise<void> {
   const name = "afterwards";
-  await createTopic(broker, name);
+  await createTopicInTime(broker, name);
   using client = await RawClient.connect(broker.port);
   const batch = buildBatch({ records: [{ key: "k", value: "still here" }], timestamp: Date.now() });
   const produced = await inTime(client.call(produceRequest, produceResponse, 9, {
@@ -187,12 +179,6 @@ async function inTime<T>(answer: Promise<T>): Promise<T> {
   } finally {
     clearTimeout(timer);
   }
-}
-
-/** Memory of the broker's process in bytes. Deno itself reads /proc only with all rights, native code included. */
-async function residentBytes(broker: BrokerProcess): Promise<number> {
-  const { stdout } = await new Deno.Command("cat", { args: [`/proc/${broker.pid()}/status`] }).output();
-  return Number(/VmRSS:\s*(\d+) kB/.exec(new TextDecoder().decode(stdout))?.[1]) * 1024;
 }
 
 /** Lines in which the broker says that something failed, each kind once. */

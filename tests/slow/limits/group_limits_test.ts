@@ -22,6 +22,7 @@ import {
   brokerIsKaas,
   type BrokerProcess,
   brokersAreOwned,
+  residentBytes,
   startBroker,
   until,
 } from "../../support/processes/broker_process.ts";
@@ -62,11 +63,6 @@ function test(name: string, run: (client: RawClient) => Promise<void>): void {
       assert.ok(!broker.logs().includes('"level":"error"'), broker.logs());
     },
   });
-}
-
-async function residentBytes({ pid }: BrokerProcess): Promise<number> {
-  const { stdout } = await new Deno.Command("cat", { args: [`/proc/${pid()}/status`] }).output();
-  return Number(/VmRSS:\s*(\d+) kB/.exec(new TextDecoder().decode(stdout))?.[1]) * 1024;
 }
 
 async function groupsOf(client: RawClient): Promise<string[]> {

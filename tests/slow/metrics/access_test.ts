@@ -70,6 +70,7 @@ Deno.test("Metrics and details need authentication and Describe on the cluster, 
     upsertions: ["monitor", "app"].map((name) => ({ name, mechanism: 1, iterations: 4096, salt, saltedPassword })),
   });
   await wire.createTopic("t");
+  await wire.append("t", { records: [{ value: "opens the partition" }] });
   await addAcl(wire, "monitor", ALLOW, CLUSTER, "kafka-cluster");
   const controller = await startController(
     BrokerConfig.of({ ...withAcls, "log.dir": wire.folder }),

@@ -9,10 +9,10 @@ import { writeTxnMarkersRequest, writeTxnMarkersResponse } from "../../../lib/pr
 import { Compression } from "../../../lib/protocol/records/batch.ts";
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { admin } from "../../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { commit, scrape, scrapes, scrapeText, withHealth } from "../../support/metrics/scrape.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const HOUR_MS = 3_600_000;
@@ -85,8 +85,8 @@ Deno.test("Lag in time is the age of the next record, also within a batch and be
   await commit([wire], "g", "t", [2]);
   const all = await scrapes(wire.broker.healthPort, { [`kafka_consumergroup_lag${ofGroup("g")}`]: 1 });
   assert.equal(Math.round(all[`kaas_consumergroup_lag_seconds${ofGroup("g")}`] / 3600), 2);
-  assert.match((await admin(wire, "groups describe g")).out, /LAG +SECONDS.*\nt +0 +2 +3 +1 +7\d{3}\.\d /);
-  await admin(wire, "groups delete g");
+  assert.match((await tryAdmin("groups describe g", wire)).out, /LAG +SECONDS.*\nt +0 +2 +3 +1 +7\d{3}\.\d /);
+  await tryAdmin("groups delete g", wire);
   assert.doesNotMatch(await scrapeText(wire.broker.healthPort), /consumergroup=/);
 });
 

@@ -1,12 +1,14 @@
 /** An ID means one schema, with real processes. */
 
 import assert from "node:assert/strict";
-import { admin, startServed } from "../../clients/console/served.ts";
+import { startServed } from "../../clients/console/served.ts";
 import { startCommand } from "../../support/clients/record_commands.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { Registrations, registryOwnerIn } from "../../support/schemas/registrations.ts";
 import { record, Rest } from "../../support/schemas/rest.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 function start(dataFolder: string, nodeId = 0, settings = {}) {
   const flags = [`--node-id=${nodeId}`, `--registry-listen=127.0.0.1:${freePort()}`];
@@ -15,7 +17,7 @@ function start(dataFolder: string, nodeId = 0, settings = {}) {
 
 Deno.test("Three brokers register at once, while the owner is killed, paused and stopped", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const folder = stack.use(temporaryFolder()).path;
   const brokers = await Array.fromAsync([0, 1, 2], async (nodeId) => stack.use(await start(folder, nodeId)));
   const all = brokers.map(({ registryUrl }) => Rest.at(registryUrl));
   const registrations = new Registrations();
@@ -48,7 +50,7 @@ Deno.test("Three brokers register at once, while the owner is killed, paused and
 
 Deno.test("A broker answers a known ID while the owner is paused, and follows its deletion and import at once", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const folder = stack.use(temporaryFolder()).path;
   const settings = { "broker.session.timeout.ms": "60000" };
   const brokers = await Array.fromAsync([0, 1], async (nodeId) => stack.use(await start(folder, nodeId, settings)));
   const all = brokers.map(({ registryUrl }) => Rest.at(registryUrl));
@@ -74,7 +76,7 @@ Deno.test("A broker answers a known ID while the owner is paused, and follows it
 
 Deno.test("A backup has the schemas of its records, and no restore hands out an ID again", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const folder = stack.use(temporaryFolder()).path;
   await Deno.mkdir(`${folder}/store`);
   const lost = stack.use(await start(`${folder}/lost`, 0, { "backup.url": `file://${folder}/store` }));
   await Rest.at(lost.registryUrl).register("t-value", record("A", { a: "int" }));
@@ -84,7 +86,7 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
   await lost.restart();
   await lost.admin("backup run");
   for (const name of ["first", "second"]) {
-    await admin(`restore file://${folder}/store --data ${folder}/${name} --drill`);
+    await adminText(`restore file://${folder}/store --data ${folder}/${name} --drill`);
   }
   const subjects = ["late", ":.new:late"];
   const register = (url: string, name: string) =>
@@ -105,14 +107,14 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
 
 Deno.test("A promoted standby has the schemas that only incremental backups hold, and hands out no ID again", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const folder = stack.use(temporaryFolder()).path;
   await Deno.mkdir(`${folder}/store`);
   const old = stack.use(await start(`${folder}/old`, 0, { "backup.url": `file://${folder}/store` }));
   await old.admin("backup run");
-  await admin(`standby file://${folder}/store --data ${folder}/new --once`);
+  await adminText(`standby file://${folder}/store --data ${folder}/new --once`);
   const registrations = new Registrations();
   await registrations.add([Rest.at(old.registryUrl)], 10);
-  await admin(`promote --yes --wait 1m --data ${folder}/new`);
+  await adminText(`promote --yes --wait 1m --data ${folder}/new`);
   await using promoted = await start(`${folder}/new`);
   const rest = Rest.at(promoted.registryUrl);
   await registrations.verify([rest]);

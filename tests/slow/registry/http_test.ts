@@ -2,10 +2,12 @@
 
 import assert from "node:assert/strict";
 import { MAX_REQUEST_BYTES } from "../../../lib/registry/api.ts";
-import { admin, startServed } from "../../clients/console/served.ts";
+import { startServed } from "../../clients/console/served.ts";
+import { adminText } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { checkRegistry, record, Rest, submitted } from "../../support/schemas/rest.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const connect = (url: string) => Deno.connect({ hostname: "127.0.0.1", port: Number(new URL(url).port) });
 
@@ -81,8 +83,8 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
 
 Deno.test("A secured registry has TLS, the cluster's users, rights for each subject, and an audit trail", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-  await admin(`certificates create ${folder}`);
+  const folder = stack.use(temporaryFolder()).path;
+  await adminText(`certificates create ${folder}`);
   await Deno.writeTextFile(`${folder}/password`, "old-cheddar");
   const settings = {
     "ssl.keystore.location": `${folder}/broker.pem`,
@@ -172,8 +174,8 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
 
 Deno.test("A container's registry stays off a network on which clients need certificates", async () => {
   await using stack = new AsyncDisposableStack();
-  const folder = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-  await admin(`certificates create ${folder}`);
+  const folder = stack.use(temporaryFolder()).path;
+  await adminText(`certificates create ${folder}`);
   const settings = {
     "ssl.keystore.location": `${folder}/broker.pem`,
     "ssl.truststore.location": `${folder}/ca.crt`,

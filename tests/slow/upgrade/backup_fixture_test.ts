@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { admin, temporaryFolder } from "../../support/backup/support.ts";
+import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { BACKUP_FIXTURES, serveFixture } from "./fixture.ts";
 
 for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {

@@ -1,24 +1,38 @@
-/** Real brokers and controllers of 0.1.0 and 0.2.0, taken from this repository's history, beside this version. */
+/** Real brokers and controllers of earlier versions, taken from this repository's history, beside this version. */
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { FORMAT_VERSION } from "../../../lib/volume/state/format_version.ts";
-import { Cluster, SESSION_MS } from "../../support/brokers/cluster_load.ts";
+import { Cluster, longSessions, SESSION_MS } from "../../support/brokers/cluster_load.ts";
 import { KeyedLoad } from "../../support/brokers/keyed_load.ts";
 import { type BrokerProcess, startBroker, until } from "../../support/processes/broker_process.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const COMMITS = { "0.1.0": "cb908dcd", "0.2.0": "7fda2066" };
-const PARTITIONS = 16;
+/** With more partitions, 0.2.0 would use its WAL, and the folder would be refused; see `fixture_test.ts`. */
+const PARTITIONS = 8;
+
+/** The first version that can be upgraded one broker at a time. */
+const ROLLING = { version: "0.3.0", commit: "387aa5e5", partitions: 60 };
+
+function lacks(version: string, commit: string): boolean {
+  return !isAvailable(`the Git history of ${version}`, succeeds("git", "cat-file", "-e", commit));
+}
+
+/** Unpacks a commit into `folder`, and returns the command that runs it. */
+function unpack(commit: string, folder: string): string[] {
+  execFileSync("sh", ["-ec", `git archive ${commit} deno.json deno.lock main.ts cli lib | tar -xC ${folder}`]);
+  return [Deno.execPath(), "run", "-A", `${folder}/main.ts`];
+}
 
 for (const [version, commit] of Object.entries(COMMITS)) {
-  const ignore = !isAvailable(`the Git history of ${version}`, succeeds("git", "cat-file", "-e", commit));
+  const ignore = lacks(version, commit);
 
   Deno.test(`${version} keeps a folder while it runs, and never leads after the upgrade`, { ignore }, async () => {
     await using cleanup = new AsyncDisposableStack();
-    const folder = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-    execFileSync("sh", ["-ec", `git archive ${commit} deno.json deno.lock main.ts cli lib | tar -xC ${folder}`]);
-    const oldKaas = [Deno.execPath(), "run", "-A", `${folder}/main.ts`];
+    const folder = cleanup.use(temporaryFolder()).path;
+    const oldKaas = unpack(commit, folder);
     const dataFolder = `${folder}/data`;
     const format = () => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/cluster.json`)).formatVersion;
     const start = async (nodeId: number, command?: string[]) => {
@@ -63,3 +77,48 @@ for (const [version, commit] of Object.entries(COMMITS)) {
     await load.verify();
   });
 }
+
+Deno.test(
+  `${ROLLING.version} is upgraded under load, one broker at a time, and each version recovers the other's crash`,
+  { ignore: lacks(ROLLING.version, ROLLING.commit) },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const folder = cleanup.use(temporaryFolder()).path;
+    const oldBroker = [...unpack(ROLLING.commit, folder), "broker"];
+    const cluster = new Cluster<BrokerProcess>();
+    const { brokers } = cluster;
+    const start = async (nodeId: number, command?: string[]) => {
+      const settings = { "node.id": `${nodeId}`, ...longSessions };
+      const broker = await startBroker({
+        dataFolder: `${folder}/data`,
+        port: brokers[nodeId]?.port,
+        settings,
+        command,
+      });
+      brokers[nodeId] = cleanup.adopt(broker, () => broker.stop());
+    };
+    for (const nodeId of [0, 1, 2]) await start(nodeId, oldBroker);
+    await cluster.createTopic("orders", ROLLING.partitions);
+    const load = new KeyedLoad(cluster, "orders", ROLLING.partitions);
+    const settle = () => cluster.spread("orders", brokers).then(() => load.progress());
+    await settle();
+
+    for (const nodeId of [1, 0]) {
+      assert.equal(await brokers[nodeId].terminate(), 0);
+      await load.progress();
+      await start(nodeId);
+      await settle();
+    }
+    for (const nodeId of [0, 2]) {
+      await brokers[nodeId].kill();
+      await load.progress();
+      await start(nodeId);
+      await settle();
+    }
+    // Both versions have the same data format, so the upgrade can be rolled back.
+    assert.equal(await brokers[1].terminate(), 0);
+    await start(1, oldBroker);
+    await settle();
+    await load.verify();
+  },
+);

@@ -21,10 +21,15 @@ const settings = {
   "broker.session.timeout.ms": "6s",
 };
 
-export async function serveFixture(dataFolder: string, moreSettings: Readonly<Record<string, string>> = {}) {
+export async function serveFixture(
+  dataFolder: string,
+  moreSettings: Readonly<Record<string, string>> = {},
+  command?: string[],
+) {
   const secured = `127.0.0.1:${freePort()}`;
   const broker = await startBroker({
     dataFolder,
+    command,
     settings: { ...settings, ...moreSettings },
     flags: ["--node-id", "0", "--listen", `SASL_PLAINTEXT=${secured}`],
   });

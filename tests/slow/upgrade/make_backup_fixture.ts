@@ -7,7 +7,7 @@ import { execFileSync } from "node:child_process";
 import { version } from "../../../lib/base/version.ts";
 import { archived, pathsIn } from "../../support/backup/support.ts";
 import { until } from "../../support/processes/broker_process.ts";
-import { withFolder } from "../../support/processes/broker_task.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 import { BACKUP_FIXTURES, serveFixture } from "./fixture.ts";
 
 await withFolder(async (folder) => {

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { version } from "../../../lib/base/version.ts";
 import { pathsIn } from "../../support/backup/support.ts";
-import { withFolder } from "../../support/processes/broker_task.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 import { FIXTURES, PASSWORD, serveFixture } from "./fixture.ts";
 
 await withFolder(async (folder) => {

@@ -19,10 +19,10 @@ import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { loggedLines } from "../../quick/network/server/toy_broker.ts";
 import { damage } from "../../quick/storage/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
-import { admin } from "../../support/brokers/wire_admin.ts";
 import { batchesOf, batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { commitOf } from "../../support/groups/group_requests.ts";
+import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
 const PARTITIONS = [0, 1];
@@ -76,7 +76,7 @@ async function fill(wire: WireBroker): Promise<TransactionalClient> {
       "configs alter --all-brokers --set log.retention.ms=-1",
     ]
   ) {
-    const { code, err } = await admin(wire, command);
+    const { code, err } = await tryAdmin(command, wire);
     assert.equal(code, 0, err);
   }
   return producer;
@@ -152,11 +152,11 @@ async function answersOf(
   answers.set("identity", [clusterId, topics[0].topicId, topics[0].partitions.length]);
   answers.set(
     "settings",
-    (await admin(wire, "configs describe --topic t")).out.replace(/ +/g, " ").match(/^\S+ \S+ topic/gm),
+    (await tryAdmin("configs describe --topic t", wire)).out.replace(/ +/g, " ").match(/^\S+ \S+ topic/gm),
   );
   answers.set(
     "default retention",
-    /log\.retention\.ms +(\S+)/.exec((await admin(wire, "configs describe --all-brokers")).out)?.[1],
+    /log\.retention\.ms +(\S+)/.exec((await tryAdmin("configs describe --all-brokers", wire)).out)?.[1],
   );
   return answers;
 }

@@ -98,7 +98,7 @@ async function produceAtLast(wire: WireBroker, topic: string, records: () => Uin
   return offset;
 }
 
-Deno.test("A sync that hangs is answered when it ends, holds nobody else up, and a retry is recognised", async () => {
+Deno.test("A request whose sync hangs completes when the sync returns, blocks no others, and its retry is deduplicated", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("hangs");
     await wire.createTopic("works");
@@ -127,7 +127,7 @@ Deno.test("A sync that hangs is answered when it ends, holds nobody else up, and
   });
 });
 
-Deno.test("A failed sync is answered with 56, again and again, while reads and other partitions go on", async () => {
+Deno.test("After a failed sync, appends keep failing with KAFKA_STORAGE_ERROR while reads and other partitions continue", async () => {
   await withFlawedVolume(async ({ wire, disk, logged }) => {
     await wire.createTopic("fails");
     await wire.createTopic("works");
@@ -189,7 +189,7 @@ Deno.test("Markers for a partition and a group shard whose syncs hang are answer
   }, { "broker.session.timeout.ms": 4_000 });
 });
 
-Deno.test("A client from before error 56 gets one that it retries", async () => {
+Deno.test("A client that predates KAFKA_STORAGE_ERROR gets another retriable error", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("t");
     disk.hook = failing("open-create", /\/t\/0\//);
@@ -201,7 +201,7 @@ Deno.test("A client from before error 56 gets one that it retries", async () => 
   });
 });
 
-Deno.test("An offset commit that does not become durable in time is answered, and is there when the volume answers", async () => {
+Deno.test("An offset commit on a hung volume times out, and is stored when the volume responds", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("t");
     const commit = async (offset: number) => {
@@ -223,7 +223,7 @@ Deno.test("An offset commit that does not become durable in time is answered, an
   }, { "offsets.commit.timeout.ms": 50 });
 });
 
-Deno.test("A partition that found no space takes records again when there is some", async () => {
+Deno.test("A partition on a full volume accepts records again once there is space", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "durable" }] });
@@ -240,7 +240,7 @@ Deno.test("A partition that found no space takes records again when there is som
   });
 });
 
-Deno.test("Past its session nothing is acknowledged; a new one begins, with all that was acknowledged", async () => {
+Deno.test("Nothing is acknowledged after the session expires, and the next session has all acknowledged records", async () => {
   await withFlawedVolume(async ({ wire, clock, logged }) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "before" }] });
@@ -274,7 +274,7 @@ Deno.test("A sync that ends after the session is not acknowledged", async () => 
   });
 });
 
-Deno.test("A volume that refuses renewals for longer than the session ends it, and has it back when it heals", async () => {
+Deno.test("Failing renewals end the session, and a new one starts when the volume recovers", async () => {
   await withFlawedVolume(async ({ wire, disk, logged }) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "before" }] });
@@ -292,7 +292,7 @@ Deno.test("A volume that refuses renewals for longer than the session ends it, a
   }, { "broker.session.timeout.ms": 2_000 });
 });
 
-Deno.test("A broker whose session file is gone ends for good and makes no other one", async () => {
+Deno.test("A broker whose session file is missing stops permanently, and does not recreate it", async () => {
   await withFlawedVolume(async ({ wire }) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "before" }] });
@@ -309,7 +309,7 @@ Deno.test("A broker whose session file is gone ends for good and makes no other 
   }, { "broker.session.timeout.ms": 2_000 });
 });
 
-Deno.test("A folder that went away while the session had run out is not taken for a new volume", async () => {
+Deno.test("A data folder that disappeared after the session expired is not treated as a new volume", async () => {
   await withFlawedVolume(async ({ wire, disk, logged }) => {
     await wire.createTopic("t");
     disk.hook = (_, path) => {
@@ -362,7 +362,7 @@ Deno.test("A partition that takes long to open is answered with a retriable code
   });
 });
 
-Deno.test("Batches behind one that came before its partition was open are not taken in its place", async () => {
+Deno.test("Later batches do not overtake a batch that arrived before its partition was open", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("slow");
     const letGo = Promise.withResolvers<void>();
@@ -405,7 +405,7 @@ Deno.test("Batches behind one that came before its partition was open are not ta
   });
 });
 
-Deno.test("Deleting a topic under load: its producers are told that there is none, nobody else notices", async () => {
+Deno.test("Deleting a topic under load gives its producers an unknown-topic error, and affects no others", async () => {
   await withFlawedVolume(async ({ wire, logged }) => {
     await wire.createTopic("stays");
     for (let round = 0; round < 3; round++) {

@@ -7,7 +7,7 @@ import { runOne } from "../../quick/admin/check_volume/support.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { hasSillyVolumes, sillyVolume } from "../../support/volumes/silly_volume.ts";
 
-Deno.test("Hidden names of removed open files are a warning that says what kaas does about it", {
+Deno.test("Silly renames of removed open files cause a warning that explains how kaas handles them", {
   ignore: !hasSillyVolumes,
 }, async () => {
   const { folder, unmount } = await sillyVolume();
@@ -29,7 +29,7 @@ Deno.test("Hidden names of removed open files are a warning that says what kaas 
 });
 
 Deno.test(
-  "Files that are hidden on removal and on replacement are warnings",
+  "Silly renames on removal and on replacement cause warnings",
   { ignore: !hasSillyVolumes },
   async () => {
     const { folder, unmount } = await sillyVolume();

@@ -5,9 +5,9 @@ import { readdirSync } from "node:fs";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { kaasCommand } from "../../support/processes/broker_process.ts";
-import { withFolder } from "../../support/processes/broker_task.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const BROKER = 65534;
 /** Runs a program that may write everywhere, but not give files away, like another member of the volume's group. */
@@ -48,7 +48,7 @@ Deno.test(
     }),
 );
 
-Deno.test("No file is for everybody, and the entries of storage systems disturb nothing", async () => {
+Deno.test("No file is world-accessible, and entries created by storage systems are ignored", async () => {
   await using wire = await WireBroker.start();
   const data = wire.folder;
   await wire.createTopic("t");

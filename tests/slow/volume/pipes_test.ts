@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { startBroker } from "../../support/processes/broker_process.ts";
-import { withFolder } from "../../support/processes/broker_task.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
+import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !isAvailable("bash", succeeds("bash", "--version"));
 
@@ -15,7 +15,7 @@ async function shell(line: string): Promise<string> {
   return new TextDecoder().decode((await new Deno.Command("bash", { args, cwd: repositoryFolder }).output()).stdout);
 }
 
-Deno.test("Settings come through a pipe under any of its names", { ignore }, async () => {
+Deno.test("Settings can be read from a pipe under any of its names", { ignore }, async () => {
   const text = "echo 'num.partitions: many'";
   for (const file of ["-", "/dev/stdin", `<(${text})`, `/proc/self/fd/63 63< <(${text})`]) {
     assert.match(await shell(`${text} | "$@" broker --config ${file}`), /num\.partitions.*"many"/, file);

@@ -4,8 +4,9 @@ import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import type { StaticSettings } from "../../../lib/config/broker_config.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { WireBroker } from "../brokers/wire_broker.ts";
+import { admin } from "../processes/admin.ts";
 import { until } from "../processes/broker_process.ts";
-import { admin, temporaryFolder } from "./support.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
 export const onRequest = { "backup.interval.ms": 0, "remote.log.manager.task.interval.ms": 50 };
 export const eagerGc = { "backup.retention.ms": 0, "backup.sweep.interval.ms": 1 };

@@ -3,11 +3,13 @@
  */
 
 import assert from "node:assert/strict";
+import { admin } from "../processes/admin.ts";
 import { kaasCommand, startBroker, until } from "../processes/broker_process.ts";
 import { freePort } from "../processes/ports.ts";
 import { S3Server } from "../processes/s3_server.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { ACCOUNTS, bank } from "./bank.ts";
-import { admin, archived, temporaryFolder } from "./support.ts";
+import { archived } from "./support.ts";
 
 const TELLERS = [0, 1, 2];
 

@@ -15,8 +15,11 @@ import { WireBroker } from "../brokers/wire_broker.ts";
 import { committedValues } from "../clients/committed_values.ts";
 import { LooseClient } from "../clients/loose_client.ts";
 import { TransactionalClient } from "../clients/transactional_client.ts";
+import { admin } from "../processes/admin.ts";
 import { until } from "../processes/broker_process.ts";
-import { admin, archived, follow, pathsIn, temporaryFolder } from "./support.ts";
+import { beforeEachCall } from "../volumes/intercept.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
+import { archived, follow, pathsIn } from "./support.ts";
 
 export const INCREMENT = /\/increments\/[\d-]+$/;
 
@@ -41,18 +44,12 @@ export class Sites extends AsyncDisposableStack {
   }
 
   async start(folder: string, settings: StaticSettings = {}): Promise<Site> {
-    const faults = { isStoreAway: false, linked: [] as string[] };
-    const disk = new Proxy(realDisk, {
-      get: (_, name) => {
-        const member = Reflect.get(realDisk, name);
-        if (typeof member !== "function") return member;
-        return (path: string, ...rest: unknown[]) => {
-          const isInStore = path.startsWith(this.store.path);
-          if (isInStore && faults.isStoreAway) return Promise.reject(new DiskError("io", String(name), path));
-          if (name === "link" && !isInStore) faults.linked.push(path);
-          return Reflect.apply(member, realDisk, [path, ...rest]);
-        };
-      },
+    const faults = { isStoreAway: false, storeStall: null as Promise<void> | null, linked: [] as string[] };
+    const disk = beforeEachCall(realDisk, (operation, path) => {
+      const isInStore = path.startsWith(this.store.path);
+      if (isInStore && faults.isStoreAway) throw new DiskError("io", operation, path);
+      if (operation === "link" && !isInStore) faults.linked.push(path);
+      return isInStore && faults.storeStall;
     });
     const all = { "log.dir": folder, "backup.url": this.store.url, "backup.interval.ms": 20, ...settings };
     const patient = this.speed > 1 ? { "broker.session.timeout.ms": 600_000, "backup.request.timeout.ms": 1e6 } : {};
@@ -81,7 +78,8 @@ export class Sites extends AsyncDisposableStack {
 
 export type Site = WireBroker & {
   readonly data: string;
-  readonly faults: { isStoreAway: boolean; readonly linked: string[] };
+  /** Calls to the object store wait for `storeStall`. */
+  readonly faults: { isStoreAway: boolean; storeStall: Promise<void> | null; readonly linked: string[] };
 };
 
 /** Returns a clock whose timers run faster. Its wall clock is right. */

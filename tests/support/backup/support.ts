@@ -5,21 +5,8 @@ import { backupStatus } from "../../../lib/admin/operations/backup.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import { fetchedRecords, WireClient } from "../brokers/wire_broker.ts";
+import { tryAdmin } from "../processes/admin.ts";
 import { until } from "../processes/broker_process.ts";
-import { run } from "../processes/command_line.ts";
-
-/** Runs `kaas admin`, at a broker if there is a port. */
-export function tryAdmin(command: string, { port = 0, environment = {} } = {}) {
-  const at = port === 0 ? [] : ["--bootstrap", `127.0.0.1:${port}`, "--timeout", "60"];
-  return run(["admin", ...command.split(" "), ...at], { environment });
-}
-
-/** Returns the JSON result of a command that must succeed. */
-export async function admin(...[command, options]: Parameters<typeof tryAdmin>) {
-  const { code, out, err } = await tryAdmin(`${command} --json`, options);
-  assert.equal(code, 0, `${command}: ${err}`);
-  return JSON.parse(out);
-}
 
 /** Brings a standby up to date. */
 export async function follow(...[args, options]: Parameters<typeof tryAdmin>): Promise<void> {
@@ -55,11 +42,6 @@ export async function assertRefused(message: RegExp, ...command: Parameters<type
   const { code, out, err } = await tryAdmin(...command);
   assert.match(out + err, message);
   assert.notEqual(code, 0);
-}
-
-export function temporaryFolder() {
-  const path = Deno.makeTempDirSync({ prefix: "kaas-backup-" });
-  return { path, url: `file://${path}`, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
 }
 
 /** Returns the paths of the files below `folder` that match. */

@@ -1,10 +1,11 @@
 /** Topics, settings and quotas of one process, put together as a broker does. */
 
+import assert from "node:assert/strict";
 import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { ConfigStore } from "../../../lib/cluster/broker_config_store.ts";
 import type { DataFolders } from "../../../lib/cluster/topics/data_folders.ts";
-import { Topics } from "../../../lib/cluster/topics/topic_registry.ts";
+import { type Topic, Topics } from "../../../lib/cluster/topics/topic_registry.ts";
 import {
   FolderTopicStore,
   type StoredConfig,
@@ -39,7 +40,13 @@ export function stateOptions(
     StatePlace,
 ) {
   const platform: Platform = { disk, clock, random, logger };
-  const lock = new ChangeLock({ ...platform, dataFolder, holder: `kaas-${nodeId}`, expiryMs: LOCK_EXPIRY_MS });
+  const lock = new ChangeLock({
+    ...platform,
+    dataFolder,
+    holder: `kaas-${nodeId}`,
+    expiryMs: LOCK_EXPIRY_MS,
+    isFrozen: () => false,
+  });
   return { ...platform, dataFolder, folders, nodeId, retentionMs, lock };
 }
 
@@ -95,4 +102,16 @@ export class LockingTopicStore extends FolderTopicStore {
   delete(topic: TopicIdentity): Promise<void> {
     return this.locked(topic.name, (fence) => this.deleteTopic(fence, topic));
   }
+}
+
+/** Creates a topic without a request. */
+export async function addTopic(
+  { topics }: { readonly topics: Topics },
+  name: string,
+  partitionCount = 1,
+): Promise<Topic> {
+  const plan = { name, partitionCount, replicationFactor: 1, overrides: new Map(), leaders: new Map() };
+  const topic = await topics.create(name, () => plan);
+  assert.ok("topicId" in topic, `${name} was not created`);
+  return topic;
 }

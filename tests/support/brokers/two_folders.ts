@@ -5,6 +5,7 @@ import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../../lib/protocol/messages/incremental_alter_configs.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { WireBroker } from "./wire_broker.ts";
 
 interface World {
@@ -20,9 +21,9 @@ export async function withTwoFolders(
   prepare: (other: string) => Promise<() => Promise<void>> = () => Promise.resolve(() => Promise.resolve()),
   options: Parameters<typeof WireBroker.start>[1] = {},
 ): Promise<void> {
-  const root = await Deno.makeTempDir({ prefix: "kaas-folders-" });
-  const home = `${root}/home`;
-  const other = `${root}/other`;
+  using root = temporaryFolder();
+  const home = `${root.path}/home`;
+  const other = `${root.path}/other`;
   await Deno.mkdir(home);
   const restore = await prepare(other);
   const wire = await WireBroker.start({ "log.dirs": [home, other] }, options);
@@ -40,7 +41,6 @@ export async function withTwoFolders(
   } finally {
     await wire.stop();
     await restore();
-    await Deno.remove(root, { recursive: true });
   }
 }
 

@@ -112,7 +112,7 @@ function recordTests({ codecs: supported = codecs, limits }: ClientTraits, test:
 function timestampTests(test: ClientTest): void {
   test("reads the broker's time where the topic wants it", async ({ client, topic }) => {
     const name = topic("append-time");
-    await createTopic(client, name, 1, { "message.timestamp.type": "LogAppendTime" });
+    await createAndAwaitTopic(client, name, 1, { "message.timestamp.type": "LogAppendTime" });
     const before = Date.now();
     const records = [1, 2].map((i) => ({ key: base64(`k${i}`), value: base64("v"), timestamp: firstTimestamp + i }));
     await client.produce({ topic: name, records, lingerMs: 50, compression: "gzip" });
@@ -121,7 +121,7 @@ function timestampTests(test: ClientTest): void {
   });
   test("is told that a timestamp too far in the future is invalid", async ({ client, topic }) => {
     const name = topic("future");
-    await createTopic(client, name, 1, { "message.timestamp.after.max.ms": "3600000" });
+    await createAndAwaitTopic(client, name, 1, { "message.timestamp.after.max.ms": "3600000" });
     const timestamp = Date.now() + 2 * 3_600_000;
     await assert.rejects(
       client.produce({ topic: name, records: [{ key: null, value: base64("v"), timestamp }], timeoutMs: 20_000 }),
@@ -228,7 +228,7 @@ function sizeTests(traits: ClientTraits, test: ClientTest): void {
   const setUp = async ({ client, broker, topic }: ClientContext): Promise<string> => {
     const name = topic("large");
     const configs = { "max.message.bytes": String(limitBytes) };
-    if (traits.admin !== false) await createTopic(client, name, 1, configs);
+    if (traits.admin !== false) await createAndAwaitTopic(client, name, 1, configs);
     else await createTopicByAnother(broker.bootstrap, name, 1, configs);
     return name;
   };
@@ -255,7 +255,7 @@ function sizeTests(traits: ClientTraits, test: ClientTest): void {
 /**
  * Creates a topic. In kaas it is there for everyone when that is answered; in Apache Kafka some time later.
  */
-export async function createTopic(
+export async function createAndAwaitTopic(
   client: ClientProcess,
   topic: string,
   partitions = 1,
@@ -276,7 +276,7 @@ export async function createTopicByAnother(
 ): Promise<void> {
   const client = ClientProcess.start("confluent", bootstrap) ?? ClientProcess.start("kafka-clients-4.4", bootstrap);
   if (!client) throw new Error(`no installed client can create the topic ${topic}`);
-  await createTopic(client, topic, partitions, configs);
+  await createAndAwaitTopic(client, topic, partitions, configs);
   await client.close();
 }
 
@@ -298,7 +298,7 @@ function deliveryTests(traits: ClientTraits, test: ClientTest): void {
   test("writes many small records to three partitions with linger, each in order and once", async (context) => {
     const { client, broker, topic } = context;
     const name = topic("many");
-    if (traits.admin !== false) await createTopic(client, name, 3);
+    if (traits.admin !== false) await createAndAwaitTopic(client, name, 3);
     else await createTopicByAnother(broker.bootstrap, name, 3);
     const generate = { count: 9_000, prefix: "small", partitions: 3, valueBytes: 20 };
     await client.produce({ topic: name, generate, lingerMs: 20, compression: "lz4", batchBytes: 4_000 });
@@ -349,7 +349,7 @@ function adminTests(traits: ClientTraits, test: ClientTest): void {
     error instanceof ClientError && error.code !== null && codes.includes(error.code);
   test("creates, describes, lists and deletes a topic", async ({ client, topic }) => {
     const name = topic("admin");
-    await createTopic(client, name, 3, { "retention.ms": "3600000" });
+    await createAndAwaitTopic(client, name, 3, { "retention.ms": "3600000" });
     const described = await client.describeTopic(name);
     assert.equal(described.partitions, 3);
     assert.ok((await client.listTopics()).includes(name));
@@ -360,11 +360,11 @@ function adminTests(traits: ClientTraits, test: ClientTest): void {
   if (traits.describesTopicId !== false) {
     test("gets a topic of the same name as a new one, empty and with another id", async ({ client, topic }) => {
       const name = topic("again");
-      await createTopic(client, name, 1);
+      await createAndAwaitTopic(client, name, 1);
       const before = await client.describeTopic(name);
       await client.produce({ topic: name, records: [{ key: null, value: base64("old") }] });
       await client.deleteTopic(name);
-      await createTopic(client, name, 2);
+      await createAndAwaitTopic(client, name, 2);
       const after = await client.describeTopic(name);
       assert.equal(after.partitions, 2);
       assert.notEqual(after.topicId, before.topicId);
@@ -373,7 +373,7 @@ function adminTests(traits: ClientTraits, test: ClientTest): void {
   }
   test("is told why a topic cannot be created or deleted", async ({ client, topic }) => {
     const name = topic("refused");
-    await createTopic(client, name, 1);
+    await createAndAwaitTopic(client, name, 1);
     await assert.rejects(client.createTopic(name, 1), isCode(36), "topic exists");
     await assert.rejects(client.createTopic("no spaces allowed", 1), isCode(17), "invalid topic");
     await assert.rejects(client.createTopic(topic("bad"), 1, { "retention.ms": "soon" }), isCode(40), "invalid config");
@@ -386,7 +386,7 @@ function idempotenceTest(test: ClientTest): void {
     const { client, broker, topic } = context;
     const name = topic("idempotent");
     const count = 6_000;
-    await createTopic(client, name, 1);
+    await createAndAwaitTopic(client, name, 1);
     const writing = client.start<{ acked: [number, number][] }>("produce", {
       topic: name,
       generate: { count, prefix: "once", valueBytes: 500 },

@@ -2,11 +2,12 @@
 
 import assert from "node:assert/strict";
 import { committedOffsets, listGroups } from "../../../lib/admin/operations/groups.ts";
-import { partitionKey, type TopicPartition } from "../../../lib/base/topic_partition.ts";
+import type { TopicPartition } from "../../../lib/base/topic_partition.ts";
 import { ClusterClient } from "../../../lib/network/client/cluster_client.ts";
 import type { Leaders } from "../../../lib/network/client/leaders.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../lib/network/client/offsets.ts";
 import { RecordReader } from "../../../lib/network/client/record_reader.ts";
+import { partitionKey } from "../../../lib/partition_state.ts";
 import { fetchRequest, fetchResponse } from "../../../lib/protocol/messages/fetch.ts";
 import { baseOffset, checkBatch, nextOffset } from "../../../lib/protocol/records/batch.ts";
 import { batchesOf } from "../brokers/wire_broker.ts";

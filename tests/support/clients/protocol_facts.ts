@@ -7,6 +7,7 @@
 
 import { execFileSync } from "node:child_process";
 import { readdirSync } from "node:fs";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { installedFolder } from "./toolchain.ts";
 
 export interface FactField {
@@ -51,18 +52,15 @@ export const factsFile = new URL("../../golden/protocol_facts.json", import.meta
 /** Returns the text of {@link factsFile}, one message per line, from the folder of the installed Java client. */
 export function generateFacts(clientFolder: string): string {
   const jar = readdirSync(`${clientFolder}/libs`).find((name) => name.startsWith("kafka-clients-"));
-  const unpacked = Deno.makeTempDirSync({ prefix: "kaas-facts-" });
-  try {
-    execFileSync("jar", ["xf", `${clientFolder}/libs/${jar}`, "common/message"], { cwd: unpacked });
-    const folder = `${unpacked}/common/message`;
-    const lines = readdirSync(folder).filter((name) => name.endsWith(".json")).sort().map((name) => {
-      const withoutComments = Deno.readTextFileSync(`${folder}/${name}`).replace(/("(?:\\.|[^"\\])*")|\/\/.*/g, "$1");
-      return JSON.stringify(JSON.parse(withoutComments), KEPT_KEYS);
-    });
-    return `[\n${lines.join(",\n")}\n]\n`;
-  } finally {
-    Deno.removeSync(unpacked, { recursive: true });
-  }
+  using temporary = temporaryFolder();
+  const unpacked = temporary.path;
+  execFileSync("jar", ["xf", `${clientFolder}/libs/${jar}`, "common/message"], { cwd: unpacked });
+  const folder = `${unpacked}/common/message`;
+  const lines = readdirSync(folder).filter((name) => name.endsWith(".json")).sort().map((name) => {
+    const withoutComments = Deno.readTextFileSync(`${folder}/${name}`).replace(/("(?:\\.|[^"\\])*")|\/\/.*/g, "$1");
+    return JSON.stringify(JSON.parse(withoutComments), KEPT_KEYS);
+  });
+  return `[\n${lines.join(",\n")}\n]\n`;
 }
 
 if (import.meta.main) {

@@ -35,7 +35,8 @@ export function startCommand(bootstrap: string, command: string, input: Chunks =
     /** Resolves to the output. The command must succeed silently. */
     async output(): Promise<string> {
       const ran = await ended;
-      assert.deepEqual([ran.code, ran.err], [0, ""], command);
+      const complaints = ran.err.replace(/^--(from|until) means \S+Z\n/gm, "");
+      assert.deepEqual([ran.code, complaints], [0, ""], command);
       return out + ran.out;
     },
   };

@@ -26,7 +26,7 @@ import { initProducerIdRequest, initProducerIdResponse } from "../../../lib/prot
 import { produceRequest, produceResponse } from "../../../lib/protocol/messages/produce.ts";
 import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../lib/protocol/messages/txn_offset_commit.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
-import type { SimulatedBroker } from "../brokers/simulated_broker.ts";
+import type { TestBroker } from "../brokers/test_broker.ts";
 
 /** The versions of requests that clients of a protocol use. */
 const versions = {
@@ -38,7 +38,7 @@ const versions = {
 export interface Servers {
   readonly clock: Clock;
   /** The broker that keeps a partition, or a shard of coordinators' state. */
-  at(place: TopicPartition): Pick<SimulatedBroker, "call">;
+  at(place: TopicPartition): Pick<TestBroker, "call">;
   topicIdOf(topic: string): string;
 }
 

@@ -190,6 +190,7 @@ export class FakeKube {
     const { plural } = kind;
     const from = Number(options.resourceVersion);
     if (from < this.#oldest) throw new KubeError(410, "Expired", `too old resource version: ${from}`);
+    options.onOpen?.();
     for (const change of this.#changes) {
       if (change.version > from && change.plural === plural) show(change, { options, onEvent });
     }

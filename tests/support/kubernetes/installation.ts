@@ -45,12 +45,6 @@ export async function deployedController(
   return { ...controller, [Symbol.asyncDispose]: async () => void await controller.end() };
 }
 
-/** Returns a temporary folder that is removed with its scope. */
-export function scratchFolder(): { readonly path: string } & Disposable {
-  const path = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "kaas-deploy-" }));
-  return { path, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
-}
-
 /** Writes a user's overlay on top of a shipped one. */
 export function writeOverlay(folder: string, base: string, own: Manifest): void {
   const resources = [relative(folder, `${deployFolder}/kustomize/overlays/${base}`)];

@@ -42,12 +42,3 @@ export async function start(command: string[], env: Record<string, string> = {})
   }
   return { child, output, ended };
 }
-
-export async function withFolder(test: (folder: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-broker-" });
-  try {
-    await test(folder);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
-}

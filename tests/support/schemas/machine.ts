@@ -1,7 +1,8 @@
 /** A registry on a simulated broker. */
 
 import assert from "node:assert/strict";
-import { SimulatedBroker } from "../brokers/simulated_broker.ts";
+import { openSimulatedBroker } from "../brokers/simulated_broker.ts";
+import type { TestBroker } from "../brokers/test_broker.ts";
 import { SeededRandom } from "../simulation/seeded_random.ts";
 import { SimulatedClock } from "../simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../simulation/simulated_disk.ts";
@@ -10,7 +11,7 @@ import { Rest } from "./rest.ts";
 export class Machine {
   readonly clock = new SimulatedClock();
   disk: SimulatedDisk;
-  broker!: SimulatedBroker["broker"];
+  broker!: TestBroker["broker"];
   #epoch = 0;
 
   constructor(readonly random = new SeededRandom(1)) {
@@ -20,7 +21,7 @@ export class Machine {
   /** Cuts the power, and starts a broker. */
   async restart(): Promise<Rest> {
     this.disk = this.disk.restart();
-    this.broker = (await SimulatedBroker.open({ ...this, epoch: ++this.#epoch })).broker;
+    this.broker = (await openSimulatedBroker({ ...this, epoch: ++this.#epoch })).broker;
     return Rest.of(this.broker);
   }
 }

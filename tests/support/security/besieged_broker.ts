@@ -109,7 +109,10 @@ export class BesiegedBroker implements AsyncDisposable {
     for (const pool of ["requests", "responses", "decompression", "console"]) {
       await until(async () => await this.pool(pool) === 0, `the pool for ${pool} to be empty`);
     }
-    assert.equal(/.*(session expired|"level":"error").*/.exec(this.process.logs())?.[0].slice(0, 2000), undefined);
+    assert.equal(
+      /.*(session (expired|revoked)|"level":"error").*/.exec(this.process.logs())?.[0].slice(0, 2000),
+      undefined,
+    );
     await this.process.kill();
     await this.process.restart();
     this.ordinary.client.close();

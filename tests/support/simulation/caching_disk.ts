@@ -14,6 +14,7 @@ import {
   type Entry,
   type FileHandle,
   type FileStat,
+  type OpenHints,
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
 
@@ -76,10 +77,10 @@ export class CachingDisk implements Disk {
       this.#put(this.#attributes, path, await this.disk.stat(this.#resolve(path)));
   }
 
-  open(path: string, mode: OpenMode): Promise<FileHandle> {
+  open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     this.#attributes.delete(path);
-    if (mode.startsWith("create")) return this.#change([path], (resolved) => this.disk.open(resolved, mode));
-    return this.disk.open(this.#resolve(path), mode);
+    if (mode.startsWith("create")) return this.#change([path], (resolved) => this.disk.open(resolved, mode, hints));
+    return this.disk.open(this.#resolve(path), mode, hints);
   }
 
   async readFile(path: string): Promise<Uint8Array> {

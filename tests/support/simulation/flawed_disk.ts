@@ -1,7 +1,7 @@
 /** Disks that keep a promise less than they should: for proving that the simulation notices. */
 
 import { isTemporaryName } from "../../../lib/partition_state.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenHints, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { isOwnerName } from "../volumes/fenced_names.ts";
 
 /** Passes everything on; the base of the others. */
@@ -11,8 +11,8 @@ export class DiskWrapper implements Disk {
   get writerId(): string {
     return this.disk.writerId;
   }
-  open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return this.disk.open(path, mode);
+  open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    return this.disk.open(path, mode, hints);
   }
   list(path: string): Promise<Entry[]> {
     return this.disk.list(path);
@@ -56,8 +56,8 @@ export class WithoutFolderSync extends DiskWrapper {
 
 /** Storage that forgets to sync files. */
 export class WithoutFileSync extends DiskWrapper {
-  override async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return withoutSync(await super.open(path, mode));
+  override async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    return withoutSync(await super.open(path, mode, hints));
   }
 }
 
@@ -86,9 +86,9 @@ export class HeldUpDisk extends DiskWrapper {
   get calls(): number {
     return this.#calls;
   }
-  override async open(path: string, mode: OpenMode): Promise<FileHandle> {
+  override async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     await this.before(++this.#calls);
-    return await super.open(path, mode);
+    return await super.open(path, mode, hints);
   }
   override async list(path: string): Promise<Entry[]> {
     await this.before(++this.#calls);

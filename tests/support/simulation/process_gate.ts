@@ -7,7 +7,7 @@
  */
 
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenHints, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { isFencedRemoval } from "../volumes/fenced_names.ts";
 import { CachingDisk } from "./caching_disk.ts";
 
@@ -134,11 +134,16 @@ export class ProcessGate {
     }
   }
 
+  /** Timers follow the process's monotonic clock, so a suspension postpones them. */
   #schedule(delayMs: number, fire: () => void): Timer {
     let cancelled = false;
-    const timer = this.world.schedule(delayMs, async () => {
+    const missedBeforeMs = this.#missedMs;
+    const dueMs = this.clock.monotonicMs() + delayMs;
+    let timer: Timer = this.world.schedule(delayMs, async () => {
       await this.pass();
-      if (!cancelled) fire();
+      if (cancelled) return;
+      if (this.#missedMs === missedBeforeMs) fire();
+      else timer = this.#schedule(Math.max(0, dueMs - this.clock.monotonicMs()), fire);
     });
     return {
       cancel() {
@@ -156,8 +161,8 @@ class GatedDisk implements Disk {
     return this.disk.writerId;
   }
 
-  open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return this.gate.through(async () => new GatedHandle(await this.disk.open(path, mode), this.gate));
+  open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    return this.gate.through(async () => new GatedHandle(await this.disk.open(path, mode, hints), this.gate));
   }
   list(path: string): Promise<Entry[]> {
     return this.gate.through(() => this.disk.list(path));

@@ -27,6 +27,7 @@ import {
   type Entry,
   type FileHandle,
   type FileStat,
+  type OpenHints,
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
 import type { SeededRandom } from "./seeded_random.ts";
@@ -127,9 +128,15 @@ export class SimulatedDisk implements Disk {
     return this.#journal.map(String);
   }
 
-  async open(path: string, mode: OpenMode): Promise<FileHandle> {
+  async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     const place = await this.#lookUp(path);
-    return await this.#later("open", path, ` ${mode}`, 3, (line) => this.#openNow(path, place, mode, line));
+    return await this.#later(
+      "open",
+      path,
+      ` ${mode}`,
+      3,
+      (line) => this.#openNow(hints?.finalPath ?? path, place, mode, line),
+    );
   }
 
   async list(path: string): Promise<Entry[]> {

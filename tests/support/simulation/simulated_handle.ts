@@ -73,6 +73,7 @@ export class SimulatedHandle implements FileHandle {
       "read",
       () =>
         this.disk.later("read", this.path, ` @${position}+${into.byteLength}`, (line) => {
+          if (this.mode.startsWith("create")) throw fail(line, "permission", "a new file is write-only");
           return this.#readNow(position, into, line);
         }),
     );

@@ -13,6 +13,7 @@ const labels: readonly (readonly [names: RegExp, labels: string])[] = [
   [/^kaas_limit_hits/, "setting, client"],
   [/^kaas_memory_client/, "pool, client"],
   [/^kaas_memory_pool/, "pool"],
+  [/^kaas_metadata_refresh/, "library"],
   [/^kaas_metrics_omitted/, "kind"],
   [/^kaas_otlp/, "signal"],
   [/^kaas_partition_/, "cause"],

@@ -34,6 +34,7 @@ static int fails(enum kind kind, const char *path) {
   while (kind == CLOSE && hits('c', path)) usleep(20000);
   if (kind == CLOSE) return 0;
   while (hits('h', path) || ((kind == WRITE || kind == SYNC) && hits('w', path))) usleep(20000);
+  while (kind == LOOKUP && hits('n', path)) usleep(20000);
   if (kind == SYNC && hits('s', path)) usleep(200000);
   if ((kind == CHANGE || kind == WRITE) && hits('r', path)) return errno = EROFS;
   if (kind == LOCK && hits('l', path)) return errno = ENOLCK;
@@ -69,6 +70,12 @@ int statfs64(const char *path, struct statfs64 *into) {
 }
 
 int statfs(const char *path, struct statfs *into) { return statfs64(path, (struct statfs64 *)into); }
+char *realpath(const char *path, char *into) {
+  while (hits('n', path)) usleep(20000);
+  return REAL(realpath)(path, into);
+}
+
+int access(const char *path, int mode) { return fails(LOOKUP, path) ? -1 : REAL(access)(path, mode); }
 DIR *opendir(const char *path) { return fails(LOOKUP, path) ? NULL : REAL(opendir)(path); }
 int mkdir(const char *path, mode_t mode) { return fails(CHANGE, path) ? -1 : REAL(mkdir)(path, mode); }
 int rename(const char *from, const char *to) { return fails(CHANGE, from) ? -1 : REAL(rename)(from, to); }

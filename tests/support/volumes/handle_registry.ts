@@ -7,7 +7,7 @@
  */
 
 import { assert } from "../../../lib/base/errors.ts";
-import type { Disk, Entry, FileHandle, FileStat, OpenMode } from "../../../lib/volume/disk/disk.ts";
+import type { Disk, Entry, FileHandle, FileStat, OpenHints, OpenMode } from "../../../lib/volume/disk/disk.ts";
 
 /** A path that was unlinked while a handle was open at or below it. */
 export interface OpenAtUnlink {
@@ -79,8 +79,8 @@ export class HandleRegistry implements Disk {
     return paths.sort();
   }
 
-  async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return this.#register(path, await this.disk.open(path, mode));
+  async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    return this.#register(path, await this.disk.open(path, mode, hints));
   }
 
   list(path: string): Promise<Entry[]> {

@@ -8,6 +8,8 @@ const LETTERS = {
   "hang writes": "w",
   /** Only on a network volume can a close hang. */
   "hang closes": "c",
+  /** Also the resolution of paths, as for a name that is not in the kernel's cache. */
+  "hang lookups": "n",
   "slow syncs": "s",
   "read-only": "r",
   "no locks": "l",

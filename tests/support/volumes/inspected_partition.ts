@@ -3,6 +3,7 @@
 import { segmentStem } from "../../../lib/partition_state.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { repositoryFolder } from "../source/source_files.ts";
+import { temporaryFolder } from "./temporary_folder.ts";
 
 /** Long enough that whoever reads it is seen doing so. The file is sparse: it takes no room. */
 export const LONG_BYTES = 192 * 1024 * 1024;
@@ -11,14 +12,11 @@ export const batch = (offset: number) => buildBatch({ baseOffset: offset, record
 export const stem = segmentStem(2, 0);
 
 export async function withPartition(fill: (folder: string) => Promise<void>, test: (data: string) => Promise<void>) {
-  const data = await Deno.makeTempDir({ prefix: "kaas-inspect-" });
-  try {
-    await Deno.mkdir(`${data}/orders/3`, { recursive: true });
-    await fill(`${data}/orders/3`);
-    await test(data);
-  } finally {
-    await Deno.remove(data, { recursive: true });
-  }
+  using temporary = temporaryFolder();
+  const data = temporary.path;
+  await Deno.mkdir(`${data}/orders/3`, { recursive: true });
+  await fill(`${data}/orders/3`);
+  await test(data);
 }
 
 export async function fillLong(folder: string): Promise<void> {

@@ -1,8 +1,8 @@
 /** What each broker has measured. A slow or dead broker must not hold up a page, least of all during its failover. */
 
 import { finishesWithin, systemClock } from "../../../base/clock.ts";
-import { partitionKey } from "../../../base/topic_partition.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { type BrokerStatus, brokerStatus } from "../../operations/status.ts";
 import type { Move, Rates } from "../api.ts";
 

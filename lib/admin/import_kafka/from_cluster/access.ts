@@ -1,72 +1,128 @@
-/** Copies the source's ACLs and quotas. Both are only added: what the cluster has stays as it is. */
+/**
+ * The rule for ACLs and quotas: nobody gains access by an import, and clients of other topics notice nothing. Both are only
+ * added, and whatever would reach beyond the imported topics is left to the operator.
+ */
 
-import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
-import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
-import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { describeAclsRequest } from "../../../protocol/messages/acls.ts";
-import { describeClientQuotasRequest } from "../../../protocol/messages/describe_client_quotas.ts";
-import { describeUserScramCredentialsRequest } from "../../../protocol/messages/describe_user_scram_credentials.ts";
-import type { Message } from "../../../protocol/schema.ts";
-import { type Acl, aclKey, matchesAclFilter } from "../../../security/authorization/acl.ts";
+import { shellWord } from "../../../base/advice.ts";
+import { isRefusal, KafkaError } from "../../../base/errors.ts";
+import { type Acl, aclKey, aclText, WILDCARD } from "../../../security/authorization/acl.ts";
 import { AclStore } from "../../../security/authorization/acl_store.ts";
+import { AclTable } from "../../../security/authorization/acl_table.ts";
 import { QuotaStore } from "../../../security/quotas/quota_store.ts";
-import { entityOf, isQuotaKind } from "../../../security/quotas/quota_table.ts";
+import { entityOf, isQuotaKind, type QuotaTable } from "../../../security/quotas/quota_table.ts";
 import type { StateOptions } from "../../../volume/state/state_file.ts";
-import { servedAcls, storedAcls } from "../../operations/acls.ts";
-import { describeQuotas } from "../../operations/configs.ts";
-import { servedUsers } from "../../operations/users.ts";
-import type { Source } from "./source.ts";
+import { storedAcls } from "../../operations/acls.ts";
+import { storedUsers } from "../../operations/users.ts";
+import { aclCommand, contains, lackingIn, literals, narrowed, scopedAcls } from "./acl_scope.ts";
+import { groupsIn } from "./activity.ts";
+import { type Finding, findings } from "./findings.ts";
+import type { Quota } from "./source_access.ts";
+import type { Sides } from "./target.ts";
 
-type Quota = Awaited<ReturnType<typeof describeQuotas>>[number];
+const ALLOW_WITHOUT_ACL = "allow.everyone.if.no.acl.found";
 
-/** Which of the two to copy. */
-export interface AccessChoice {
-  readonly copiesAcls: boolean;
-  readonly copiesQuotas: boolean;
-}
-
-export interface SourceAccess {
+export interface AccessComparison {
+  /** What a cut-over adds. Without a topic to publish, that is nothing, so a later run restores no revoked ACL. */
   readonly acls: readonly Acl[];
   readonly quotas: readonly Quota[];
-  /** Their passwords cannot be read. */
-  readonly scramUsers: readonly string[];
-  /** What this user may not read. */
-  readonly problems: readonly string[];
+  readonly findings: readonly Finding[];
 }
 
-/**
- * Reads the ACLs and quotas. If only some topics are selected, ACLs for other topics are left out.
- * @param topics the topics to publish. Without any, nothing is copied, so that a later check restores no revoked ACL
- * @throws {KafkaError} @throws {CommandFailure}
- */
-export async function readAccess(
-  { client, selection }: Source,
-  topics: readonly string[],
-  { copiesAcls, copiesQuotas }: AccessChoice,
-): Promise<SourceAccess> {
-  const [acls, quotas, users] = await Promise.all([
-    copiesAcls && topics.length > 0 ? unlessDenied(client, describeAclsRequest, () => servedAcls(client).list()) : [],
-    copiesQuotas && topics.length > 0
-      ? unlessDenied(client, describeClientQuotasRequest, () => describeQuotas(client))
-      : [],
-    unlessDenied(client, describeUserScramCredentialsRequest, async () => [
-      ...(await servedUsers(client)).mechanisms.keys(),
-    ]),
+export async function compareAccess(sides: Sides): Promise<AccessComparison> {
+  const { options, plan, target } = sides;
+  const [aclStore, quotaStore, users] = await Promise.all([
+    AclStore.load(options),
+    QuotaStore.load(options),
+    storedUsers(options),
   ]);
-  const isWhole = selection.topics === null && selection.excluded.length === 0;
-  const isNeeded = (acl: Acl) =>
-    isWhole || acl.type !== "topic" || topics.some((name) => matchesAclFilter({ name, patternType: "match" }, acl));
-  const denied = (what: string, right: string, flag: string) =>
-    `reading the source's ${what} needs the right ${right} on its cluster; ${flag} does without them`;
-  return {
-    acls: acls?.filter(isNeeded) ?? [],
-    quotas: quotas ?? [],
-    scramUsers: users ?? [],
-    problems: [
-      ...acls === null ? [denied("ACLs", "Describe", "--no-acls")] : [],
-      ...quotas === null ? [denied("quotas", "DescribeConfigs", "--no-quotas")] : [],
-    ],
-  };
+  const replacesSource = options.source.selection.topics === null && target.topics.length === 0;
+  const acls = replacesSource ? plan.access.acls ?? [] : aclsForPendingTopics(sides);
+  const quotas = withQuotas(quotaStore.table, replacesSource ? plan.access.quotas : []);
+  const resulting = [...aclStore.acls, ...acls];
+  const commands = [
+    ...withheldAcls(sides, resulting).map(aclCommand),
+    ...plan.access.quotas.filter((one) => valueIn(quotas.table, one) !== one.value).map(quotaCommand),
+  ];
+  const lackingUsers = plan.access.scramUsers.filter((name) => !users.mechanisms.has(name));
+  const withheld = "Not imported: ACLs and quotas that could affect other clients of kaas. Add those that you want:";
+  const notes = [
+    ...closedTopicNotes(sides, resulting),
+    ...commands.length > 0 ? [[withheld, ...commands].join("\n  ")] : [],
+    ...lackingUsers.length > 0
+      ? [`Not imported: the passwords of ${lackingUsers.join(", ")}. Set them with "kaas users".`]
+      : [],
+  ];
+  const found = [...openAccess(sides), ...gainedAccess(sides, resulting), ...findings("note", notes)];
+  return { acls, quotas: quotas.added, findings: found };
+}
+
+function aclsForPendingTopics({ options, plan, watch, target }: Sides): Acl[] {
+  const topics = plan.topics.map(({ topic }) => topic);
+  if (topics.length === 0) return [];
+  return scopedAcls(plan.access.acls ?? [], {
+    imported: [...literals("topic", topics), ...literals("group", groupsIn(watch.after, topics))],
+    present: [...literals("topic", target.topics), ...literals("group", target.groups)],
+    namesTopics: options.source.selection.topics !== null,
+  });
+}
+
+/** Returns the ACLs that kaas lacks and the applications may need. Denials come first, so that no command opens a gap. */
+function withheldAcls({ plan, watch }: Sides, resulting: readonly Acl[]): Acl[] {
+  const topics = literals("topic", watch.after.topics.map(({ name }) => name));
+  const { Allow = [], Deny = [] } = Object.groupBy(lackingIn(resulting, plan.access.acls ?? []), (a) => a.permission);
+  const isRelevant = (acl: Acl) => acl.type !== "topic" || topics.some((topic) => contains(acl, topic));
+  const allowing = Allow.filter(isRelevant);
+  return [...Deny.filter((acl) => isRelevant(acl) || allowing.some((one) => contains(one, acl))), ...allowing];
+}
+
+/** Finds that kaas would serve the topics of a secured source to anybody. */
+function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
+  if (!plan.access.isSecured) return [];
+  const isOpen = running !== null && (!running.settings.get("authorizer.class.name")?.value ||
+    running.settings.get("authorizer.trial.enable")?.value === "true");
+  if (options.mayServeOpenly) {
+    const effect = isOpen
+      ? "kaas enforces no ACLs, so every client can read the topics"
+      : "Protect the topics yourself";
+    return [{ kind: "note", text: `The source is secured, and its ACLs are left out. ${effect}.` }];
+  }
+  if (running === null) return [{ kind: "note", text: "The source is secured, so kaas must start with --secure." }];
+  const advice = "restart kaas with --secure, or give --no-acls to let every client read the topics";
+  return isOpen ? [{ kind: "obstacle", text: `the source is secured, and kaas enforces no ACLs; ${advice}` }] : [];
+}
+
+/** Names the topics without ACLs. Who may use them at the source is unknown, since Kafka hides its authorizer's settings. */
+function closedTopicNotes({ options, plan, target }: Sides, resulting: readonly Acl[]): string[] {
+  if (!plan.access.isSecured || options.mayServeOpenly) return [];
+  if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") return [];
+  const topics = literals("topic", plan.topics.map(({ topic }) => topic));
+  const names = topics.filter((topic) => !resulting.some((acl) => contains(acl, topic))).map(({ name }) => name);
+  return names.length === 0 ? [] : [`Without ACLs, and so only for super users once secured: ${names.join(", ")}.`];
+}
+
+/** Finds what the `resulting` ACLs of kaas allow on the selected topics, and the source does not. */
+function gainedAccess({ plan, watch, target }: Sides, resulting: readonly Acl[]): Finding[] {
+  const { acls } = plan.access;
+  if (acls === null) return [];
+  const topics = literals("topic", watch.after.topics.map(({ name }) => name));
+  const [theirs, own] = [acls, resulting].map((all) => new AclTable(all, { superUsers: [], allowsWithoutAcl: false }));
+  // An ACL that names a published topic is the operator's choice. Before the publication, it may be left from an earlier
+  // import, and revoked at the source since.
+  const extra = lackingIn(acls, resulting).filter(({ name, patternType, permission }) =>
+    permission === "Allow" && (patternType === "prefix" || !plan.published.has(name))
+  );
+  const gained = narrowed(extra, topics).filter(({ principal, host, name }) => {
+    const subject = { principal, host: host.split("/")[0] };
+    return (own.operations(subject, "topic", name) & ~theirs.operations(subject, "topic", name)) !== 0;
+  });
+  const undenied = lackingIn(resulting, narrowed(acls.filter(({ permission }) => permission === "Deny"), topics));
+  const allowsWithoutAcl = target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true";
+  const unruled = topics.filter((topic) => allowsWithoutAcl && !resulting.some((acl) => contains(acl, topic)));
+  return findings("risk", [
+    ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
+    ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
+    ...unruled.map(({ name }) => `${name} has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`),
+  ]);
 }
 
 /** Durably adds the ACLs that the cluster lacks, and returns how many. @throws {KafkaError} @throws {DiskError} */
@@ -79,50 +135,37 @@ export async function addAcls(state: StateOptions, acls: readonly Acl[]): Promis
   return missing.length;
 }
 
-/**
- * Durably adds the quotas that the cluster lacks. Returns how many, and a sentence for each that differs from the source's.
- * @throws {KafkaError} @throws {DiskError}
- */
-export async function addQuotas(state: StateOptions, quotas: readonly Quota[]) {
-  let outcome = { added: 0, notes: [] as string[] };
-  if (quotas.length === 0) return outcome;
-  const refusal = await (await QuotaStore.load(state)).alter((present) => {
-    outcome = { added: 0, notes: [] };
-    let table = present;
-    for (const { holder, quota: key, value } of quotas) {
-      const parts = Object.entries(holder).map(([entityType, entityName]) => ({ entityType, entityName }));
-      const holderText = parts.map(({ entityType, entityName }) => `${entityType} ${entityName ?? "*"}`).join(", ");
-      const skip = (why: string) => outcome.notes.push(`Not imported: the quota ${key} of ${holderText}: ${why}.`);
-      const entity = entityOf(parts);
-      const own = !isRefusal(entity) && isQuotaKind(key) ? table.valuesOf(entity).get(key) : undefined;
-      if (own !== undefined) {
-        if (own !== value) skip(`kaas already has ${own}, and the source has ${value}`);
-        continue;
-      }
-      const altered = isRefusal(entity) ? entity : table.altered(entity, [{ key, value, remove: false }]);
-      if (isRefusal(altered)) skip(altered.message);
-      else {
-        table = altered;
-        outcome.added = outcome.added + 1;
-      }
-    }
-    return table;
-  });
+/** Durably adds the quotas that the cluster lacks. @throws {KafkaError} @throws {DiskError} */
+export async function addQuotas(state: StateOptions, quotas: readonly Quota[]): Promise<void> {
+  if (quotas.length === 0) return;
+  const refusal = await (await QuotaStore.load(state)).alter((present) => withQuotas(present, quotas).table);
   if (refusal !== null) throw new KafkaError(refusal.errorCode, refusal.message);
-  return outcome;
 }
 
-/** Resolves to null if this user is not authorized, and to an empty list if the source lacks the feature. */
-async function unlessDenied<T>(
-  client: ClusterClient,
-  request: Message<unknown, unknown>,
-  read: () => Promise<readonly T[]>,
-): Promise<readonly T[] | null> {
-  if (!await client.serves((await client.nodeIds())[0], request)) return [];
-  return await read().catch((error) => {
-    const code = error instanceof BrokerRefusal ? error.code : null;
-    if (code === ErrorCode.CLUSTER_AUTHORIZATION_FAILED) return null;
-    if (code === ErrorCode.SECURITY_DISABLED) return [];
-    throw error;
-  });
+/** Adds the quotas that kaas accepts, and for which the table has no value. */
+function withQuotas(table: QuotaTable, quotas: readonly Quota[]): { table: QuotaTable; added: Quota[] } {
+  const added = [];
+  for (const one of quotas) {
+    const entity = quotaEntityOf(one);
+    if (isRefusal(entity) || valueIn(table, one) !== undefined) continue;
+    const altered = table.altered(entity, [{ key: one.quota, value: one.value, remove: false }]);
+    if (isRefusal(altered)) continue;
+    table = altered;
+    added.push(one);
+  }
+  return { table, added };
+}
+
+function valueIn(table: QuotaTable, one: Quota): number | undefined {
+  const entity = quotaEntityOf(one);
+  return !isRefusal(entity) && isQuotaKind(one.quota) ? table.valuesOf(entity).get(one.quota) : undefined;
+}
+
+function quotaEntityOf({ holder }: Quota) {
+  return entityOf(Object.entries(holder).map(([entityType, entityName]) => ({ entityType, entityName })));
+}
+
+function quotaCommand({ holder, quota, value }: Quota): string {
+  const flags = Object.entries(holder).flatMap(([type, name]) => [`--${type}`, name ?? WILDCARD]);
+  return ["kaas", "quotas", "alter", ...flags, "--set", `${quota}=${value}`].map(shellWord).join(" ");
 }

@@ -5,12 +5,13 @@ import { retry } from "../../../base/async/retry.ts";
 import type { Clock } from "../../../base/clock.ts";
 import { counted } from "../../../base/counted.ts";
 import { ErrorCode, isRetriable } from "../../../base/errors.ts";
-import { partitionKey } from "../../../base/topic_partition.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { ConnectionFailure } from "../../../network/client/connection.ts";
 import { CLIENT_BACKOFF } from "../../../network/client/leaders.ts";
-import { LATEST } from "../../../network/client/offsets.ts";
+import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { listTransactionsRequest } from "../../../protocol/messages/list_transactions.ts";
 import {
   committedOffsets,
@@ -18,18 +19,49 @@ import {
   describeGroup,
   type ListedGroup,
   listGroups,
+  unstablePartitions,
 } from "../../operations/groups.ts";
-import { type ListedTransaction, listTransactions } from "../../operations/transactions.ts";
+import { allSharePositions } from "../../operations/queues/share_offsets.ts";
+import { activeProducers, type ListedTransaction, listTransactions } from "../../operations/transactions.ts";
 import { ImportError } from "../outcome.ts";
-import { isSourceFailure, type Source, SourceProblem, type SourceTopic } from "./source.ts";
+import { type Finding, findings } from "./findings.ts";
+import {
+  isSourceFailure,
+  READ_COMMITTED,
+  type Source,
+  type SourcePartition,
+  SourceProblem,
+  type SourceTopic,
+} from "./source.ts";
 import type { TopicCopy } from "./topic_copy.ts";
+
+/** A committed offset, or a share group's start offset (KIP-932). */
+export interface Position extends CommittedPartitionOffset {
+  /**
+   * Of a share group: how many records it has yet to finish (KIP-1226); negative if the source does not tell. The start
+   * offset that Kafka reports trails the last acknowledgements, so only the lag shows that a group has finished.
+   */
+  readonly lag?: number;
+}
 
 /** A group, as far as it concerns the observed topics. */
 export interface ObservedGroup {
   readonly groupId: string;
-  readonly offsets: readonly CommittedPartitionOffset[];
+  readonly isShare: boolean;
+  readonly offsets: readonly Position[];
+  /** Where a share group has no start offset. Kafka stores none before the first acknowledgement. */
+  readonly unstarted: readonly TopicPartition[];
+  /** Where an open transaction may yet replace the committed offset. */
+  readonly unstable: readonly TopicPartition[];
   /** Client IDs and hosts. */
   readonly members: readonly string[];
+}
+
+interface Bounds {
+  readonly startOffset: number;
+  /** Below the end while a transaction is open. */
+  readonly stableOffset: number;
+  readonly endOffset: number;
 }
 
 export interface Observation {
@@ -37,78 +69,104 @@ export interface Observation {
   readonly endedMs: number;
   readonly topics: readonly SourceTopic[];
   /** By {@link partitionKey}. Read after the groups, so a caught-up group's offsets never exceed these end offsets. */
-  readonly endOffsets: ReadonlyMap<string, number>;
+  readonly bounds: ReadonlyMap<string, Bounds>;
   readonly groups: readonly ObservedGroup[];
-  readonly shareGroups: readonly string[];
   /** The groups whose offsets this user may not read. */
   readonly deniedGroups: readonly string[];
 }
 
+/** Two observations, which may be the same, and the copies that have reached the later one, by topic. */
+export interface Watch {
+  readonly before: Observation;
+  readonly after: Observation;
+  readonly copies: ReadonlyMap<string, TopicCopy>;
+}
+
 const GROUPS_AT_ONCE = 32;
 
-/** Looks at the selected topics for which `isWanted` holds. Waits for a failover. @throws {ImportError} */
-export async function observe(
-  source: Source,
-  clock: Clock,
-  isWanted: (topic: string) => boolean,
-): Promise<Observation> {
+/** Looks at the selected topics. Waits for a failover. @throws {ImportError} */
+export async function observe(source: Source, clock: Clock): Promise<Observation> {
   const { client } = source;
   const look = async () => {
-    const metadata = await source.metadata();
-    if (metadata.lacksCoordinator) throw new BrokerRefusal("some groups", ErrorCode.COORDINATOR_NOT_AVAILABLE);
-    const topics = metadata.topics.filter(({ name }) => isWanted(name));
-    const groups = await observeGroups(client, new Set(topics.map(({ name }) => name)));
-    return { ...groups, topics, endOffsets: await endOffsetsOf(source, topics), endedMs: clock.monotonicMs() };
+    const { topics, lacksCoordinator } = await source.metadata();
+    if (lacksCoordinator) throw new BrokerRefusal("some groups", ErrorCode.COORDINATOR_NOT_AVAILABLE);
+    const keys = topics.flatMap(({ partitions }) => partitions);
+    const groups = await observeGroups(client, new Set(keys.map(partitionKey)));
+    return { ...groups, topics, bounds: await boundsOf(source, keys), endedMs: clock.monotonicMs() };
   };
   const isPassing = (error: unknown) =>
     error instanceof BrokerRefusal ? isRetriable(error.code) : isSourceFailure(error);
   return await retry(clock, look, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isPassing });
 }
 
-/** Returns the end of each partition, by {@link partitionKey}. @throws {ConnectionFailure} @throws {ImportError} */
-export async function endOffsetsOf(source: Source, topics: readonly SourceTopic[]): Promise<Map<string, number>> {
-  const endOffsets = new Map<string, number>();
-  for (const [key, end] of await source.offsetsAt(topics.flatMap(({ partitions }) => partitions), LATEST)) {
-    if (end instanceof SourceProblem) {
-      throw end.isTransient ? new ConnectionFailure(end.text) : new ImportError(end.text);
-    }
-    endOffsets.set(partitionKey(key), end.offset);
-  }
-  return endOffsets;
+async function boundsOf(source: Source, keys: readonly SourcePartition[]): Promise<Map<string, Bounds>> {
+  const offsetsAt = async (timestamp: number, isolationLevel?: number) => {
+    const answers = await source.offsetsAt(keys, timestamp, isolationLevel);
+    return keys.map((key) => {
+      const answer = answers.get(key)!;
+      if (!(answer instanceof SourceProblem)) return answer.offset;
+      throw answer.isTransient ? new ConnectionFailure(answer.text) : new ImportError(answer.text);
+    });
+  };
+  const starts = await offsetsAt(EARLIEST);
+  const ends = await offsetsAt(LATEST);
+  // Read last, so that a record which arrives in between does not look like an open transaction.
+  const stables = await offsetsAt(LATEST, READ_COMMITTED);
+  return new Map(
+    keys.map((
+      key,
+      at,
+    ) => [partitionKey(key), { startOffset: starts[at], stableOffset: stables[at], endOffset: ends[at] }]),
+  );
 }
 
 /** Returns whether two observations have found the same records and the same committed offsets. */
 export function isUnchanged(before: Observation, after: Observation): boolean {
-  return grownTopics(before, after).length + committingGroups(before, after).length === 0;
+  const textOf = ({ groups }: Observation) => groups.map((one) => `${one.groupId} ${offsetsText(one.offsets)}`).join();
+  return grownTopics(before, after).length === 0 && textOf(before) === textOf(after);
 }
 
-/** Returns a sentence for each client that a cut-over would leave behind. The copies must have reached `after`. */
-export async function activeClients(
+/** Returns the IDs of the groups that have offsets in these topics. */
+export function groupsIn({ groups }: Observation, topics: readonly string[]): string[] {
+  const names = new Set(topics);
+  return groups.filter(({ offsets }) => offsets.some(({ topic }) => names.has(topic))).map(({ groupId }) => groupId);
+}
+
+/**
+ * The rule for producers: none still writes at the source. One with an open transaction does, since it may yet commit.
+ * That also goes for a transaction that ListTransactions omits, because it omits those that the user may not describe.
+ */
+export async function activeWriters(
   client: ClusterClient,
-  copies: ReadonlyMap<string, TopicCopy>,
-  [before, after]: readonly [Observation, Observation],
-): Promise<string[]> {
-  const grown = grownTopics(before, after);
-  const writersOf = (topic: string) =>
-    new Set(copies.get(topic)?.partitions.flatMap(({ producers }) => [...producers]));
-  const open = new Set(copies.values().flatMap((copy) => openProducersOf(copy)));
-  const transactions = await transactionsOf(client, [...open, ...grown.flatMap(({ name }) => [...writersOf(name)])]);
-  const committing = committingGroups(before, after);
-  const hasLag = ({ topic, partition, offset }: CommittedPartitionOffset) =>
-    offset < (copies.get(topic)?.partitions[partition]?.log.dataEndOffset ?? 0);
-  const reading = after.groups.filter((group) =>
-    !committing.includes(group) && group.members.length > 0 && group.offsets.some(hasLag)
+  { before, after, copies }: Watch,
+  published: { has(topic: string): boolean },
+): Promise<Finding[]> {
+  const grown = grownTopics(before, after).map(({ name }) => name).filter((name) => !published.has(name));
+  const writersOf = (topic: string) => copies.get(topic)?.partitions.flatMap(({ producers }) => [...producers]) ?? [];
+  const undecided = after.topics.flatMap(({ partitions }) => partitions).filter((key) => {
+    const { stableOffset, endOffset } = after.bounds.get(partitionKey(key))!;
+    return stableOffset < endOffset && !grown.includes(key.topic);
+  });
+  // Before Kafka 2.8, or without the right Read, the producers stay unnamed.
+  const producers = await activeProducers(client, undecided).catch((error) =>
+    isSourceFailure(error) ? [] : Promise.reject(error)
   );
-  // The outcome is decided, and its markers may be in some partitions only.
-  const ending = transactions.filter(({ producerId, state }) => state === "PrepareCommit" && open.has(producerId));
+  const open = producers.filter(({ transactionStart }) => transactionStart >= 0);
+  const transactions = await transactionsOf(client, [
+    ...grown.flatMap(writersOf),
+    ...open.map((one) => one.producerId),
+  ]);
+  const named = (preposition: string, ids: readonly number[]) =>
+    ids.length === 0
+      ? ""
+      : `, ${preposition} ${Array.from(new Set(ids), (id) => producerText(id, transactions)).join(", ")}`;
   return [
-    ...grown.map(({ name }) => {
-      const writers = Array.from(writersOf(name), (producerId) => producerText(producerId, transactions));
-      return `${name} is still being written${writers.length > 0 ? `, by ${writers.join(", ")}` : ""}`;
+    ...findings("client", grown.map((name) => `${name} is still being written${named("by", writersOf(name))}`)),
+    ...Array.from(new Set(undecided.map(({ topic }) => topic)), (name): Finding => {
+      const ids = open.filter(({ topic }) => topic === name).map(({ producerId }) => producerId);
+      const text = `${name} has an open transaction at the source${named("of", ids)}`;
+      return { kind: published.has(name) ? "risk" : "client", text };
     }),
-    ...committing.map((group) => `the group ${group.groupId} still commits offsets${membersText(group)}`),
-    ...reading.map((group) => `the group ${group.groupId} has members and records left to read${membersText(group)}`),
-    ...ending.map(({ transactionalId }) => `the transaction of ${transactionalId} is being committed`),
   ];
 }
 
@@ -122,9 +180,9 @@ export async function abortedTransactions(client: ClusterClient, copies: readonl
   });
 }
 
-/** Formats a group's members: ` (billing-1 at 10.0.0.7)`; empty without members. */
-export function membersText({ members }: ObservedGroup): string {
-  return members.length === 0 ? "" : ` (${members.join(", ")})`;
+/** Formats offsets: `12 in orders/0, 7 in orders/1`. */
+export function offsetsText(offsets: readonly CommittedPartitionOffset[]): string {
+  return offsets.map((one) => `${one.offset} in ${partitionKey(one)}`).sort().join(", ");
 }
 
 function openProducersOf({ partitions, producerIds }: TopicCopy): number[] {
@@ -148,44 +206,46 @@ function grownTopics(before: Observation, after: Observation): SourceTopic[] {
   const formerIds = new Map(before.topics.map(({ name, topicId }) => [name, topicId]));
   return after.topics.filter(({ name, topicId, partitions }) =>
     formerIds.get(name) !== topicId ||
-    partitions.map(partitionKey).some((key) => before.endOffsets.get(key) !== after.endOffsets.get(key))
+    partitions.map(partitionKey).some((key) => before.bounds.get(key)?.endOffset !== after.bounds.get(key)!.endOffset)
   );
 }
 
-function committingGroups(before: Observation, after: Observation): ObservedGroup[] {
-  const textOf = ({ offsets }: ObservedGroup) => offsets.map((one) => `${partitionKey(one)}@${one.offset}`).join();
-  const former = new Map(before.groups.map((group) => [group.groupId, textOf(group)]));
-  return after.groups.filter((group) => (former.get(group.groupId) ?? "") !== textOf(group));
-}
-
-async function observeGroups(client: ClusterClient, topics: ReadonlySet<string>) {
+/** @param keys the {@link partitionKey} of each observed partition */
+async function observeGroups(client: ClusterClient, keys: ReadonlySet<string>) {
   const listed = await listGroups(client);
   const deniedGroups: string[] = [];
-  const observed = await mapLimited(listed.filter(({ type }) => type !== "share"), GROUPS_AT_ONCE, async (group) => {
+  const observed = await mapLimited(listed, GROUPS_AT_ONCE, async (group) => {
     try {
-      return await observeGroup(client, group, topics);
+      return await observeGroup(client, group, keys);
     } catch (error) {
       const code = error instanceof BrokerRefusal ? error.code : null;
       if (code === ErrorCode.GROUP_AUTHORIZATION_FAILED) deniedGroups.push(group.groupId);
       else if (code !== ErrorCode.GROUP_ID_NOT_FOUND) throw error;
     }
   });
-  return {
-    groups: observed.flatMap((group) => group && group.offsets.length + group.members.length > 0 ? group : []),
-    shareGroups: listed.filter(({ type }) => type === "share").map(({ groupId }) => groupId),
-    deniedGroups,
-  };
+  const groups = observed.filter((group) => group !== undefined)
+    .filter(({ offsets, unstarted, members }) => offsets.length + unstarted.length + members.length > 0);
+  return { groups, deniedGroups };
 }
 
 async function observeGroup(
   client: ClusterClient,
-  { groupId, state }: ListedGroup,
-  topics: ReadonlySet<string>,
+  { groupId, type, state }: ListedGroup,
+  keys: ReadonlySet<string>,
 ): Promise<ObservedGroup> {
-  const offsets = (await committedOffsets(client, groupId)).filter(({ topic }) => topics.has(topic));
+  const isShare = type === "share";
+  const isObserved = (key: TopicPartition) => keys.has(partitionKey(key));
+  // Read first, so that a transaction which commits in between shows in the offsets.
+  const unstable = isShare ? [] : (await unstablePartitions(client, groupId)).filter(isObserved);
+  const positions = isShare
+    ? (await allSharePositions(client, groupId)).map((one) => ({ ...one, metadata: "" }))
+    : await committedOffsets(client, groupId);
+  const offsets = positions.filter((one) => isObserved(one) && one.offset >= 0);
+  const unstarted = positions.filter((one) => isObserved(one) && one.offset < 0);
   const all = state === "Empty" ? [] : (await describeGroup(client, groupId)).members;
   // During a rebalance, no member has partitions.
   const isRebalancing = offsets.length > 0 && all.every(({ partitions }) => partitions.length === 0);
-  const members = all.filter(({ partitions }) => isRebalancing || partitions.some(({ topic }) => topics.has(topic)));
-  return { groupId, offsets, members: members.map(({ clientId, host }) => `${clientId} at ${host}`) };
+  const members = all.filter(({ partitions }) => isRebalancing || partitions.some(isObserved))
+    .map(({ clientId, host }) => `${clientId} at ${host}`);
+  return { groupId, isShare, offsets, unstarted, unstable, members };
 }

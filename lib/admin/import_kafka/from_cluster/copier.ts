@@ -6,9 +6,9 @@
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { Backoff } from "../../../base/async/retry.ts";
 import { type Clock, sleep } from "../../../base/clock.ts";
-import { partitionKey } from "../../../base/topic_partition.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { FencedError } from "../../../volume/fence.ts";
 import { keptFreeBytes } from "../../../volume/isolation/folder_space.ts";
@@ -238,12 +238,21 @@ export class Copier implements AsyncDisposable {
         throw new ImportError(`the source is now the cluster ${clusterId}, and was ${this.options.clusterId}`);
       }
       await this.#adopt(topics);
+      // A cut-over does not begin again, since applications wait for it.
+      if (this.#yields) await this.#restartOversized();
     } catch (error) {
       if (!isSourceFailure(error)) throw error;
       this.#problems.set("", new SourceProblem(error.message, true));
     }
     this.#paused.clear();
     if (this.#problems.values().some(({ isTransient }) => isTransient)) this.#discoverSoon();
+  }
+
+  async #restartOversized(): Promise<void> {
+    const candidates = this.partitions.filter(({ mayBeOversized }) => mayBeOversized);
+    if (candidates.length === 0) return;
+    const sizes = await this.options.source.sizes(candidates);
+    for (const partition of candidates) partition.restartIfOversized(sizes?.get(partitionKey(partition)));
   }
 
   async #adopt(topics: readonly SourceTopic[]): Promise<void> {

@@ -8,48 +8,34 @@
  * - An import that ends at any point can be run again, and goes on from its last checkpoint.
  */
 
-import { importedTopicsFolder, type Publication } from "../../../backup/prepared_topic.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { sleep } from "../../../base/clock.ts";
-import { partitionKey } from "../../../base/topic_partition.ts";
-import { IMPORT_FOLDER, PUBLISHER_ROLE, refuseForeignFolder } from "../../../cluster/controller/startup_checks.ts";
+import { PUBLISHER_ROLE, refuseForeignFolder } from "../../../cluster/controller/startup_checks.ts";
 import type { GroupOffset } from "../../../cluster/topics/deleted_topics.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
-import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { exists } from "../../../volume/disk/exists.ts";
 import { Fence } from "../../../volume/fence.ts";
+import { clusterFolderOf, clusterPath, IMPORT_FOLDER, importedTopicsFolder } from "../../../volume/layout.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
-import { addAcls, addQuotas, readAccess } from "./access.ts";
-import {
-  abortedTransactions,
-  activeClients,
-  endOffsetsOf,
-  isUnchanged,
-  membersText,
-  type Observation,
-  observe,
-} from "./activity.ts";
+import { addAcls, addQuotas } from "./access.ts";
+import { abortedTransactions, groupsIn, isUnchanged, type Observation, observe, type Watch } from "./activity.ts";
+import { compare, type Comparison } from "./comparison.ts";
 import { Copier, type CopyProgress } from "./copier.ts";
+import { type Circumstances, type Finding, findings, type Verdict, verdictOf } from "./findings.ts";
 import { type Plan, planImport, type PlanOptions } from "./plan.ts";
-import { connectToTarget, publishOnVolume, publishThroughBrokers, type TargetOptions } from "./publish.ts";
-import { isSourceFailure, type Selection, SourceProblem } from "./source.ts";
-import {
-  copiedTopics,
-  FILES_AT_ONCE,
-  isSameTopic,
-  removeCopy,
-  standingsOf,
-  type TopicCopy,
-  type Volume,
-} from "./topic_copy.ts";
+import { connectToTarget, publish, type TargetOptions } from "./publish.ts";
+import { damagedRecords } from "./records.ts";
+import { isSourceFailure, type Selection } from "./source.ts";
+import { copiedTopics, FILES_AT_ONCE, isSameTopic, removeCopy, type TopicCopy, type Volume } from "./topic_copy.ts";
 
 export interface ClusterImportOptions extends PlanOptions, TargetOptions {
   /** Bytes per second; Infinity for no limit. */
   readonly rateLimit: number;
-  /** Whether to publish in spite of the plan's risks, and of clients that still use the source. */
+  /** Whether risks are only warnings; see `findings.ts`. */
   readonly isForced: boolean;
   readonly signal: AbortSignal;
   /** Tells the user something at once. */
@@ -64,15 +50,21 @@ export interface CutOverReport extends ImportReport {
   readonly quotas: number;
   /** Whether running brokers serve the topics now. */
   readonly isServed: boolean;
+  /** Whether the source has an authorizer, or asks for a login. */
+  readonly isSecured: boolean;
+  readonly endOffsets: EndOffsets;
 }
 
-/** What a cut-over would find now. */
-export interface DryRun extends Pick<Plan, "topics" | "roomBytes" | "notes"> {
+/** Where the partitions of each published topic ended at its cut-over. Records from there on were written to kaas. */
+export type EndOffsets = Readonly<Record<string, readonly number[]>>;
+
+/** What a cut-over would find now, and what has become of the topics that are published. */
+export interface DryRun extends Pick<Plan, "topics" | "roomBytes">, Verdict {
   readonly published: readonly string[];
+  readonly endOffsets: EndOffsets;
   readonly groups: number;
   readonly acls: number;
   readonly quotas: number;
-  readonly problems: readonly string[];
 }
 
 /** How long the source must stay unchanged before a cut-over. */
@@ -86,32 +78,38 @@ const ACL_DELAY_MS = 1200;
  */
 export async function dryRun(options: ClusterImportOptions): Promise<DryRun> {
   await refuseForeignFolder(options.disk, options.dataFolder);
-  const { topics, roomBytes, access, ...plan } = await planImport(options);
-  const problems = [...plan.problems, ...options.isForced ? [] : plan.risks];
-  problems.push(...await writeProblems(options, options.dataFolder));
-  const notes = [...plan.notes, ...options.isForced ? plan.risks.map(warning) : []];
-  let groups = 0;
-  try {
-    const seen = await observe(options.source, options.clock, (name) => !plan.published.has(name));
-    groups = seen.groups.filter(({ offsets }) => offsets.length > 0).length;
-    problems.push(...options.isForced ? [] : deniedGroupsOf(seen));
-    notes.push(...connectedGroupsOf(seen), ...notImported(seen, access.scramUsers));
-    (await connectToTarget(options))?.close();
-  } catch (error) {
-    if (!(error instanceof ImportError || isSourceFailure(error))) throw error;
-    problems.push(error.message);
-  }
-  const acls = access.acls.length;
-  const quotas = access.quotas.length;
-  return { topics, published: [...plan.published.keys()], groups, acls, quotas, roomBytes, problems, notes };
+  const plan = await planImport(options);
+  const { topics, published, roomBytes } = plan;
+  const pending = topics.map(({ topic }) => topic);
+  const before = await observe(options.source, options.clock);
+  const after = pending.length > 0 && !hasObstacle(plan) ? await observeAgain(options, before) : before;
+  const { access, findings: found } = await compareWithoutCopies(options, plan, before, after);
+  const verdict = judged(options, "check", [
+    ...found,
+    ...findings("obstacle", pending.length > 0 ? await writeProblems(options, options.dataFolder) : []),
+    // After a cut-over, success must mean that the source is no longer needed.
+    ...published.size > 0 ? topicsLeftBehind(plan) : [],
+    ...await damagedRecords(options, published),
+  ]);
+  return {
+    topics,
+    published: [...published.keys()],
+    endOffsets: endOffsetsOf(plan),
+    groups: groupsIn(after, pending).length,
+    acls: access.acls.length,
+    quotas: access.quotas.length,
+    roomBytes,
+    ...verdict,
+  };
 }
 
 /** Keeps the copies up to date until the signal, and publishes nothing. Returns the last state. */
 export async function follow(options: ClusterImportOptions): Promise<CopyProgress> {
   await refuseForeignFolder(options.disk, options.dataFolder);
   const plan = await planImport(options);
-  if (plan.topics.length === 0 && plan.problems.length > 0) throw ImportError.listing("nothing to copy", plan.problems);
-  for (const text of [...plan.problems, ...plan.risks]) options.note(`This would stop the cut-over: ${text}.`);
+  const { problems } = judged(options, "publication", plan.findings);
+  if (plan.topics.length === 0 && hasObstacle(plan)) throw ImportError.listing("nothing to copy", problems);
+  for (const text of problems) options.note(`This would stop the cut-over: ${text}.`);
   await using copier = await startCopier(options, plan);
   await copier.follow();
   return copier.progress;
@@ -119,59 +117,55 @@ export async function follow(options: ClusterImportOptions): Promise<CopyProgres
 
 /** Copies what is left, checks that the source is no longer in use, compares both sides, and publishes the topics. */
 export async function cutOver(options: ClusterImportOptions): Promise<CutOverReport> {
-  const { source, isForced } = options;
+  const { source, clock } = options;
   await refuseForeignFolder(options.disk, options.dataFolder);
-  const plan = await planImport(options);
-  if (plan.problems.length > 0) throw ImportError.listing("nothing was published", plan.problems);
-  refuseUnlessForced(options, plan.risks);
-  await using copier = await startCopier(options, plan);
-  const seen = await copyUntilQuiet(options, copier, (name) => !plan.published.has(name));
-  const copies = compared(options, copier, seen);
-  const names = copies.map(({ name }) => name);
+  const firstPlan = await planImport(options);
+  const first = await observe(source, clock);
+  await refuseBeforeCopying(options, firstPlan, first);
+  await using copier = await startCopier(options, firstPlan);
+  const watch = await copyUntilQuiet(options, copier, first);
 
-  using resources = new DisposableStack();
-  const [target, access, aborted] = await Promise.all([
-    connectToTarget(options).then((client) => resources.adopt(client, () => client?.close())),
-    readAccess(source, names, options),
-    abortedTransactions(source.client, copies),
-    prepare(options, copies, seen),
-  ]);
-  if (access.problems.length > 0) throw ImportError.listing("nothing was published", access.problems);
-  await makeDurableFolder(options.disk, `${options.dataFolder}/__cluster`);
-  // ACLs come first, so that no topic is ever open to those whom the source denies.
-  const acls = await addAcls(options, access.acls);
-  const quotas = await addQuotas(options, access.quotas);
-  if (target !== null && acls > 0) await sleep(options.clock, ACL_DELAY_MS);
-  await (target === null ? publishOnVolume(options, names) : publishThroughBrokers(target, names));
+  return await withTarget(options, async (client) => {
+    const plan = await planImport(options);
+    const comparison = await compare(options, { plan, watch, client });
+    const accepted = acceptOrRefuse(options, comparison);
+    const copies = completeCopies(options, plan, watch);
+    const names = copies.map(({ name }) => name);
+    const aborted = await abortedTransactions(source.client, copies);
+    await prepare(options, plan, copies, watch);
+    // ACLs come first, so that no topic is ever open to those whom the source denies.
+    const acls = await protect(options, { plan, comparison, client });
+    await publish(options, client, names, comparison.schemas);
+    const copied = await copiedTopics(options, source.selection);
+    const obsolete = copied.filter((name) => names.includes(name) || plan.published.has(name));
+    await mapLimited(obsolete, FILES_AT_ONCE, (name) => removeCopy(options, name));
 
-  const published = await publicationsOf(options, [...names, ...plan.published.keys()]);
-  const [unserved, leftBehind] = await Promise.all([
-    target === null ? [] : unservedRecords(target, copies),
-    recordsLeftBehind(options, published),
-    removeCopies(options, (name) => published.has(name)),
-  ]);
-  const isRecheckClean = plan.published.size > 0 && !isForced && leftBehind.length === 0;
-  return {
-    topics: copies.map(({ name, partitions }) => ({
-      topic: name,
-      partitions: partitions.length,
-      bytes: partitions.reduce((sum, { log }) => sum + log.bytes, 0),
-    })),
-    groups: seen.groups.filter(({ offsets }) => offsets.length > 0).length,
-    acls,
-    quotas: quotas.added,
-    isServed: target !== null,
-    missing: [...unserved, ...leftBehind],
-    notes: [
-      ...plan.published.size > 0 ? [`Published before: ${[...plan.published.keys()].join(", ")}.`] : [],
-      ...isRecheckClean ? ["The source has no records that were written after their cut-over."] : [],
-      ...aborted,
-      ...isForced ? [] : connectedGroupsOf(seen),
-      ...plan.notes,
-      ...quotas.notes,
-      ...notImported(seen, access.scramUsers),
-    ],
-  };
+    const result = await checkPublication(options, client);
+    // Applications wait for a cut-over, so only a run that has nothing to publish reads all records.
+    const damage = names.length === 0 ? await damagedRecords(options, plan.published) : [];
+    const { problems, warnings, notes } = judged(options, "check", [...result.findings, ...damage]);
+    const warned = new Set([...accepted.warnings, ...warnings]).difference(new Set(problems));
+    return {
+      topics: copies.map(({ name, partitions }) => ({
+        topic: name,
+        partitions: partitions.length,
+        bytes: partitions.reduce((sum, { log }) => sum + log.bytes, 0),
+      })),
+      groups: groupsIn(watch.after, names).length,
+      acls,
+      quotas: comparison.access.quotas.length,
+      isServed: client !== null,
+      isSecured: plan.access.isSecured,
+      endOffsets: result.endOffsets,
+      missing: problems.map((text) => `Problem: ${text}.`),
+      notes: [
+        ...plan.published.size > 0 ? [`Published before: ${[...plan.published.keys()].join(", ")}.`] : [],
+        ...aborted,
+        ...new Set([...accepted.notes, ...notes]),
+        ...Array.from(warned, (text) => `Warning: ${text}.`),
+      ],
+    };
+  });
 }
 
 /** Removes the copies of the selected topics, and returns their names. Published topics stay. @throws {DiskError} */
@@ -207,154 +201,163 @@ async function startCopier(options: ClusterImportOptions, { clusterId, sizes }: 
   return copier;
 }
 
-/**
- * Copies until the source is idle. Returns the last observation of the source, with which the copies have caught up.
- */
-async function copyUntilQuiet(
-  options: ClusterImportOptions,
-  copier: Copier,
-  isWanted: (topic: string) => boolean,
-): Promise<Observation> {
-  const { source, clock, isForced } = options;
-  const lookAfter = async ({ endedMs }: Observation) => {
-    if (!isForced) await sleep(clock, endedMs + QUIET_MS - clock.monotonicMs());
-    return await observe(source, clock, isWanted);
-  };
-  let before = await observe(source, clock, isWanted);
-  refuseUnlessForced(options, deniedGroupsOf(before));
+/** Spares the copy if the cut-over would be refused anyway. @throws {ImportError} */
+async function refuseBeforeCopying(options: ClusterImportOptions, plan: Plan, first: Observation): Promise<void> {
+  const comparison = await compareWithoutCopies(options, plan, first, first);
+  if (hasObstacle(comparison)) acceptOrRefuse(options, comparison);
+  // Clients may still stop while the copy is made.
+  const lasting = comparison.findings.filter(({ kind }) => kind !== "client");
+  if (judged(options, "publication", lasting).problems.length === 0) return;
+  // The refusal must name all that --force would accept, and active clients take a second observation to find.
+  acceptOrRefuse(options, await compareWithoutCopies(options, plan, first, await observeAgain(options, first)));
+}
+
+/** Copies until the source is idle, or has had its chance to be. */
+async function copyUntilQuiet(options: ClusterImportOptions, copier: Copier, before: Observation): Promise<Watch> {
   await copier.catchUp();
   if (!await copier.checkFiles()) await copier.catchUp();
-  let after = await lookAfter(before);
+  let after = await observeAgain(options, before);
   if (!isUnchanged(before, after)) {
     // The clients may have stopped while the copy was being made, so the source gets a second chance.
     await copier.catchUp();
     for (const { producers } of copier.partitions) producers.clear();
     before = after;
-    after = await lookAfter(before);
+    after = await observeAgain(options, before);
     await copier.catchUp();
   }
-  refuseUnlessForced(options, await activeClients(source.client, copier.topics, [before, after]));
-  return after;
+  return { before, after, copies: copier.topics };
 }
 
-/** Returns the copies of the observed topics. @throws {ImportError} if one does not end where the source does */
-function compared(
-  { isForced }: ClusterImportOptions,
-  copier: Copier,
-  { topics, endOffsets }: Observation,
-): TopicCopy[] {
-  const differences = topics.flatMap((topic) => {
-    const copy = copier.topics.get(topic.name);
-    if (copy === undefined || !isSameTopic(copy, topic) || copy.partitions.length !== topic.partitions.length) {
-      return `${topic.name} has just changed at the source`;
+async function observeAgain({ source, clock, isSample }: PlanOptions, { endedMs }: Observation): Promise<Observation> {
+  if (!isSample) await sleep(clock, endedMs + QUIET_MS - clock.monotonicMs());
+  return await observe(source, clock);
+}
+
+/** Returns the copies of the plan's topics. @throws {ImportError} if one does not end where the source does */
+function completeCopies(options: ClusterImportOptions, plan: Plan, { after, copies }: Watch): TopicCopy[] {
+  const observed = new Map(after.topics.map((topic) => [topic.name, topic]));
+  const differences = plan.topics.flatMap(({ topic: name }) => {
+    const topic = observed.get(name);
+    const copy = copies.get(name);
+    if (!topic || !copy || !isSameTopic(copy, topic) || copy.partitions.length !== topic.partitions.length) {
+      return `${name} has just changed at the source`;
     }
     return copy.partitions.flatMap((partition) => {
       const key = partitionKey(partition);
       const { endOffset } = partition.log;
-      const sourceEnd = endOffsets.get(key)!;
-      const agrees = isForced ? endOffset >= sourceEnd : endOffset === sourceEnd;
+      const sourceEnd = after.bounds.get(key)!.endOffset;
+      const agrees = acceptsRisks(options) ? endOffset >= sourceEnd : endOffset === sourceEnd;
       return agrees ? [] : `${key} ends at offset ${sourceEnd} at the source, and at ${endOffset} in the copy`;
     });
   });
   if (differences.length > 0) throw ImportError.listing("nothing was published", differences);
-  return topics.map(({ name }) => copier.topics.get(name)!);
+  return plan.topics.map(({ topic }) => copies.get(topic)!);
 }
 
-async function prepare(options: ClusterImportOptions, copies: readonly TopicCopy[], seen: Observation): Promise<void> {
-  const settings = await options.source.settingsOf(copies.map(({ name }) => name));
-  const all = seen.groups.flatMap(({ groupId, offsets }) => offsets.map((offset) => ({ groupId, ...offset })));
+async function prepare({ isSample }: PlanOptions, plan: Plan, copies: readonly TopicCopy[], { before, after }: Watch) {
+  const all = after.groups.flatMap(({ groupId, isShare, offsets }) =>
+    offsets.map((offset) => ({ groupId, isShare, ...offset }))
+  );
   const byTopic = Map.groupBy(all, ({ topic }) => topic);
-  const factors = new Map(seen.topics.map(({ name, replicationFactor }) => [name, replicationFactor]));
+  const factors = new Map(after.topics.map(({ name, replicationFactor }) => [name, replicationFactor]));
   await mapLimited(copies, FILES_AT_ONCE, (copy) => {
-    const found = settings.get(copy.name)!;
-    if (found instanceof SourceProblem) throw new ImportError(found.text);
-    const own = byTopic.get(copy.name)?.filter(({ partition }) => partition < copy.partitions.length) ?? [];
-    const offsets = own.map(({ groupId, partition, offset, metadata }): GroupOffset => {
-      // A copy from `sinceMs` on may start after a group's offset. Move that offset to the copy's start, or the group
-      // would follow `auto.offset.reset` and could skip the copied records.
-      const first = copy.sinceMs === null ? 0 : copy.partitions[partition].log.startOffset;
-      return { groupId, partition, offset: offset < first ? first : offset, metadata };
-    });
-    const replicationFactor = factors.get(copy.name)!;
-    return copy.prepare({ replicationFactor, configs: found.configs, offsets, isFinal: !options.isForced });
+    const own = byTopic.get(copy.name) ?? [];
+    const offsets = own.filter(({ isShare }) => !isShare).map(
+      ({ groupId, partition, offset, metadata }): GroupOffset => {
+        // A copy from `sinceMs` on may start after a group's offset. Move that offset to the copy's start, or the group
+        // would follow `auto.offset.reset` and could skip the copied records.
+        const first = copy.sinceMs === null ? 0 : copy.partitions[partition].log.startOffset;
+        return { groupId, partition, offset: offset < first ? first : offset, metadata };
+      },
+    );
+    const shares = Map.groupBy(own.filter(({ isShare }) => isShare), ({ partition }) => partition);
+    const sharesOf = (partition: number) =>
+      (shares.get(partition) ?? []).map((one) => {
+        const { startOffset, endOffset } = copy.partitions[partition].log;
+        // A group without lag has finished all that the partition had at the earlier observation.
+        const finished = one.lag === 0 ? before.bounds.get(partitionKey(one))?.stableOffset ?? 0 : 0;
+        const first = Math.max(Number(one.offset), finished, startOffset);
+        return { groupId: one.groupId, startOffset: Math.min(first, endOffset), runs: [] };
+      });
+    return copy.prepare({
+      replicationFactor: factors.get(copy.name)!,
+      configs: plan.settings.get(copy.name)!.configs,
+      offsets,
+      positions: own.map(({ groupId, partition, offset }) => ({ groupId, partition, offset: Number(offset) })),
+      isFinal: !isSample,
+    }, sharesOf);
   });
 }
 
-async function publicationsOf(volume: Volume, names: readonly string[]): Promise<Map<string, Publication>> {
-  const publications = new Map<string, Publication>();
-  for (const [name, standing] of await standingsOf(volume, names)) {
-    if (standing.kind !== "published") throw new ImportError(`${name} was deleted or replaced as it was published`);
-    publications.set(name, standing.publication);
+/** Puts the ACLs and quotas into force. Returns how many ACLs were added. */
+async function protect(
+  options: ClusterImportOptions,
+  { plan, comparison: { access }, client }: { plan: Plan; comparison: Comparison; client: ClusterClient | null },
+): Promise<number> {
+  const { disk, clock, dataFolder, mayServeOpenly } = options;
+  await makeDurableFolder(disk, clusterFolderOf(dataFolder));
+  if (client === null && plan.access.isSecured && !mayServeOpenly && plan.topics.length > 0) {
+    // While this folder exists, no broker starts without an authorizer.
+    await makeDurableFolder(disk, clusterPath(dataFolder, "secure"));
   }
-  return publications;
+  const added = await addAcls(options, access.acls);
+  await addQuotas(options, access.quotas);
+  if (client !== null && added > 0) await sleep(clock, ACL_DELAY_MS);
+  return added;
 }
 
-/** Returns a sentence for each partition in which the brokers do not serve all that was copied. */
-async function unservedRecords(target: ClusterClient, copies: readonly TopicCopy[]): Promise<string[]> {
-  const partitions = copies.flatMap(({ partitions }) => partitions);
+/** Compares both sides once more, since the source may have changed while the topics were being published. */
+async function checkPublication(options: ClusterImportOptions, client: ClusterClient | null) {
   try {
-    const ends = await offsetsAt(target.leaders(), partitions, LATEST);
-    return partitions.flatMap((one, at) =>
-      ends[at] >= one.log.endOffset ? [] : `${partitionKey(one)} ends at ${ends[at]} in kaas, not ${one.log.endOffset}.`
-    );
+    const plan = await planImport(options);
+    const seen = await observe(options.source, options.clock);
+    const watch = { before: seen, after: seen, copies: new Map() };
+    const comparison = await compare(options, { plan, watch, client });
+    return { findings: [...comparison.findings, ...topicsLeftBehind(plan)], endOffsets: endOffsetsOf(plan) };
   } catch (error) {
     if (!isSourceFailure(error)) throw error;
-    return [`The topics are published, but kaas does not serve them yet: ${error.message}.`];
+    const text = `the topics are published, but not checked (${error.message}); run the command with --dry-run`;
+    return { findings: findings("obstacle", [text]), endOffsets: {} };
   }
 }
 
-/** Returns a sentence for each partition that has grown at the source since its cut-over. */
-async function recordsLeftBehind(
-  { source, isForced }: ClusterImportOptions,
-  published: ReadonlyMap<string, Publication>,
-): Promise<string[]> {
-  const mustBeWhole = (name: string) => isForced ? published.get(name)?.isFinal : published.has(name);
-  try {
-    const topics = (await source.metadata()).topics.filter(({ name }) => mustBeWhole(name));
-    const ends = await endOffsetsOf(source, topics);
-    return topics.flatMap(({ partitions }) => partitions).flatMap((one) => {
-      const key = partitionKey(one);
-      const copied = published.get(one.topic)!.endOffsets[one.partition] ?? 0;
-      const offsets = `offsets ${copied} to ${ends.get(key)! - 1}`;
-      return ends.get(key)! > copied ? `${key} has grown at the source since its cut-over: kaas lacks ${offsets}.` : [];
-    });
-  } catch (error) {
-    if (!isSourceFailure(error)) throw error;
-    return [`Whether the source has got more records since could not be checked: ${error.message}.`];
-  }
+function topicsLeftBehind({ topics }: Plan): Finding[] {
+  return findings("loss", topics.map(({ topic }) => `${topic} is not in kaas; cut it over too, or give --exclude`));
 }
 
-async function removeCopies(options: ClusterImportOptions, isPublished: (topic: string) => boolean): Promise<void> {
-  const names = (await copiedTopics(options, options.source.selection)).filter(isPublished);
-  await mapLimited(names, FILES_AT_ONCE, (name) => removeCopy(options, name));
+function compareWithoutCopies(options: ClusterImportOptions, plan: Plan, before: Observation, after: Observation) {
+  const watch = { before, after, copies: new Map() };
+  return withTarget(options, (client) => compare(options, { plan, watch, client }));
 }
 
-function refuseUnlessForced({ isForced, note }: ClusterImportOptions, reasons: readonly string[]): void {
-  if (reasons.length === 0) return;
-  const advice = "remove these causes and run the command again; with --force, kaas may lack records or offsets";
-  if (!isForced) throw ImportError.listing(`nothing was published (${advice})`, reasons);
-  for (const reason of reasons) note(warning(reason));
+async function withTarget<T>(options: TargetOptions, work: (client: ClusterClient | null) => Promise<T>): Promise<T> {
+  const client = await connectToTarget(options);
+  return await work(client).finally(() => client?.close());
 }
 
-function warning(text: string): string {
-  return `Warning: ${text}.`;
+/** Returns the verdict if it allows a publication. @throws {ImportError} */
+function acceptOrRefuse(options: ClusterImportOptions, comparison: Comparison): Verdict {
+  const verdict = judged(options, "publication", comparison.findings);
+  if (verdict.problems.length === 0) return verdict;
+  const advice = " (remove these causes and run the command again; --force accepts them all)";
+  // The list is never cut short, since the user may decide to accept it.
+  const heading = `nothing was published${hasObstacle(comparison) ? "" : advice}:`;
+  throw new ImportError([heading, ...verdict.problems].join("\n  "));
 }
 
-function deniedGroupsOf({ deniedGroups }: Observation): string[] {
-  return deniedGroups.map((groupId) => `this user lacks the right Describe on the group ${groupId} at the source`);
+function judged(options: ClusterImportOptions, step: Circumstances["step"], found: readonly Finding[]): Verdict {
+  const namesTopics = options.source.selection.topics !== null;
+  return verdictOf(found, { step, acceptsRisks: acceptsRisks(options), namesTopics });
 }
 
-function connectedGroupsOf({ groups }: Observation): string[] {
-  return groups.filter(({ members }) => members.length > 0)
-    .map((group) => `The group ${group.groupId} has members at the source${membersText(group)}.`);
+function acceptsRisks({ isForced, isSample }: ClusterImportOptions): boolean {
+  return isForced || isSample;
 }
 
-function notImported({ shareGroups }: Observation, scramUsers: readonly string[]): string[] {
-  return [
-    ...scramUsers.length > 0
-      ? [`Not imported: the passwords of ${scramUsers.join(", ")}. Set them with "kaas users".`]
-      : [],
-    ...shareGroups.length > 0 ? [`Not imported: the share groups ${shareGroups.join(", ")}.`] : [],
-    "Never imported: passwords, delegation tokens, schemas, and the settings of brokers and groups.",
-  ];
+function hasObstacle({ findings }: Plan | Comparison): boolean {
+  return findings.some(({ kind }) => kind === "obstacle");
+}
+
+function endOffsetsOf({ published }: Plan): EndOffsets {
+  return Object.fromEntries(Array.from(published, ([name, { endOffsets }]) => [name, endOffsets]));
 }

@@ -7,12 +7,13 @@
  * - **Compaction** has removed a tombstone or a transaction marker before the copy had read it, though the copy has the
  *   records before. The source keeps those for `delete.retention.ms`. So a copy that is further behind than that, and
  *   meets a gap, is *in doubt*. It is made again, until one pass is fast enough or two passes give the same bytes.
+ *   A copy is not compacted itself, so it is also made again when it has grown to several times the source's size.
  */
 
 import * as z from "zod";
 import type { Clock } from "../../../base/clock.ts";
 import { ErrorCode } from "../../../base/errors.ts";
-import { partitionKey } from "../../../base/topic_partition.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import {
   baseOffset,
   checkBatch,
@@ -31,7 +32,12 @@ import { LogCopy, type LogCopyOptions, savedLog } from "../log_copy.ts";
 import type { ProducerIdMap } from "./producer_ids.ts";
 import { type Fetched, type SourcePartition, SourceProblem } from "./source.ts";
 
-export const savedPartition = z.object({ log: savedLog, completeAsOfMs: z.number(), isInDoubt: z.boolean() });
+export const savedPartition = z.object({
+  log: savedLog,
+  completeAsOfMs: z.number(),
+  isInDoubt: z.boolean(),
+  passBytes: z.number().optional(),
+});
 export type SavedPartition = z.infer<typeof savedPartition>;
 
 export interface PartitionCopyOptions extends LogCopyOptions {
@@ -42,6 +48,9 @@ export interface PartitionCopyOptions extends LogCopyOptions {
 }
 
 const MAX_PASSES = 3;
+/** How many times the source's size a copy of a compacted log may have. Copying again then adds at most half the traffic. */
+const MAX_GROWTH = 3;
+const SMALL_COPY_BYTES = 1024 * 1024;
 const MAX_NAMED_PRODUCERS = 8;
 
 export class PartitionCopy implements SourcePartition {
@@ -69,12 +78,15 @@ export class PartitionCopy implements SourcePartition {
   /** The result of the previous pass, which was in doubt. */
   #previousPass: { readonly endOffset: number; readonly bytes: number } | null = null;
   #passes = 1;
+  /** The size of the copy when it first caught up; undefined until then. */
+  #passBytes: number | undefined;
 
   constructor(private readonly options: PartitionCopyOptions, source: SourcePartition, saved?: SavedPartition) {
     ({ topic: this.topic, topicId: this.topicId, partition: this.partition } = source);
     this.log = new LogCopy(options, saved?.log);
     this.completeAsOfMs = saved?.completeAsOfMs ?? 0;
     this.#isInDoubt = saved?.isInDoubt ?? false;
+    this.#passBytes = saved?.passBytes;
   }
 
   /** The offset for the next fetch. */
@@ -89,7 +101,23 @@ export class PartitionCopy implements SourcePartition {
 
   /** Flushes, and returns the state from which a later process can go on. @throws {DiskError} */
   async saved(): Promise<SavedPartition> {
-    return { log: await this.log.saved(), completeAsOfMs: this.completeAsOfMs, isInDoubt: this.#isInDoubt };
+    const log = await this.log.saved();
+    return { log, completeAsOfMs: this.completeAsOfMs, isInDoubt: this.#isInDoubt, passBytes: this.#passBytes };
+  }
+
+  /** Whether {@link restartIfOversized} could act. */
+  get mayBeOversized(): boolean {
+    return this.options.config().compacts && this.log.bytes > SMALL_COPY_BYTES;
+  }
+
+  /**
+   * Begins the copy again if the source has compacted most of it away.
+   * @param sourceBytes the size of the source's log. If the source does not tell, its size at the last pass stands in
+   */
+  restartIfOversized(sourceBytes = this.#passBytes ?? Infinity): void {
+    if (!this.mayBeOversized || this.log.bytes <= MAX_GROWTH * sourceBytes) return;
+    this.log.truncateTo(-1);
+    this.#afterTruncation();
   }
 
   setNewGoal(): void {
@@ -121,6 +149,7 @@ export class PartitionCopy implements SourcePartition {
     this.log.restartAt(offset);
     this.completeAsOfMs = this.options.clock.wallMs();
     this.#isInDoubt = false;
+    this.#passBytes = undefined;
     this.phase = "copying";
   }
 
@@ -208,6 +237,7 @@ export class PartitionCopy implements SourcePartition {
       this.completeAsOfMs = this.#goal!.asOfMs;
       this.#goal = null;
       this.#passes = 1;
+      this.#passBytes ??= log.bytes;
       this.hasReachedGoal = true;
     } else if (this.#passes < MAX_PASSES) {
       this.#note("compaction at the source may have removed tombstones before they were copied; copying again");

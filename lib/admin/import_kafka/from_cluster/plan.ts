@@ -1,23 +1,34 @@
-/** Looks at the source and the data folder before an import, and changes neither. */
+/** The first part of a comparison: which topics are to be copied, and whether they can be. Changes neither side. */
 
 import type { Publication } from "../../../backup/prepared_topic.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
-import { parsePartitionKey, partitionKey } from "../../../base/topic_partition.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
+import { parsePartitionKey, partitionKey } from "../../../partition_state.ts";
 import { describeClusterRequest, describeClusterResponse } from "../../../protocol/messages/describe_cluster.ts";
 import { operationBits } from "../../../security/authorization/acl.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreNotFound } from "../../../volume/disk/disk.ts";
 import { keptFreeBytes } from "../../../volume/isolation/folder_space.ts";
-import { type AccessChoice, readAccess, type SourceAccess } from "./access.ts";
-import { isSourceFailure, type Source, type SourcePartition, SourceProblem, type SourceTopic } from "./source.ts";
-import { copiedTopics, examineCopy, FILES_AT_ONCE, standingsOf, type Volume } from "./topic_copy.ts";
+import type { StateOptions } from "../../../volume/state/state_file.ts";
+import { type Finding, findings } from "./findings.ts";
+import {
+  isSourceFailure,
+  type Source,
+  type SourcePartition,
+  SourceProblem,
+  type SourceSettings,
+  type SourceTopic,
+} from "./source.ts";
+import { type AccessChoice, readAccess, type SourceAccess } from "./source_access.ts";
+import { copiedTopics, examineCopy, FILES_AT_ONCE, standingsOf } from "./topic_copy.ts";
 
-export interface PlanOptions extends Volume, AccessChoice {
+export interface PlanOptions extends StateOptions, AccessChoice {
   readonly source: Source;
   /** The time from which records are copied, in ms since 1970; null for all records. */
   readonly sinceMs: number | null;
+  /** Whether the source stays in use. */
+  readonly isSample: boolean;
 }
 
 export interface PlannedTopic {
@@ -39,12 +50,9 @@ export interface Plan {
   /** What the import may take of the volume. */
   readonly roomBytes: number;
   readonly access: SourceAccess;
-  /** What stops a cut-over. */
-  readonly problems: readonly string[];
-  /** What stops a cut-over unless it is forced. */
-  readonly risks: readonly string[];
-  /** What will differ from the source. */
-  readonly notes: readonly string[];
+  /** Of all selected topics, as far as the user may read them. */
+  readonly settings: ReadonlyMap<string, SourceSettings>;
+  readonly findings: readonly Finding[];
 }
 
 /** @throws {KafkaError} @throws {CommandFailure} @throws {DiskError} */
@@ -55,13 +63,13 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
   const standings = await standingsOf(options, [...listed]);
   const free = all.filter(({ name }) => standings.get(name)!.kind === "free");
   const named = source.selection.topics?.filter((name) => !name.endsWith("*") && !listed.has(name)) ?? [];
-  const [absent, settings, unreadable, sizes, access, seesAllGroups, copies, copied, roomBytes] = await Promise.all([
+  const [absent, described, unreadable, sizes, access, seesAllGroups, copies, copied, roomBytes] = await Promise.all([
     source.whyAbsent(named),
-    source.settingsOf(free.map(({ name }) => name)),
+    source.settingsOf([...listed]),
     unreadableTopics(source, free),
     // Sizes only serve estimates, so a broker that is down must not stop the import here.
     source.sizes().catch((error) => isSourceFailure(error) ? null : Promise.reject(error)),
-    readAccess(source, free.map(({ name }) => name), options),
+    readAccess(source, options),
     mayDescribeCluster(source),
     mapLimited(free, FILES_AT_ONCE, (topic) => examineCopy({ ...options, clusterId }, topic)),
     copiedTopics(options, source.selection),
@@ -76,33 +84,42 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     copiedBytes: copies[at].bytes,
   }));
   const neededBytes = topics.reduce((sum, { bytes, copiedBytes }) => sum + Math.max(0, (bytes ?? 0) - copiedBytes), 0);
-  const stored = new Set(sizes?.keys().map((key) => parsePartitionKey(key).topic));
+  const stored = new Set([...sizes?.keys() ?? []].flatMap((key) => parsePartitionKey(key)?.topic ?? []));
   const hidden = [...stored.difference(listed)].filter((name) => source.isSelected(name) && !name.startsWith("__"));
   const published = new Map<string, Publication>();
   const problems = [...absent, ...unreadable, ...copies.flatMap(({ mismatch }) => mismatch ?? []), ...access.problems];
+  const risks = hidden.map((name) => `${name}: this user lacks the right Describe on the topic at the source`);
   const notes = copied.filter((name) => !listed.has(name))
     .map((name) => `Not imported: ${name}, which the source no longer lists. --discard removes its copy.`);
   for (const { name, topicId } of all) {
     const standing = standings.get(name)!;
     if (standing.kind === "refused") problems.push(standing.why);
     if (standing.kind !== "published") continue;
-    published.set(name, standing.publication);
-    const difference = differenceOf(standing.publication.origin, { clusterId, topicId, sinceMs });
+    const { publication } = standing;
+    const difference = differenceOf(publication.origin, { clusterId, topicId, sinceMs });
+    published.set(name, publication);
     if (difference !== null) problems.push(`${name}: ${difference}; leave it out with --exclude`);
+    else if (publication.isFinal || options.isSample) continue;
+    else if (publication.positions) problems.push(`${name}: kaas has only a sample of the topic; delete that first`);
+    else risks.push(`${name}: kaas 0.3.0 has published the topic as a sample, or with --force`);
   }
-  for (const [name, found] of settings) {
+  const settings = new Map<string, SourceSettings>();
+  for (const [name, found] of described) {
     if (found instanceof SourceProblem) problems.push(found.text);
-    else if (found.dropped.length > 0) notes.push(`Not imported: ${found.dropped.join(", ")} of the topic ${name}.`);
+    else settings.set(name, found);
   }
   if (listed.size + named.length === 0) problems.push("the source shows this user no topic that is selected");
-  const risks = [
-    ...hidden.map((name) => `${name}: this user lacks the right Describe on the topic at the source`),
-    ...seesAllGroups
-      ? []
-      : ["the source may hide groups and topics: this user lacks the right Describe on its cluster"],
-    ...neededBytes > roomBytes ? [`the volume has room for ${roomBytes} bytes, and the copy needs ${neededBytes}`] : [],
+  if (neededBytes > roomBytes) {
+    risks.push(`the volume has room for ${roomBytes} bytes, and the copy needs ${neededBytes}`);
+  }
+  const unseen = "the source may hide groups and topics: this user lacks the right Describe on its cluster";
+  const found = [
+    ...findings("obstacle", problems),
+    ...findings("risk", risks),
+    ...findings("hidden", seesAllGroups ? [] : [unseen]),
+    ...findings("note", notes),
   ];
-  return { clusterId, topics, published, sizes, roomBytes, access, problems, risks, notes };
+  return { clusterId, topics, published, sizes, roomBytes, access, settings, findings: found };
 }
 
 /** Returns why a published topic is not what this import asks for; null if it is. */
@@ -126,11 +143,11 @@ async function unreadableTopics(source: Source, topics: readonly SourceTopic[]):
 }
 
 /** Returns whether the user has Describe on the source cluster. Assumed before Kafka 2.8, which cannot be asked. */
-async function mayDescribeCluster({ client }: Source): Promise<boolean> {
-  if (!await client.serves((await client.nodeIds())[0], describeClusterRequest)) return true;
+async function mayDescribeCluster(source: Source): Promise<boolean> {
+  if (!await source.serves(describeClusterRequest)) return true;
   const request = { includeClusterAuthorizedOperations: true };
-  const { clusterAuthorizedOperations } = await client.any(describeClusterRequest, describeClusterResponse, request);
-  return (clusterAuthorizedOperations & operationBits("Describe")) !== 0;
+  const reply = await source.client.any(describeClusterRequest, describeClusterResponse, request);
+  return (reply.clusterAuthorizedOperations & operationBits("Describe")) !== 0;
 }
 
 /** Returns a function that gives the fraction of a partition's offsets from a time on. */

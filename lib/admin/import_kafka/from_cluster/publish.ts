@@ -9,7 +9,7 @@ import { parseGiven } from "../../../backup/restored_settings.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import type { Random } from "../../../base/clock.ts";
 import { isRefusal } from "../../../base/errors.ts";
-import { IMPORT_FOLDER, PUBLISHER_ROLE } from "../../../cluster/controller/startup_checks.ts";
+import { PUBLISHER_ROLE } from "../../../cluster/controller/startup_checks.ts";
 import { readClusterId } from "../../../cluster/membership/cluster_id.ts";
 import { brokersFolder } from "../../../cluster/membership/membership.ts";
 import { Topics } from "../../../cluster/topics/topic_registry.ts";
@@ -20,12 +20,14 @@ import { ConnectionFailure } from "../../../network/client/connection.ts";
 import { importTopicsRequest, importTopicsResponse } from "../../../protocol/messages/snapshots.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../../volume/fence.ts";
+import { clusterFolderOf, IMPORT_FOLDER } from "../../../volume/layout.ts";
 import type { StateOptions } from "../../../volume/state/state_file.ts";
 import { runJob } from "../../operations/jobs.ts";
 import { readVolume } from "../../operations/volume.ts";
 import { brokersOfVolume } from "../../operations/volume_brokers.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError } from "../outcome.ts";
+import { reserveSchemaIds, type SchemaComparison } from "./schemas.ts";
 
 export interface TargetOptions extends StateOptions {
   readonly random: Random;
@@ -49,7 +51,7 @@ export async function connectToTarget(options: TargetOptions): Promise<ClusterCl
   try {
     const [answered, { inFile }] = await Promise.all([
       client?.metadata([]),
-      readClusterId(options.disk, `${dataFolder}/__cluster`),
+      readClusterId(options.disk, clusterFolderOf(dataFolder)),
     ]);
     // A crashed broker's address may be that of another cluster by now, even that of the source.
     if (answered?.clusterId === inFile) return client;
@@ -62,24 +64,36 @@ export async function connectToTarget(options: TargetOptions): Promise<ClusterCl
   throw new ImportError(`the brokers of ${dataFolder} are running, but cannot be reached: ${problem}`);
 }
 
-/** Has the controller publish the topics, and add them to the backup. @throws {KafkaError} @throws {CommandFailure} */
-export async function publishThroughBrokers(target: ClusterClient, topics: readonly string[]): Promise<void> {
-  await runJob(target, importTopicsRequest, importTopicsResponse, { topics }, { subject: "kaas" });
+/**
+ * Reserves the source's schema IDs, and publishes the topics. A running cluster also adds them to its backup.
+ * @param client see {@link connectToTarget}
+ * @throws {ImportError} @throws {DiskError} @throws {KafkaError} @throws {CommandFailure}
+ */
+export async function publish(
+  options: TargetOptions,
+  client: ClusterClient | null,
+  topics: readonly string[],
+  schemas: SchemaComparison,
+): Promise<void> {
+  if (client === null) return await publishOnVolume(options, topics, schemas);
+  await reserveSchemaIds(options, client, schemas);
+  await runJob(client, importTopicsRequest, importTopicsResponse, { topics }, { subject: "kaas" });
 }
 
-/** Publishes the topics in a data folder that no broker serves. @throws {ImportError} @throws {DiskError} */
-export async function publishOnVolume(options: TargetOptions, names: readonly string[]): Promise<void> {
+async function publishOnVolume(options: TargetOptions, names: readonly string[], schemas: SchemaComparison) {
   const { disk, clock, random, logger, dataFolder } = options;
   await using fence = await Fence.acquire(disk, `${dataFolder}/${IMPORT_FOLDER}`, { role: PUBLISHER_ROLE, epoch: 0 });
   await using journals = new GroupJournals(options);
-  const store = new FolderTopicStore(options);
+  const store = new FolderTopicStore({ ...options, folders: undefined });
   const topics = await Topics.load({ store, clock, random, logger, config: BrokerConfig.of() });
   const epochAfter = await topicEpochs(options);
   if (await hasRunningBroker(options)) throw new ImportError(`a broker has just started on ${dataFolder}`);
+  await reserveSchemaIds(options, null, schemas);
   await mapLimited(names, TOPICS_AT_ONCE, async (name) => {
     const prepared = await PreparedTopic.read(disk, dataFolder, name);
     const { logs, replicationFactor, configs, offsets } = prepared.content;
     const overrides = parseGiven(configs);
+    const shareGroups = new Set(logs.flatMap(({ shares }) => shares.map(({ groupId }) => groupId)));
     const content = {
       overrides: () => overrides,
       async write(partition: number, directory: string) {
@@ -87,6 +101,7 @@ export async function publishOnVolume(options: TargetOptions, names: readonly st
       },
       async beforeCommit(topicId: string) {
         await journals.commit({ name, topicId }, offsets);
+        for (const groupId of shareGroups) await journals.addShareTopic(groupId, name);
         await prepared.recordPublication(topicId);
         await fence.check();
       },

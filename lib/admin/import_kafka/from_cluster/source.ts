@@ -4,12 +4,14 @@ import type { GivenSettings } from "../../../backup/restored_settings.ts";
 import { isSelected } from "../../../backup/snapshots/snapshot_store.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
 import { ErrorCode, errorName, isRefusal, isRetriable, KafkaError } from "../../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../../base/topic_partition.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { isInternalTopic, OFFSETS_TOPIC } from "../../../cluster/topics/topic_name.ts";
 import { parseOverrides } from "../../../config/topic_config.ts";
 import { topicSetting } from "../../../config/topic_settings.ts";
 import { BrokerRefusal } from "../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { type ReadRecord, RecordReader } from "../../../network/client/record_reader.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { describeConfigsRequest, describeConfigsResponse } from "../../../protocol/messages/describe_configs.ts";
 import { describeLogDirsRequest, describeLogDirsResponse } from "../../../protocol/messages/describe_log_dirs.ts";
 import { fetchRequest, fetchResponse } from "../../../protocol/messages/fetch.ts";
@@ -18,7 +20,7 @@ import {
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
 } from "../../../protocol/messages/offset_for_leader_epoch.ts";
-import type { ValueOf } from "../../../protocol/schema.ts";
+import type { Message, ValueOf } from "../../../protocol/schema.ts";
 import { ResourceType } from "../../operations/configs.ts";
 
 /** Names and `prefix*` patterns. */
@@ -77,6 +79,8 @@ interface Led<Key> {
   readonly keys: readonly Key[];
 }
 
+/** The isolation level at which `LATEST` is the last stable offset. */
+export const READ_COMMITTED = 1;
 const TOPICS_PER_REQUEST = 200;
 const MAX_PARTITION_BYTES = 8 * 1024 * 1024;
 /** The `configSource` of a setting that was made on the topic itself. */
@@ -93,6 +97,10 @@ export class Source {
 
   isSelected(topic: string): boolean {
     return isChosen(this.selection, topic);
+  }
+
+  async serves(request: Message<unknown, unknown>): Promise<boolean> {
+    return await this.client.serves((await this.client.nodeIds())[0], request);
   }
 
   async metadata(): Promise<SourceMetadata> {
@@ -140,12 +148,18 @@ export class Source {
     return answers;
   }
 
-  /** Returns the bytes of the largest replica of all partitions, by {@link partitionKey}; null if the source refuses. */
-  async sizes(): Promise<Map<string, number> | null> {
+  /**
+   * Returns the bytes of each partition's largest replica, by {@link partitionKey}; null if the source refuses.
+   * @param keys default: all partitions
+   */
+  async sizes(keys?: readonly TopicPartition[]): Promise<Map<string, number> | null> {
+    const topics = keys === undefined ? null : Array.from(Map.groupBy(keys, ({ topic }) => topic), ([topic, own]) => (
+      { topic, partitions: own.map(({ partition }) => partition) }
+    ));
     const sizes = new Map<string, number>();
     for (const nodeId of await this.client.nodeIds()) {
       if (!await this.client.serves(nodeId, describeLogDirsRequest)) return null;
-      const reply = await this.client.node(nodeId, describeLogDirsRequest, describeLogDirsResponse, { topics: null });
+      const reply = await this.client.node(nodeId, describeLogDirsRequest, describeLogDirsResponse, { topics });
       if (reply.errorCode !== ErrorCode.NONE || reply.results.length === 0) return null;
       for (const { name: topic, partitions } of reply.results.flatMap(({ topics }) => topics)) {
         for (const { partitionIndex: partition, partitionSize } of partitions) {
@@ -161,11 +175,12 @@ export class Source {
   offsetsAt<Key extends SourcePartition>(
     keys: readonly Key[],
     timestamp: number,
+    isolationLevel = 0,
   ): Promise<Answers<Key, { readonly offset: number }>> {
     return this.#askLeaders(keys, async (nodeId, led) => {
       const { topics } = await this.client.node(nodeId, listOffsetsRequest, listOffsetsResponse, {
         replicaId: -1,
-        isolationLevel: 0,
+        isolationLevel,
         timeoutMs: this.client.timeoutMs,
         topics: led.map(({ name, keys }) => ({
           name,
@@ -258,6 +273,17 @@ export class Source {
     }));
     return answers;
   }
+}
+
+/** Yields a partition's committed records from an offset to its present end. @throws {KafkaError} @throws {CommandFailure} */
+export async function* committedRecords(
+  client: ClusterClient,
+  { topic, partition }: TopicPartition,
+  offset: number,
+): AsyncGenerator<ReadRecord> {
+  const reader = new RecordReader(client.leaders(), "read_committed");
+  await reader.assign([{ topic, partition }], { offset }, "end");
+  while (!reader.isDone) yield* await reader.poll();
 }
 
 export function isChosen({ topics, excluded }: Selection, topic: string): boolean {

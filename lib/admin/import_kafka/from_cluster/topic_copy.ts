@@ -12,7 +12,6 @@
 
 import * as z from "zod";
 import {
-  importedTopicsFolder,
   type Preparation,
   PREPARED_NAME,
   preparedFiles,
@@ -28,18 +27,19 @@ import { idFile } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { effectiveSettings } from "../../../config/topic_config.ts";
 import { type LogConfig, logConfigOf } from "../../../storage/log/log_config.ts";
+import type { StoredShare } from "../../../storage/log/share_store.ts";
 import type { Replacement } from "../../../volume/disk/atomic_replace.ts";
 import { type Disk, ignoreGone } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { JsonFile } from "../../../volume/disk/json_file.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../../volume/fence.ts";
+import { COPY_NAME, importedTopicsFolder } from "../../../volume/layout.ts";
 import { ImportError } from "../outcome.ts";
 import { PartitionCopy, savedPartition } from "./partition_copy.ts";
 import { ProducerIdMap } from "./producer_ids.ts";
 import { isChosen, type Selection, type SourceSettings, type SourceTopic } from "./source.ts";
 
-const COPY_NAME = "copy.json";
 const ROLE = "import";
 /** Bounds the open files. */
 export const FILES_AT_ONCE = 32;
@@ -149,8 +149,8 @@ export class TopicCopy {
     }
   }
 
-  configure({ configs }: SourceSettings): void {
-    this.#config = logConfigOf(effectiveSettings(parseGiven(configs), BrokerConfig.of()), BrokerConfig.of());
+  configure(settings: SourceSettings): void {
+    this.#config = logConfigFor(settings);
   }
 
   /** Makes all that has been copied durable, together with the files in `others`. */
@@ -168,13 +168,23 @@ export class TopicCopy {
   }
 
   /** Ends the copy, and durably leaves what a broker needs to publish the topic. */
-  async prepare(topic: Omit<Preparation, "origin" | "logs">): Promise<void> {
+  async prepare(
+    topic: Omit<Preparation, "origin" | "logs">,
+    sharesOf: (partition: number) => StoredShare[],
+  ): Promise<void> {
     for (const { log } of this.partitions) log.roll();
     await mapLimited(this.partitions, FILES_AT_ONCE, ({ log }) => log.flush());
-    const logs = this.partitions.map(({ log, leaderEpoch }) => log.image(leaderEpoch));
+    const logs = this.partitions.map(({ log, leaderEpoch }, at) => ({
+      ...log.image(leaderEpoch),
+      shares: sharesOf(at),
+    }));
     const origin = { clusterId: this.options.clusterId, topicId: this.topicId, sinceMs: this.sinceMs };
     await this.checkpoint(preparedFiles(this.options.disk, this.fence.folder, { ...topic, origin, logs }));
   }
+}
+
+export function logConfigFor({ configs }: SourceSettings): LogConfig {
+  return logConfigOf(effectiveSettings(parseGiven(configs), BrokerConfig.of()), BrokerConfig.of());
 }
 
 /** Returns whether a topic of the source is the one that a copy is of. Before Kafka 2.8, topics have no IDs. */
@@ -190,16 +200,15 @@ export async function standingsOf(volume: Volume, names: readonly string[]): Pro
   const { disk, dataFolder } = volume;
   const present = new Map((await listIfExists(disk, dataFolder)).map(({ name }) => [collisionKey(name), name]));
   const standingOf = async (name: string): Promise<Standing> => {
-    const refused = (
-      why: string,
-    ) => ({ kind: "refused", why: `${name}: ${why}; leave it out with --exclude` } as const);
+    const refused = (why: string) => ({ kind: "refused", why: `${name}: ${why}` } as const);
     const problem = topicNameProblem(name);
-    if (problem !== null) return refused(problem);
+    if (problem !== null) return refused(`${problem}; leave it out with --exclude`);
     const taken = present.get(collisionKey(name));
     if (taken === undefined) return { kind: "free" };
     const topicId = (await idFile(disk, `${dataFolder}/${taken}`).read()).value?.topicId;
     const publication = topicId && (await publicationFile(disk, folderOf(volume, name), topicId).read()).value;
-    return publication ? { kind: "published", publication } : refused(`kaas already has a topic ${taken}`);
+    if (publication) return { kind: "published", publication };
+    return refused(`kaas already has a topic ${taken}; delete that if it is unused, or give --exclude`);
   };
   return new Map(await mapLimited(names, FILES_AT_ONCE, async (name) => [name, await standingOf(name)] as const));
 }

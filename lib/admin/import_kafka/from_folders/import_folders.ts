@@ -10,7 +10,6 @@
 import type { Clock, Random } from "../../../base/clock.ts";
 import { isRefusal } from "../../../base/errors.ts";
 import { silentLogger } from "../../../base/observability/logger.ts";
-import { UNFINISHED_IMPORT } from "../../../cluster/controller/startup_checks.ts";
 import { clusterIdOf, uuidText } from "../../../cluster/membership/cluster_id.ts";
 import { isInternalTopic, OFFSETS_TOPIC, topicNameProblem } from "../../../cluster/topics/topic_name.ts";
 import { writeTopicFiles } from "../../../cluster/topics/topic_store.ts";
@@ -29,6 +28,7 @@ import type { Disk } from "../../../volume/disk/disk.ts";
 import { makeDurableFolder } from "../../../volume/disk/durable_folder.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { createMarker } from "../../../volume/disk/marker_file.ts";
+import { clusterFolderOf, UNFINISHED_IMPORT } from "../../../volume/layout.ts";
 import { GroupJournals } from "../group_journals.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
 import { type Commit, committingProducers, readCommits } from "./coordinator_state.ts";
@@ -113,9 +113,9 @@ class Import {
       await disk.remove(marker);
       throw error;
     });
-    await makeDurableFolder(disk, `${dataFolder}/__cluster`);
+    await makeDurableFolder(disk, clusterFolderOf(dataFolder));
     const { random } = this.options;
-    await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder: `${dataFolder}/__cluster` }, clusterId);
+    await clusterIdOf({ disk, random, logger: silentLogger, clusterFolder: clusterFolderOf(dataFolder) }, clusterId);
     const copied = topics.filter(({ name }) => logs.has(name) && !isInternalTopic(name));
     const advance = this.options.onStart(bytesOf(copied.flatMap(({ name }) => logs.get(name)!)));
     for (const topic of copied) {

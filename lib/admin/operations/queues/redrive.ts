@@ -6,12 +6,13 @@
 import { Buffer } from "node:buffer";
 import { systemRandom } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
-import { partitionKey, type TopicPartition } from "../../../base/topic_partition.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { ClusterClient } from "../../../network/client/cluster_client.ts";
 import { Leaders } from "../../../network/client/leaders.ts";
 import { LATEST, offsetsAt } from "../../../network/client/offsets.ts";
 import { type ReadRecord, RecordReader } from "../../../network/client/record_reader.ts";
 import { type NewRecord, RecordWriter } from "../../../network/client/record_writer.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { DEAD_LETTER_HEADERS } from "../../../protocol/records/dead_letter.ts";
 import { describeConfigs, ResourceType } from "../configs.ts";
 import { setStartOffsets, sharePositions } from "./share_offsets.ts";

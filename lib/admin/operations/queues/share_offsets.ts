@@ -33,6 +33,11 @@ export interface SharePosition extends TopicPartition {
 
 /** Returns the positions in the partitions in which a group has begun. */
 export async function sharePositions(client: ClusterClient, groupId: string): Promise<SharePosition[]> {
+  return (await allSharePositions(client, groupId)).filter(({ offset }) => offset >= 0);
+}
+
+/** Returns the positions in all partitions of a group's topics. The offset is −1 where the group has not begun. */
+export async function allSharePositions(client: ClusterClient, groupId: string): Promise<SharePosition[]> {
   const request = { groups: [{ groupId, topics: null }] };
   const { groups: [{ topics }] } = await ask(
     client,
@@ -43,7 +48,7 @@ export async function sharePositions(client: ClusterClient, groupId: string): Pr
     ({ groups }) => [...groups, ...groups[0].topics.flatMap(({ partitions }) => partitions)],
   );
   return topics.flatMap(({ topicName: topic, partitions }) =>
-    partitions.filter(({ startOffset }) => startOffset >= 0).map(
+    partitions.map(
       ({ partitionIndex, startOffset, lag, locks, delayed, deadLetters }) => {
         const locked = locks.reduce((sum, { count }) => sum + count, 0);
         const backlog = { waiting: lag - locked - delayed - deadLetters, locked, delayed, deadLetters, locks };

@@ -59,6 +59,8 @@ export interface ArchiverOptions extends Platform {
   /** The state of the base backups, once it is loaded. */
   state(): BackupState;
   isBackupLeader(): boolean;
+  /** Whether a topic has the segments of another, and is in no base backup yet. */
+  isCopy(topicId: string): boolean;
 }
 
 /** The chain that is being continued. */
@@ -259,7 +261,7 @@ export class Archiver implements BackupChain, IncrementOrder {
     const capture = (nodeId: number, window = {}) => this.#ask(nodeId, { ...request, ...window }, onCut);
     const { takenMs, replies: cuts } = await this.#cut.take(nodeIds, capture);
     const metadata = await comparing;
-    const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll });
+    const plan = planIncrement(end, cuts, metadata, { retriesGaps: !chain.hasSeenAll, isCopy: this.options.isCopy });
     if (!plan.isEmpty || isForced) await this.#write(chain, { id, takenMs, latestBackupId, nodeIds, plan, metadata });
     const leftOut = Object.keys(end.gaps);
     chain.hasSeenAll = true;

@@ -32,8 +32,9 @@ import type { JournalChanges } from "../../../storage/journal/journal.ts";
 import { batchesOf } from "../../../storage/journal/journal_files.ts";
 import type { StoredShare } from "../../../storage/log/share_store.ts";
 import { PartitionLog } from "../../../storage/partition_log.ts";
+import { ignoreDiskError } from "../../../volume/disk/disk.ts";
+import type { Partition } from "../../partitions/partition.ts";
 import { PartitionChanges } from "../../partitions/partition_changes.ts";
-import { Partition } from "../../partitions/partitions.ts";
 import { SchemaShard } from "../../shards/schema_shard.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "../snapshots/cluster_cut.ts";
 import { unavailable } from "../snapshots/failures.ts";
@@ -48,8 +49,8 @@ const AT_ONCE = 8;
 /** Clients get a turn after so many partitions, and after each read of a long log. */
 const LOGS_PER_TURN = 64;
 /**
- * A cloned or restored partition that starts with more data than this is left to the next base backup, which can refer
- * to the source topic's objects instead of uploading the records again.
+ * A partition that starts with more data than this, as after an import, is left to the next base backup. Its upload
+ * would hold up the changes of all other partitions.
  */
 const MAX_INHERITED_BYTES = 16 << 20;
 
@@ -238,6 +239,7 @@ async function saveLog(writer: PartWriter, visible: VisibleLog, wanted: WantedLo
   const { index, fromOffset } = wanted;
   let { startOffset } = visible;
   if (hasLostUploaded(visible, wanted)) return "unhealed";
+  if (fromOffset === 0 && !await partition.unlessHung(log.loadSegments().catch(ignoreDiskError))) return "offline";
   if (fromOffset === 0 && log.sizeBytes + log.remoteBytes - partition.appendedBytes > MAX_INHERITED_BYTES) {
     return "uploading";
   }

@@ -1,8 +1,14 @@
 /** Decides from the brokers' cuts what an incremental backup holds, and what each broker has to save. Pure. */
 
 import { type ChainEnd, EMPTY_LOG } from "../../../backup/increments/chain_end.ts";
-import type { Changes, Increment, LogChange, LogPosition } from "../../../backup/increments/increment.ts";
-import type { Gap } from "../../../backup/repository/layout.ts";
+import {
+  type Changes,
+  type Increment,
+  type LogChange,
+  logKey,
+  type LogPosition,
+} from "../../../backup/increments/increment.ts";
+import { type Gap, partitionsOf } from "../../../backup/repository/layout.ts";
 import { journalPaths } from "../../../cluster/membership/shard_layout.ts";
 import { unavailable } from "../snapshots/failures.ts";
 import type { IncrementReply, IncrementRequest } from "./increment_participant.ts";
@@ -18,13 +24,15 @@ export interface IncrementPlan {
 
 /**
  * @param retriesGaps whether a base backup may have closed the gaps of the last incremental backup
+ * @param isCopy whether a topic was undeleted, cloned or rewound. Its records are left to the next base backup, which
+ *   refers to the objects of the topic's source
  * @throws {KafkaError} unless each partition and each journal was cut exactly once
  */
 export function planIncrement(
   end: ChainEnd,
   cuts: readonly IncrementReply[],
   metadata: MetadataChange,
-  { retriesGaps }: { readonly retriesGaps: boolean },
+  { retriesGaps, isCopy }: { readonly retriesGaps: boolean; isCopy(topicId: string): boolean },
 ): IncrementPlan {
   if (cuts.reduce((sum, { checksum }) => sum + checksum, 0) !== metadata.checksum) {
     throw unavailable("partitions are moving, or have no leader");
@@ -33,6 +41,8 @@ export function planIncrement(
   const unserved = journalPaths.find((path) => cutJournals.get(path)?.length !== 1);
   if (unserved !== undefined) throw unavailable(`${unserved} is not being served`);
 
+  const newCopies = metadata.topics.filter(({ topicId }) => !end.topics.has(topicId) && isCopy(topicId));
+  const copiedLogs = new Set(partitionsOf(newCopies).map(({ topic, index }) => logKey(topic.topicId, index)));
   const gaps = gapsIn(cuts);
   const logs: LogChange[] = [];
   const journals: IncrementReply["journals"] = [];
@@ -41,6 +51,7 @@ export function planIncrement(
       const { key } = log;
       const known = end.logs.get(key) ?? EMPTY_LOG;
       if (!retriesGaps && awaitsBackup(end.gaps[key])) gaps[key] = end.gaps[key];
+      if (copiedLogs.has(key) && log.endOffset > log.startOffset) gaps[key] = "uploading";
       if (gaps[key] || isUnchanged(log, known)) return [];
       // A base backup also has the records that were still being synced.
       const endOffset = Math.max(log.endOffset, known.endOffset);

@@ -35,7 +35,8 @@ import type { JournalCut } from "../../../storage/journal/journal.ts";
 import { folderOf } from "../../../volume/disk/atomic_replace.ts";
 import { DiskError, isGone } from "../../../volume/disk/disk.ts";
 import type { Platform } from "../../../volume/platform.ts";
-import { Partition, type Partitions } from "../../partitions/partitions.ts";
+import type { Partition } from "../../partitions/partition.ts";
+import { type Partitions } from "../../partitions/partitions.ts";
 import { cutInWindow, type JournalOwners, ownedJournals } from "./cluster_cut.ts";
 import { refusalOfFailure, unavailable } from "./failures.ts";
 
@@ -72,7 +73,7 @@ export interface PartitionHealer {
 export interface SnapshotParticipantOptions extends Platform {
   readonly nodeId: number;
   readonly dataFolder: string;
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   readonly session: Session;
   readonly topics: Topics;
   readonly partitions: Partitions;
@@ -143,7 +144,7 @@ export class SnapshotParticipant {
     if (!hasWindow) barrier.hold(released);
     const logs = this.#selected(request).flatMap((partition) => {
       const topicId = partition.topicId ?? topics.get(partition.topic)?.topicId;
-      const isServed = topicId !== undefined && partition.state === "leading" && !partition.isHung;
+      const isServed = topicId !== undefined && partition.servingLog !== null;
       return isServed ? { partition, topicId, cut: partition.openLog!.cut(request) } : [];
     });
     const offline = this.#selected(request)
@@ -192,7 +193,7 @@ export class SnapshotParticipant {
     // A cached lookup may say that no snapshot exists yet.
     await disk.refresh(this.options.dataFolder);
     for (const [dataFolder, some] of Map.groupBy(located, ({ directory }) => folderOf(folderOf(directory)))) {
-      const folder = await folders?.idOf(dataFolder) ?? null;
+      const folder = await folders.idOf(dataFolder);
       const links = await snapshotStore.makeLinksFolder(id, nodeId, dataFolder);
       await mapLimited(some, AT_ONCE, async ({ partition, partition: { topic, index }, topicId, directory, cut }) => {
         using _ = cut;
@@ -203,7 +204,7 @@ export class SnapshotParticipant {
             // The next attempt finds a partition that has only moved or been healed.
             const hasMoved = partition.state === "closed" ||
               partition.openLog?.refusal === ErrorCode.NOT_LEADER_OR_FOLLOWER;
-            if (hasMoved || (partition.state !== "leading" && !skipsOffline)) {
+            if (hasMoved || (partition.openLog?.stalled !== null && !skipsOffline)) {
               throw unavailable(`${topic}/${index} was closed`);
             }
             const lacksLinks = error instanceof DiskError && error.operation === "link" && !isGone(error);

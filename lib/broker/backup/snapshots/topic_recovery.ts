@@ -18,7 +18,9 @@ import type { Snapshot, SnapshotStore } from "../../../backup/snapshots/snapshot
 import { latestOf, readCoordinators } from "../../../backup/snapshots/stored_coordinators.ts";
 import { repairAdvice } from "../../../base/advice.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
+import { finishesWithin } from "../../../base/clock.ts";
 import { ErrorCode, isRefusal, KafkaError } from "../../../base/errors.ts";
+import { errorText } from "../../../base/observability/logger.ts";
 import type { DataFolders } from "../../../cluster/topics/data_folders.ts";
 import type { DeletedTopic, GroupOffset, TopicDefinition } from "../../../cluster/topics/deleted_topics.ts";
 import { planTopic } from "../../../cluster/topics/topic_plan.ts";
@@ -59,6 +61,8 @@ export interface Installation extends Pick<TopicContent, "folders"> {
   isIntact?(): Promise<boolean>;
   /** Called last before the topic appears. */
   beforeCommit?(topicId: string): Promise<void>;
+  /** Called when the topic has appeared, whether or not the backup then gets it. */
+  afterCommit?(): Promise<void>;
 }
 
 export interface InstalledTopic extends Topic {
@@ -108,6 +112,8 @@ const INSTALL_MS = 45 * 60_000;
  * Transactions are blocked from a topic while it is replaced. If that fails halfway, the block ends after this time.
  */
 const REPLACE_PAUSE_MS = 30_000;
+/** Applications are down during an import's cut-over, so it does not wait for the upload of all records. */
+const IMPORT_BACKUP_MS = 20_000;
 const AT_ONCE = 4;
 const IMPORTED_AT_ONCE = 32;
 /** The end of the year 9999. */
@@ -116,7 +122,7 @@ const MAX_DATE_MS = 253_402_300_799_000;
 export interface TopicRecoveryOptions extends Platform {
   readonly config: BrokerConfig;
   readonly dataFolder: string;
-  readonly folders?: DataFolders;
+  readonly folders: DataFolders;
   readonly cluster: Cluster;
   readonly topics: Topics;
   readonly topicStore: FolderTopicStore;
@@ -126,7 +132,9 @@ export interface TopicRecoveryOptions extends Platform {
   readonly history: TopicHistory;
   readonly coordinatorCalls: CoordinatorCalls;
   /** See `Backups`. */
-  backups?(): { noteCopy(topicId: string, sourceId: string): void; catchUp(): Promise<void> } | null;
+  backups?():
+    | { noteCopy(topicId: string, sourceId: string): void; catchUp(topicIds: readonly string[]): Promise<void> }
+    | null;
 }
 
 /** Every method resolves when its change is durable, and throws `KafkaError`, `DiskError` or `DamagedFileError`. */
@@ -170,12 +178,12 @@ export class TopicRecovery {
     const locations = await mapLimited(
       Array.from({ length: topic.partitionCount }, (_, index) => `${home}/${index}`),
       AT_ONCE,
-      async (directory) => await folders?.locate(directory, topic.topicId) ?? { folder: null, directory },
+      (directory) => folders.locate(directory, topic.topicId),
     );
     // Coordinators save a deleted topic's offsets with that topic. A coordinator that was down during the deletion has
     // not done so, and still has them in its journal.
     const remaining = (await readCoordinators(disk, dataFolder, topic)).offsets;
-    const undeleted = await this.install({
+    return await this.install({
       name,
       topic,
       sourceId: topic.topicId,
@@ -199,9 +207,8 @@ export class TopicRecovery {
         return await writeLog(disk, target, image, { place: linkingFrom(disk, `${directory}/`), detachment });
       },
       isIntact: () => topicStore.deleted.isKept(home),
+      afterCommit: () => topicStore.purge(topic).catch(ignoreDiskError),
     });
-    await topicStore.purge(topic).catch(ignoreDiskError);
-    return undeleted;
   }
 
   /** Clones or restores a topic; see `cloneTopicRequest`. A restored topic's former state stays as a snapshot. */
@@ -294,13 +301,13 @@ export class TopicRecovery {
 
   /** Publishes topics that an import has prepared. Their retention is the source's, so no limit is lifted. */
   async import(names: readonly string[], onPublished: (name: string) => void): Promise<void> {
-    const { disk, dataFolder } = this.options;
-    await mapLimited(names, IMPORTED_AT_ONCE, async (name) => {
+    const { disk, clock, dataFolder } = this.options;
+    const topicIds = await mapLimited(names, IMPORTED_AT_ONCE, async (name) => {
       // This also keeps the name from leading out of the import's folder.
       this.#plan(name, undefined);
       const prepared = await PreparedTopic.read(disk, dataFolder, name);
       const { logs, replicationFactor, configs, offsets } = prepared.content;
-      await this.#create({
+      const { topicId } = await this.#create({
         name,
         topic: { partitionCount: logs.length, replicationFactor, config: {} },
         configs,
@@ -311,16 +318,22 @@ export class TopicRecovery {
         beforeCommit: (topicId) => prepared.recordPublication(topicId),
       });
       onPublished(name);
+      return topicId;
     });
-    await this.options.backups?.()?.catchUp();
+    const backups = this.options.backups?.();
+    if (backups) await finishesWithin(clock, IMPORT_BACKUP_MS, backups.catchUp(topicIds).catch(() => {}));
   }
 
-  /** Makes a topic appear, and adds it to the backup. */
+  /** Makes a topic appear, and adds it to the backup. If only the backup fails, the error says so, and the topic stays. */
   async install(installation: Installation): Promise<InstalledTopic> {
     const installed = await this.#create(installation);
+    await installation.afterCommit?.();
     const backups = this.options.backups?.();
     if (backups) installation.progress?.("adding the topic to the backup");
-    await backups?.catchUp();
+    await backups?.catchUp([installed.topicId]).catch((error) => {
+      const problem = `${installed.name} is ready for use, but not in the backup yet`;
+      throw new KafkaError(ErrorCode.KAFKA_STORAGE_ERROR, `${problem}: ${errorText(error, { forPeople: true })}`);
+    });
     return installed;
   }
 

@@ -4,7 +4,7 @@
  */
 
 import { ErrorCode, isRefusal, type Refusal, refuse } from "../../../base/errors.ts";
-import type { ChosenLeader } from "../../../cluster/membership/membership.ts";
+import type { ChosenLeader } from "../../../cluster/membership/broker_report.ts";
 import { replicasRefusal } from "../../../cluster/topics/topic_plan.ts";
 import {
   alterPartitionReassignmentsRequest,
@@ -76,7 +76,7 @@ function choose(
   replicas: readonly number[] | null,
   mayChangeFactor: boolean,
 ): ChosenLeader | Refusal {
-  const partitionCount = topics.get(topic)?.partitionCount ?? 0;
+  const partitionCount = topics.readable.get(topic)?.partitionCount ?? 0;
   const leadership = cluster.leadershipOf(topic, partition);
   if (partition < 0 || partition >= partitionCount || leadership === null) {
     return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no partition ${partition} of topic ${topic}`);

@@ -12,7 +12,7 @@ import type { Handler } from "../../../network/server/handler.ts";
 import { describeLogDirsRequest, describeLogDirsResponse } from "../../../protocol/messages/describe_log_dirs.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import { DiskError } from "../../../volume/disk/disk.ts";
-import type { Partition } from "../../partitions/partitions.ts";
+import type { Partition } from "../../partitions/partition.ts";
 import type { Broker } from "../shared/served_broker.ts";
 
 type DescribeLogDirsRequest = ValueOf<typeof describeLogDirsRequest>;

@@ -26,7 +26,7 @@ export function electLeadersHandler(broker: ElectingBroker): CheckingHandler<Req
       if (electionType !== ElectionType.preferred && electionType !== ElectionType.unclean) {
         return refused({ topicPartitions }, ErrorCode.INVALID_REQUEST, `election type ${electionType} is not known`);
       }
-      const asked = topicPartitions ?? Array.from(broker.topics.all(), ({ name, partitionCount }) => ({
+      const asked = topicPartitions ?? Array.from(broker.topics.readable.all(), ({ name, partitionCount }) => ({
         topic: name,
         partitions: Array.from({ length: partitionCount }, (_, index) => index),
       }));
@@ -63,7 +63,7 @@ async function elect(
   { electionType, timeoutMs }: { readonly electionType: number; readonly timeoutMs: number },
 ): Promise<Refusal | null> {
   const leadership = cluster.leadershipOf(topic, partition);
-  if (leadership === null || partition >= (topics.get(topic)?.partitionCount ?? 0)) {
+  if (leadership === null || partition >= (topics.readable.get(topic)?.partitionCount ?? 0)) {
     return refuse(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, `there is no partition ${partition} of topic ${topic}`);
   }
   const isLed = cluster.isAlive(leadership.nodeId);

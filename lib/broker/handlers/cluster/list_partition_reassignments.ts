@@ -36,7 +36,7 @@ export function listPartitionReassignmentsHandler(
       })),
     }),
     handle(request) {
-      const asked = request.topics ?? Array.from(topics.all(), ({ name, partitionCount }) => ({
+      const asked = request.topics ?? Array.from(topics.readable.all(), ({ name, partitionCount }) => ({
         name,
         partitionIndexes: Array.from({ length: partitionCount }, (_, index) => index),
       }));

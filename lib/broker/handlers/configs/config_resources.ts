@@ -195,7 +195,11 @@ async function alterResource(
     case "topic": {
       const invalidName = resource.name === "" ? NO_DEFAULT_RESOURCE : resource.invalidName;
       const alter = (present: ConfiguredTopic) => alterTopic(broker, present, alteration, invalidName);
-      if (resource.name === OFFSETS_TOPIC) return internalTopicRefusal(resource.name);
+      if (resource.name === OFFSETS_TOPIC) {
+        // kafka-reassign-partitions sets and clears throttles on all topics of a plan. They have no effect in kaas.
+        if (!altersOnlyThrottles(alteration)) return internalTopicRefusal(resource.name);
+        return refusalIn(alter(topics.readable.get(resource.name)!));
+      }
       const topic = topics.get(resource.name);
       if (topic !== undefined) return refusalIn(validateOnly ? alter(topic) : await topics.configure(topic, alter));
       // Kafka validates the settings before it looks for the topic.
@@ -204,6 +208,11 @@ async function alterResource(
         unknownTopic(resource.name);
     }
   }
+}
+
+function altersOnlyThrottles(alteration: Alteration): boolean {
+  return alteration.kind === "incremental" &&
+    alteration.changes.every(({ name }) => name.endsWith(".replication.throttled.replicas"));
 }
 
 function refusalIn(outcome: object): Refusal | null {

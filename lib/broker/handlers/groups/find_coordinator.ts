@@ -71,7 +71,12 @@ function find(
   const nodeId = keyType === KeyType.GROUP
     ? broker.cluster.coordinatorOf(GROUP_SHARDS, groupShardOf(key))
     : broker.cluster.coordinatorOf(TRANSACTION_SHARDS, transactionShardOf(key));
-  const address = brokerAddresses(broker, context).find((one) => one.nodeId === nodeId);
+  // After three answers of COORDINATOR_NOT_AVAILABLE, librdkafka's send_offsets_to_transaction stops asking, and never
+  // returns. So librdkafka is told the coordinator even if that is down: it asks again whenever it fails to connect.
+  const addresses = context.connectionState.library?.name === "librdkafka"
+    ? broker.cluster.addresses(context.listener.name, "registered")
+    : brokerAddresses(broker, context);
+  const address = addresses.find((one) => one.nodeId === nodeId);
   if (address === undefined) return refused(ErrorCode.COORDINATOR_NOT_AVAILABLE, "the coordinator is being moved");
   return {
     errorCode: ErrorCode.NONE,

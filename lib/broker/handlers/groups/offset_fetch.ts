@@ -59,7 +59,7 @@ const READ_AT_ONCE = 4096;
 const NO_MEMBER = { memberId: null, memberEpoch: -1 };
 
 export function offsetFetchHandler(
-  broker: Pick<Broker, "clock" | "config" | "groups" | "session" | "topics">,
+  broker: Pick<Broker, "clock" | "config" | "groups" | "topics">,
 ): CheckingHandler<Request, Response> {
   // A response is charged only when it is complete, so long responses are built one at a time.
   const longRequests = new FairMutex();
@@ -69,7 +69,7 @@ export function offsetFetchHandler(
     largeReplies: true,
     isRepeatable: true,
     handle(request, { apiVersion, connectionState }, access) {
-      const { clock, config, groups, session } = broker;
+      const { clock, config, groups } = broker;
       const { requireStable } = request;
       const terms = { access, apiVersion, requireStable, answers: new RepeatedKeyResponses(), sources: new Map() };
       const answer = () => {
@@ -90,12 +90,9 @@ export function offsetFetchHandler(
         (apiVersion >= SEVERAL_SINCE ? request.groups : [request]).map(({ groupId }) => groupId),
       );
       const commits = [...groupIds].flatMap((groupId) => groups.of(groupId).commitsOf(groupId) ?? []);
-      // If the session has been revoked, a successor may have newer offsets. Finding that out ends the session.
-      const verifying = session.verify();
-      if (commits.length === 0 && verifying === true) return answer();
+      if (commits.length === 0) return answer();
       // After this timeout, the commits in flight have failed for their clients.
-      const committing = finishesWithin(clock, config.get("offsets.commit.timeout.ms"), Promise.all(commits));
-      return Promise.all([verifying, committing]).then(answer);
+      return finishesWithin(clock, config.get("offsets.commit.timeout.ms"), Promise.all(commits)).then(answer);
     },
   };
 }

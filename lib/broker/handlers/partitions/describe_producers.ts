@@ -6,6 +6,7 @@
 import { YieldingItems } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { topicNameProblem } from "../../../cluster/topics/topic_name.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { describeProducersRequest, describeProducersResponse } from "../../../protocol/messages/describe_producers.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
 import type { Access } from "../../../security/authorization/authorizer.ts";
@@ -55,7 +56,7 @@ async function askLeaders(
     })
   );
   for (const [leader, led] of Map.groupBy(followed, ({ leader }) => leader)) {
-    const asked = [...Map.groupBy(led, ({ name, index }) => `${name}/${index}`).values()];
+    const asked = [...Map.groupBy(led, ({ name, index }) => partitionKey({ topic: name, partition: index })).values()];
     const reply = await connections.call(leader, describeProducersRequest, describeProducersResponse, 0, {
       topics: asked.map(([{ name, index }]) => ({ name, partitionIndexes: [index] })),
     });

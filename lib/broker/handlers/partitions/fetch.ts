@@ -37,6 +37,7 @@ import {
   noLeader,
   type PartitionRead,
   readPartitions,
+  refuse,
   TOPIC_IDS_SINCE,
   topicOf,
 } from "./fetch_read.ts";
@@ -230,19 +231,31 @@ class FetchOperation {
       this.context.throttle(throttleMs);
       return this.#emptyReply();
     }
-    for (const { partition, errorCode, records } of fetchResult.parts) {
+    const all = this.#withPrompt(fetchResult.parts);
+    for (const { partition, errorCode, records } of all) {
       if (partition !== null) this.broker.traffic.of(partition.topic).fetched(errorCode, records.length);
     }
-    const parts = this.session.kind === "incremental" ? fetchResult.parts.filter(hasChanges) : fetchResult.parts;
+    const parts = this.session.kind === "incremental" ? all.filter(hasChanges) : all;
     if (session !== null && fetchResult.unknown > MAX_REFUSED_IN_SESSION) {
       limitReached("the bound on unknown partitions in a session");
       this.broker.fetchSessions.abandon(session);
       session = null;
     }
-    if (session !== null) remember(session, fetchResult.parts, this.session.kind === "incremental");
+    if (session !== null) remember(session, all, this.session.kind === "incremental");
     const response = replyOf(ErrorCode.NONE, session?.id ?? 0, topicsOf(parts, this.context.apiVersion));
     const nodeEndpointsOf = nodeEndpoints(this.broker, this.context, parts);
     return withRelease({ ...response, nodeEndpoints: nodeEndpointsOf }, () => fetchResult.release());
+  }
+
+  /** Refuses one partition, if the client is to refresh its metadata. A fetch session may have read none. */
+  #withPrompt(parts: readonly PartitionRead[]): readonly PartitionRead[] {
+    const wanted = parts.length === 0
+      ? this.session.session?.partitions.values().next().value
+      : parts.find(({ errorCode }) => errorCode === ErrorCode.NONE)?.wanted;
+    const prompt = wanted && this.broker.prompts.forFetch(this.context.connectionState);
+    if (!prompt) return parts;
+    const refusal = refuse(wanted, null, prompt);
+    return parts.length === 0 ? [refusal] : parts.map((part) => part.wanted === wanted ? refusal : part);
   }
 }
 

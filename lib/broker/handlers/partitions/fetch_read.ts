@@ -4,6 +4,7 @@
  * The first batch of the first non-empty partition is returned even if it exceeds the limits (KIP-74). Recent records
  * are read synchronously. Cold records are read off the event loop, and the result is then a promise.
  */
+import { andThen } from "../../../base/async/yielding.ts";
 import { ErrorCode } from "../../../base/errors.ts";
 import { storedCodec } from "../../../cluster/topics/batch_rules.ts";
 import type { Topic } from "../../../cluster/topics/topic_registry.ts";
@@ -193,9 +194,12 @@ function readLog(
 ): PartitionRead | Promise<PartitionRead> {
   if (typeof log === "number") return failed({ broker, params, wanted, partition }, log);
   const diverged = divergence(log, wanted, partition);
-  if (diverged !== null) return diverged;
+  if (diverged !== null) return unlessReplaced(broker, partition, diverged);
+  if (wanted.fetchOffset > log.logEndOffset) {
+    return unlessReplaced(broker, partition, refuse(wanted, partition, ErrorCode.OFFSET_OUT_OF_RANGE));
+  }
   if (
-    params.apiVersion < ZSTD_SINCE && wanted.fetchOffset >= log.logStartOffset && wanted.fetchOffset <= log.logEndOffset
+    params.apiVersion < ZSTD_SINCE && wanted.fetchOffset >= log.logStartOffset
   ) {
     const topic = topicOf(broker, params.apiVersion, wanted);
     if (topic && storedCodec(topic.settings) === Compression.zstd) {
@@ -213,6 +217,18 @@ function readLog(
   const outcome = log.read(request);
   if (params.apiVersion < RECORD_BATCHES_SINCE) return readConverted(fetch, request, outcome);
   return outcome instanceof Promise ? outcome.then((settled) => partOf(fetch, settled)) : partOf(fetch, outcome);
+}
+
+/** Returns an answer that makes a consumer give up its offset, unless a successor may have written that offset. */
+function unlessReplaced(
+  broker: Broker,
+  partition: ReadablePartition,
+  answer: PartitionRead,
+): PartitionRead | Promise<PartitionRead> {
+  return andThen(broker.session.verify(), (isValid) => {
+    const isCurrent = isValid && partition.state === "leading";
+    return isCurrent ? answer : refuse(answer.wanted, partition, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  });
 }
 
 /**
@@ -350,8 +366,11 @@ function isUnknown(errorCode: ErrorCode): boolean {
     errorCode === ErrorCode.TOPIC_AUTHORIZATION_FAILED;
 }
 
-/** @param leaderHint passed if the response should include the current leader */
-function refuse(
+/**
+ * Returns a part without records.
+ * @param leaderHint passed if the response should include the current leader
+ */
+export function refuse(
   wanted: FetchPartition,
   partition: ReadablePartition | null,
   errorCode: ErrorCode,

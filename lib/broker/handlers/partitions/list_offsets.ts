@@ -8,6 +8,7 @@
 import { ErrorCode } from "../../../base/errors.ts";
 import type { Int64 } from "../../../base/int64.ts";
 import type { RequestContext } from "../../../network/server/handler.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import { listOffsetsRequest, listOffsetsResponse } from "../../../protocol/messages/list_offsets.ts";
 import { NO_TIMESTAMP } from "../../../protocol/records/batch.ts";
 import type { InputOf, ValueOf } from "../../../protocol/schema.ts";
@@ -51,7 +52,7 @@ export function listOffsetsHandler(broker: Broker): CheckingHandler<ListOffsetsR
         const answers: PartitionResponse[] = [];
         const denial = access.check("Describe", "topic", name);
         for (const requested of partitions) {
-          if (denial || repeated.has(`${name}/${requested.partitionIndex}`)) {
+          if (denial || repeated.has(partitionKey({ topic: name, partition: requested.partitionIndex }))) {
             answers.push(refusal(requested, denial || ErrorCode.INVALID_REQUEST));
           } else {
             answers.push(await answer(broker, request, context, name, requested));
@@ -160,7 +161,7 @@ function repeatedPartitions({ topics }: ListOffsetsRequest): ReadonlySet<string>
   const repeated = new Set<string>();
   for (const { name, partitions } of topics) {
     for (const { partitionIndex } of partitions) {
-      const key = `${name}/${partitionIndex}`;
+      const key = partitionKey({ topic: name, partition: partitionIndex });
       if (seen.has(key)) repeated.add(key);
       seen.add(key);
     }

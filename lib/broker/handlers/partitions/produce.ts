@@ -56,7 +56,7 @@ import type { PartitionLog } from "../../../storage/partition_log.ts";
 import { type BatchOrigin, type BatchTarget, originOf } from "../../partitions/awaited_retries.ts";
 import { unlessQueueFull } from "../../partitions/batch_thread.ts";
 import { FirstSequences } from "../../partitions/first_sequences.ts";
-import type { Partition } from "../../partitions/partitions.ts";
+import type { Partition } from "../../partitions/partition.ts";
 import { type VerificationResult, verifyOrAddPartitions } from "../../shards/transaction_verification.ts";
 import type { CheckingHandler } from "../shared/guard.ts";
 import { currentLeader, nodeEndpoints, notLeaderError, withoutStorageError } from "../shared/leader_hint.ts";
@@ -354,9 +354,9 @@ class Production {
     const { topic, partition, log } = target;
     // Checked again at the moment of the append, so that no record follows the end marker of its transaction.
     if (!this.#isAdmitted(write, topic, admission)) return;
-    if (this.broker.awaitedRetries.mustWait(destination, batch, log)) {
-      return this.#refuse(write, ErrorCode.NOT_LEADER_OR_FOLLOWER);
-    }
+    const retryError = this.#retryError(destination, batch, log);
+    // No leader hint: librdkafka would drop the refresh of its metadata that a prompt has just asked for.
+    if (retryError) return fail(reply, retryError);
     const noRoom = partition.space?.admit(batch.length);
     if (noRoom) return this.#refuse(write, ErrorCode.KAFKA_STORAGE_ERROR, noRoom);
     const { config } = this.broker;
@@ -390,6 +390,16 @@ class Production {
     );
     const lacksTime = appended.kind === "duplicate" && topic.settings["message.timestamp.type"] === "LogAppendTime";
     if (lacksTime) this.#untimed.push({ log, reply });
+  }
+
+  /** Returns the error for a batch that must follow an earlier one, or that carries a prompt; otherwise NONE. */
+  #retryError(destination: BatchTarget, batch: Uint8Array, log: PartitionLog): ErrorCode {
+    const { broker: { awaitedRetries, prompts }, context: { connectionState }, request } = this;
+    if (awaitedRetries.mustWait(destination, batch, log, connectionState.library)) {
+      return ErrorCode.NOT_LEADER_OR_FOLLOWER;
+    }
+    const mayPrompt = producerId(batch) >= 0 && request.acks !== 0 && request.transactionalId === null;
+    return mayPrompt ? prompts.forProduce(connectionState) : ErrorCode.NONE;
   }
 
   /** Refuses a transactional batch unless its transaction is open and includes the partition. */
@@ -426,6 +436,16 @@ class Production {
     this.#refuse(write, errorCode, message, recordErrors);
     const isTooLarge = errorCode === ErrorCode.MESSAGE_TOO_LARGE || errorCode === ErrorCode.RECORD_LIST_TOO_LARGE;
     if (!isTooLarge && !isRetriable(errorCode)) write.reply.logStartOffset = log.logStartOffset;
+    if (errorCode === ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER) this.#retractIfReplaced(write.reply);
+  }
+
+  /** A successor may have the batches that are missing here, and the producer would take them for lost. */
+  #retractIfReplaced(reply: PartitionReply): void {
+    this.#unsettled.add();
+    void andThen(this.broker.session.verify(), (isValid) => {
+      if (!isValid) fail(reply, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+      this.#unsettled.done();
+    });
   }
 
   #respond(): Reply<ProduceResponse> {

@@ -23,7 +23,7 @@ export function maxResponseBytes(broker: Broker, context: RequestContext, askedB
   const spareBytes = roomBytes - pool.limitBytes / 2;
   const fittingBytes = Math.floor(Math.max(spareBytes, roomBytes * PART_WHEN_SHORT, MIN_RESPONSE_BYTES));
   // In a small container, even an empty pool has less to spare than clients ask for by default.
-  if (fittingBytes < allowedBytes && spareBytes < pool.limitBytes / 4) pool.onShortage?.(clientOf(context));
+  if (fittingBytes < allowedBytes && spareBytes < pool.limitBytes / 4) pool.reportShortage(clientOf(context));
   return Math.min(allowedBytes, fittingBytes);
 }
 

@@ -36,6 +36,7 @@ import type { FolderMoves } from "../../partitions/folder_moves.ts";
 import type { HandoverWaits } from "../../partitions/handover_waits.ts";
 import type { Partitions } from "../../partitions/partitions.ts";
 import type { ReadablePartition } from "../../partitions/readable_partition.ts";
+import type { RefreshPrompts } from "../../partitions/refresh_prompts.ts";
 import type { Schemas } from "../../schemas/schemas.ts";
 import type { GroupCoordinators } from "../../shards/group_coordinators.ts";
 import type { ProducerIds } from "../../shards/producer_ids.ts";
@@ -88,6 +89,8 @@ export interface Broker {
   readonly handovers: Pick<HandoverWaits, "settled">;
   /** Batches that failed with a retriable error and must be resent before later ones. */
   readonly awaitedRetries: AwaitedRetries;
+  /** Tells clients to refresh their metadata after a broker has gone silent. */
+  readonly prompts: RefreshPrompts;
   /** Validates, recompresses and converts the records inside batches. */
   readonly batchThread: BatchThread;
   /** Yields to the event loop between long synchronous tasks. */

@@ -8,8 +8,8 @@ import type { Access } from "../../../security/authorization/authorizer.ts";
 import { type MutationQuota, unlimited } from "../../../security/quotas/client_quotas.ts";
 import type { Broker } from "./served_broker.ts";
 
-/** A change gets at least this long, or a request with a very short timeout could never succeed. */
-const MIN_CHANGE_MS = 1000;
+/** An accepted change gets at least this long, which is enough for the largest request on a slow volume. */
+const MIN_CHANGE_MS = 10 * 60_000;
 
 /** Returns the cluster state needed to validate new topics and partitions. */
 export function planContext(broker: Pick<Broker, "cluster" | "config" | "topics">): PlanContext {
@@ -50,21 +50,16 @@ export async function getOrCreateTopic(
 }
 
 /**
- * Runs a change under its request's timeout. `change` gets the time after which it must no longer begin to commit. A
- * timeout of 0 or less asks not to wait, and the change continues in the background.
+ * Runs a change, and waits for it until the request's timeout. The change then continues in the background.
+ * @param change gets the time after which it must no longer begin to commit
  */
 export function changeWithTimeout<T>(
   clock: Clock,
   timeoutMs: number,
-  change: (timeoutMs?: number) => Promise<T>,
+  change: (timeoutMs: number) => Promise<T>,
 ): Promise<T | Refusal> {
   const late = refuse(ErrorCode.REQUEST_TIMED_OUT, "the request timed out before the change was complete");
-  return within<T | Refusal>(
-    clock,
-    timeoutMs,
-    timeoutMs > 0 ? change(Math.max(timeoutMs, MIN_CHANGE_MS)) : change(),
-    late,
-  );
+  return within<T | Refusal>(clock, timeoutMs, change(Math.max(timeoutMs, MIN_CHANGE_MS)), late);
 }
 
 /** Creating a topic requires Create on the cluster or on the topic. */

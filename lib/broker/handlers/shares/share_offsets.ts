@@ -2,7 +2,8 @@
 
 import { yieldToEventLoop } from "../../../base/clock.ts";
 import { ErrorCode, errorName } from "../../../base/errors.ts";
-import { partitionKey, type TopicPartition } from "../../../base/topic_partition.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
+import { partitionKey } from "../../../partition_state.ts";
 import {
   alterShareGroupOffsetsRequest,
   alterShareGroupOffsetsResponse,

@@ -23,7 +23,10 @@ import { brokerAddresses, partitionMetadata } from "../shared/topic_metadata.ts"
 type MetadataRequest = ValueOf<typeof metadataRequest>;
 type MetadataResponse = InputOf<typeof metadataResponse>;
 type TopicMetadata = MetadataResponse["topics"][number];
-type MetadataBroker = Pick<Broker, "clock" | "cluster" | "clusterId" | "config" | "nodeId" | "quotas" | "topics">;
+type MetadataBroker = Pick<
+  Broker,
+  "clock" | "cluster" | "clusterId" | "config" | "nodeId" | "prompts" | "quotas" | "topics"
+>;
 
 /** How long a response waits for auto-created topics. After that, the client retries. */
 const CREATION_TIMEOUT_MS = 1000;
@@ -69,7 +72,7 @@ export function metadataHandler(broker: MetadataBroker): CheckingHandler<Metadat
         clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
           ? authorizedOperations(access, "cluster")
           : AUTHORIZED_OPERATIONS_OMITTED,
-        errorCode: ErrorCode.NONE,
+        errorCode: broker.prompts.forMetadata(context.connectionState),
       };
     },
   };

@@ -7,6 +7,7 @@ import { LooseClient, plainUsers } from "../../../support/clients/loose_client.t
 import { clientCommand } from "../../../support/clients/toolchain.ts";
 import { brokerIsKaas, brokersAreOwned, startBroker, until } from "../../../support/processes/broker_process.ts";
 import { freePort } from "../../../support/processes/ports.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 const ignore = !brokersAreOwned || !brokerIsKaas || clientCommand("kafka-tools") === null;
 
@@ -15,7 +16,7 @@ Deno.test(
   { ignore },
   async () => {
     await using cleanup = new AsyncDisposableStack();
-    const folder = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+    const folder = cleanup.use(temporaryFolder()).path;
     const ports: number[] = [];
     for (const nodeId of [0, 1]) {
       ports.push(freePort());

@@ -126,18 +126,23 @@ export class LabCluster extends Cluster<LabBroker> {
     // The creation of a topic waits only a second for the other brokers.
     const isKnown = async () => (await this.metadata([name], to)).topics[0].partitions[partitionIndex]?.leaderId >= 0;
     await until(isKnown, `${name} to be known`, TIMEOUT_MS);
+    await this.reassign(name, [partitionIndex], to);
+    await until(async () => await this.leaderOf(name, partitionIndex) === to, `${name} to move`, TIMEOUT_MS);
+  }
+
+  /** Begins to move partitions. */
+  async reassign(name: string, partitions: readonly number[], to: LabBroker, asked = to): Promise<void> {
     const { responses } = await askAny(
-      [to],
+      [asked],
       alterPartitionReassignmentsRequest,
       alterPartitionReassignmentsResponse,
       0,
       {
         timeoutMs: TIMEOUT_MS,
-        topics: [{ name, partitions: [{ partitionIndex, replicas: [to.nodeId] }] }],
+        topics: [{ name, partitions: partitions.map((partitionIndex) => ({ partitionIndex, replicas: [to.nodeId] })) }],
       },
     );
-    assert.equal(responses[0].partitions[0].errorCode, 0);
-    await until(async () => await this.leaderOf(name, partitionIndex) === to, `${name} to move`, TIMEOUT_MS);
+    assert.deepEqual(responses[0].partitions.map(({ errorCode }) => errorCode), partitions.map(() => 0));
   }
 
   /** Writes one record to a partition, and retries until it is acknowledged. */
@@ -154,6 +159,15 @@ export class LabCluster extends Cluster<LabBroker> {
       return responses[0].partitionResponses[0].errorCode === 0;
     };
     await until(isAcknowledged, `a record in ${name}/${index}`, TIMEOUT_MS);
+  }
+
+  /** Returns the paths in the data folder that match a shell pattern, as the server has them. */
+  async paths(pattern: string): Promise<Set<string>> {
+    return new Set((await this.lab.server.sh(`ls -d ${DATA}/${pattern} 2>/dev/null || true`)).match(/.+/g));
+  }
+
+  async count(pattern: string): Promise<number> {
+    return (await this.paths(pattern)).size;
   }
 
   printLogs(): void {

@@ -11,6 +11,7 @@ import type { Disk, FileHandle } from "../../../../lib/volume/disk/disk.ts";
 import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { withFolder } from "../../../support/volumes/temporary_folder.ts";
 
 /** Time that passes by itself only where somebody waits for it, and then at once. */
 export class HastyClock implements Clock {
@@ -34,15 +35,11 @@ export class HastyClock implements Clock {
 
 /** A test with a folder of its own, in which nothing may be open afterwards. */
 export function folderTest(name: string, test: (folder: string) => Promise<void>, ignore = false): void {
-  Deno.test(name, { ignore }, async () => {
-    const folder = await Deno.realPath(await Deno.makeTempDir({ prefix: "kaas-volume-" }));
-    try {
+  Deno.test(name, { ignore }, () =>
+    withFolder(async (folder) => {
       await test(folder);
       assert.deepEqual(openBelow(folder), []);
-    } finally {
-      await Deno.remove(folder, { recursive: true });
-    }
-  });
+    }));
 }
 
 /** The real disk, but for what is given. */

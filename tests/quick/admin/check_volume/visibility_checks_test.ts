@@ -92,8 +92,12 @@ folderTest("A removed name that stays in listings is caught", async (folder) => 
   assert.equal((await runOne(listingCheck, folder, realDisk, other)).verdict, "fail");
 });
 
-folderTest("A removed folder that can still be listed, or renamed into, is caught", async (folder) => {
-  const disks = { "listed": forgetful(1), "renamed into": faultyDisk({ rename: () => Promise.resolve() }) };
+folderTest("A removed folder that can still be opened, listed or renamed into, is caught", async (folder) => {
+  const disks = {
+    "opened": faultyDisk({ refresh: () => Promise.resolve() }),
+    "listed": forgetful(1),
+    "renamed into": faultyDisk({ rename: () => Promise.resolve() }),
+  };
   for (const [use, other] of Object.entries(disks)) {
     const { verdict, finding } = await runOne(removedFolderCheck, folder, realDisk, other);
     assert.deepEqual([verdict, finding], ["fail", `a removed folder could still be ${use}`]);

@@ -74,6 +74,20 @@ Deno.test("A follower that keeps up is not in doubt, however long it runs", () =
   assert.equal(copy.log.endOffset, 19);
 });
 
+Deno.test("The copy of a compacted log begins again at three times the source's size, or else that of its last pass", () => {
+  const records = [{ key: "k", value: new Uint8Array(400_000) }];
+  const cases = [[true, undefined, 0], [true, 500_000, 0], [true, 600_000, 4], [false, 1, 4]] as const;
+  for (const [compacts, sourceBytes, endOffset] of cases) {
+    const { copy, take } = newCopy({ compacts });
+    for (let offset = 0; offset < 4; offset++) {
+      assert.equal(copy.log.endOffset, offset);
+      take(offset + 1, batch(offset, { records }));
+      copy.restartIfOversized(sourceBytes);
+    }
+    assert.equal(copy.log.endOffset, endOffset);
+  }
+});
+
 Deno.test("A truncation goes back to the epoch that both sides have, and opens the transactions of that time again", () => {
   const { copy, take } = newCopy({ compacts: false });
   const producer = { producerId: 7, producerEpoch: 0 };

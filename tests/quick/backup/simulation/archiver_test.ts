@@ -13,6 +13,7 @@ import { IncrementParticipant } from "../../../../lib/broker/backup/increments/i
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import { ownedJournals } from "../../../../lib/broker/backup/snapshots/cluster_cut.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
+import { shardOptions } from "../../../../lib/broker/shards/create_coordinators.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { EMPTY_INCREMENT_REPLY } from "../../../../lib/protocol/messages/snapshots.ts";
@@ -22,6 +23,7 @@ import { StoreError } from "../../../../lib/storage/remote/object_store.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
 import { BackupWorld } from "./backup_world.ts";
 
 /** Returns a world with a base backup of two records, and an incremental backup. */
@@ -45,7 +47,7 @@ Deno.test("An incremental backup keeps journal entries that fill several batches
   const { number: last } = await world.archiver.archive();
   await disk.makeFolder("copy/__cluster/transactions");
   await world.stores.replay(backup, [], { last, topics: [], root: "copy", tailsFolder: "copy" });
-  const copy = await Journal.open({ disk, folder: `copy/${path}`, epoch: 2 });
+  const copy = await Journal.open({ ...soleOwner, disk, folder: `copy/${path}`, epoch: 2 });
   assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
 });
 
@@ -128,6 +130,7 @@ Deno.test("While backup.url is being changed, no incremental backup names a part
     config: BrokerConfig.of({ "backup.url": "file:///other" }),
   });
   const archiver = new Archiver({
+    isCopy: () => false,
     ...options,
     participant,
     metadata: new MetadataChanges(options),
@@ -144,10 +147,10 @@ Deno.test("While backup.url is being changed, no incremental backup names a part
 });
 
 Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
-  const { world: { options, options: { changes: { barrier } } }, clock, disk } = await archivedWorld();
+  const { world: { storage }, clock, disk } = await archivedWorld();
   const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
   let opening!: Promise<Journal>;
-  const shards = new OwnedShards({ ...options, barrier, folderOf: () => "shard" }, {
+  const shards = new OwnedShards(shardOptions(storage.platform, storage, "__cluster/test"), {
     absent,
     shardOf: () => 0,
     create(options) {
@@ -156,7 +159,7 @@ Deno.test("A frozen broker hands a shard over, and does not acknowledge the entr
     },
   });
   shards.lead(0, 1);
-  barrier.freeze(1);
+  storage.barrier.freeze(1);
   const appending = (await opening).append([{ key: Uint8Array.of(1), value: null }]);
   const outcomes = [appending, shards.resign(0)].map((work) => finishesWithin(clock, 5000, work));
   for (let seconds = 0; seconds < 5; seconds++) await disk.settle().then(() => clock.advance(1000));

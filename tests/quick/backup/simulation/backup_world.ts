@@ -25,23 +25,19 @@ import { IncrementParticipant } from "../../../../lib/broker/backup/increments/i
 import { MetadataChanges } from "../../../../lib/broker/backup/increments/metadata_changes.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
-import { PartitionChanges } from "../../../../lib/broker/partitions/partition_changes.ts";
-import { Partition } from "../../../../lib/broker/partitions/partitions.ts";
 import { backedUpOffsetsReader } from "../../../../lib/cluster/topics/backed_up_offsets.ts";
-import type { FolderTopicStore } from "../../../../lib/cluster/topics/topic_store.ts";
 import { FULL_SIZES } from "../../../../lib/config/memory_plan.ts";
-import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig } from "../../../../lib/storage/log/log_config.ts";
 import type { LogBackup } from "../../../../lib/storage/log/log_damage.ts";
-import { FolderResources } from "../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { RemoteReader } from "../../../../lib/storage/remote/remote_reader.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { appendRecords } from "../../../support/brokers/admin_broker.ts";
-import { SimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import type { BrokerStorage } from "../../../support/brokers/broker_storage.ts";
+import { openSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import { numbers, offsetsOf } from "../../storage/support.ts";
 
 export const STORE = "file:///store";
@@ -54,13 +50,13 @@ export class BackupWorld {
 
   private constructor(
     readonly broker: Broker,
-    private readonly topicStore: FolderTopicStore,
+    readonly storage: BrokerStorage,
     readonly stores: Stores,
-    readonly resources: FolderResources,
     /** All that the components of incremental backups take. */
     readonly options: BackupsOptions,
   ) {
     this.archiver = new Archiver({
+      isCopy: () => false,
       ...options,
       participant: new IncrementParticipant(options),
       metadata: new MetadataChanges(options),
@@ -74,25 +70,13 @@ export class BackupWorld {
   static async open(disk: SimulatedDisk, clock: SimulatedClock, epoch: number): Promise<BackupWorld> {
     const random = new SeededRandom(epoch);
     const stores = storesOn({ disk, clock, random });
-    const resources = new FolderResources({
-      remote: new RemoteReader(clock, (url, extent) => stores.extent(url, extent)),
-    });
     await disk.makeFolder("store");
-    const changes = new PartitionChanges<Partition>(clock, new CommitBarrier(clock));
-    const backup = { changes, suspects: new Set<Partition>(), offsetsOf: () => Promise.resolve(undefined) };
-    const { broker, topicStore, coordinators } = await SimulatedBroker.open({
-      disk,
-      clock,
-      random,
-      epoch,
-      settings,
-      resources,
-      backup,
-    });
+    const { broker, storage, coordinators } = await openSimulatedBroker({ disk, clock, random, epoch, settings });
+    const { topicStore, folders, changes } = storage;
     await getOrCreateTopic(broker, "t");
     const clusterFiles = { ...broker, dataFolder: "data" };
-    const options = { ...clusterFiles, clusterFiles, topicStore, coordinators, stores, changes };
-    return new BackupWorld(broker, topicStore, stores, resources, options);
+    const options = { ...clusterFiles, clusterFiles, folders, topicStore, coordinators, stores, changes };
+    return new BackupWorld(broker, storage, stores, options);
   }
 
   /** Returns a backup leader that reaches the volume and the object store through `disk`. */
@@ -107,6 +91,7 @@ export class BackupWorld {
       config,
       clusterId,
       dataFolders,
+      folders: this.storage.folders,
       snapshots: {
         store: snapshots.store,
         take: (params) => snapshots.take({ ...params, increments: this.archiver }),
@@ -115,7 +100,7 @@ export class BackupWorld {
       chain: this.archiver,
       stores,
       isBackupLeader,
-      topicStore: this.topicStore,
+      topicStore: this.storage.topicStore,
     });
   }
 
@@ -248,14 +233,14 @@ export class BackupWorld {
       leaderEpoch,
       config: defaultLogConfig,
       clock: this.broker.clock,
-      resources: this.resources.shared,
+      resources: this.storage.resources.shared,
     };
-    return PartitionLog.takeOver(disk, folder, options);
+    return PartitionLog.takeOver(disk, folder, { ...options, barrier: noSession });
   }
 
   /** Asserts that a log serves every offset from its start, at most `start`, to at least `end`, without the cache. */
   async assertServes(log: PartitionLog, start: number, end: number): Promise<void> {
-    this.resources.shared.remote.clear();
+    this.storage.resources.shared.remote.clear();
     const { logStartOffset, highWatermark } = log;
     assert.ok(logStartOffset <= start && highWatermark >= end, `the log has ${logStartOffset} to ${highWatermark}`);
     assert.deepEqual(await offsetsOf(log, logStartOffset), numbers(logStartOffset, highWatermark - logStartOffset));

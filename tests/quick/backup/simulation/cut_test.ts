@@ -26,7 +26,7 @@ Deno.test("No cut has an effect without its cause, and a broker in trouble holds
         schedule: (delayMs, fire) => time.schedule(delayMs + 3 * random.next(), fire),
       };
     });
-    const barriers = clocks.map((clock) => new CommitBarrier(clock));
+    const barriers = clocks.map((clock) => CommitBarrier.withoutSession(clock));
     /** Broker 2 is in trouble. */
     const travel = (nodeId: number) => sleep(time, random.next() * (nodeId === 2 ? random.pick([10, 10, 300]) : 2));
     const call = <T>(nodeId: number, run: () => T | Promise<T>) =>

@@ -3,10 +3,10 @@
 import assert from "node:assert/strict";
 import { backupStateFile } from "../../../../lib/backup/backup_state.ts";
 import { SharedProgress } from "../../../../lib/backup/repository/progress.ts";
-import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { beforeEachCall } from "../../../support/volumes/intercept.ts";
 import { BackupWorld } from "./backup_world.ts";
 
 async function worldWithPin() {
@@ -18,17 +18,6 @@ async function worldWithPin() {
   await world.restore("drill");
   const { pins: [pin] } = (await backupStateFile(disk, "drill").readOrThrow())!;
   return { disk, world, pinPath: `${new URL(pin.url).pathname}/${pin.key}` };
-}
-
-/** Returns a view of `disk` that awaits `hook` before each call. */
-function beforeEachCall(disk: Disk, hook: () => Promise<void>): Disk {
-  return new Proxy(disk, {
-    get(_, name) {
-      const member = Reflect.get(disk, name);
-      if (typeof member !== "function") return member;
-      return (...args: unknown[]) => hook().then(() => Reflect.apply(member, disk, args));
-    },
-  });
 }
 
 Deno.test("A pin that is released at any step of a garbage collection is not reported as lost", async () => {

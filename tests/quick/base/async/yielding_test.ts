@@ -5,7 +5,8 @@ import { fetchRequest, fetchResponse } from "../../../../lib/protocol/messages/f
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { Compression } from "../../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../support/brokers/test_broker.ts";
 import { batchOf, fetchOf } from "../../../support/brokers/wire_broker.ts";
 
 Deno.test("Short work does not yield until it adds up to a long run", async () => {
@@ -107,7 +108,7 @@ Deno.test("An item that fails before the last one has begun fails them all, once
 });
 
 /** Counts the turns that a broker gives to others, as if each piece of its work were long. */
-function countTurns(broker: SimulatedBroker): { turns: number } {
+function countTurns(broker: TestBroker): { turns: number } {
   const count = { turns: 0 };
   const yielder = new Yielder(() => Promise.resolve(void count.turns++));
   yielder.worked = () => Yielder.prototype.worked.call(yielder, SLICE_MS);

@@ -11,11 +11,13 @@ import {
 } from "../../../../lib/base/observability/health.ts";
 
 const well: BrokerHealthState = {
+  violations: [],
   superseded: null,
   isStarted: true,
   hasSession: true,
   sinceRenewalMs: 500,
   sessionMs: 6000,
+  controllerUnheardMs: 0,
   toOpen: 0,
   isStopping: false,
   duties: 5,
@@ -72,6 +74,7 @@ Deno.test("Only a process that can never serve again is not alive", () => {
 
 Deno.test("A controller that stands by is as ready as the active one", () => {
   const facts: ControllerHealthState = {
+    violations: [],
     isStopping: false,
     isActive: false,
     isPresent: true,
@@ -92,7 +95,8 @@ Deno.test("A recent expiry and a slow volume are problems; a stall and a full vo
   const problems = (ofBroker: object, ofFolder = {}) =>
     brokerProblems({
       ...well,
-      sinceExpiryMs: 601_000,
+      lostSession: { how: "session expired", agoMs: 601_000 },
+      controllerProblems: [],
       lostFiles: 0,
       damagedSegments: 0,
       awaitingWal: 0,
@@ -102,7 +106,14 @@ Deno.test("A recent expiry and a slow volume are problems; a stall and a full vo
     }, false)
       .map(({ isOutage, text }) => `${isOutage} ${text}`).join();
   assert.equal(problems({}), "");
-  assert.match(problems({ sinceExpiryMs: 599_000 }), /^false session expired 599 s ago/);
+  assert.match(
+    problems({ lostSession: { how: "session expired", agoMs: 599_000 } }),
+    /^false session expired 599 s ago/,
+  );
+  assert.match(
+    problems({ lostSession: { how: "session revoked", agoMs: 0 } }),
+    /^false session revoked 0 s ago: the controller/,
+  );
   assert.match(problems({}, { syncP99Ms: 500 }), /^false data folder d is slow/);
   assert.equal(problems({}, { freeBytes: 4 }), "false data folder d is nearly full");
   assert.equal(problems({}, { isFull: true }), "true data folder d is full");

@@ -61,7 +61,7 @@ Deno.test("ApiVersions names finalized features with their level and an epoch", 
 });
 
 Deno.test("ApiVersions remembers the client's software from version 3 on", () => {
-  assert.deepEqual(ask(3).connectionState, { softwareName: "kcat", softwareVersion: "1.7.0" });
+  assert.deepEqual(ask(3).connectionState, { softwareName: "kcat", softwareVersion: "1.7.0", library: null });
   assert.deepEqual(ask(2).connectionState, { softwareName: null, softwareVersion: null });
 });
 

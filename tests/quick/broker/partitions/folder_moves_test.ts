@@ -2,33 +2,33 @@ import assert from "node:assert/strict";
 import { findDamage } from "../../../../lib/admin/repair.ts";
 import { systemRandom } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { FolderMoves } from "../../../../lib/broker/partitions/folder_moves.ts";
-import { type Partition, Partitions } from "../../../../lib/broker/partitions/partitions.ts";
-import { DataFolders, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
-import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import type { Partition } from "../../../../lib/broker/partitions/partition.ts";
+import { LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { closedSize } from "../../../../lib/storage/unopened_log.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../lib/volume/disk/exists.ts";
-import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { openStorage } from "../../../support/brokers/broker_storage.ts";
+import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
+import { unsyncedDisk } from "../../../support/volumes/unsynced_disk.ts";
 import { batchOfBytes, failing, HookedDisk, produce } from "../../storage/support.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
+let brokerEpoch = 0;
 
 /** One broker's partitions and moves, on the named data folders. */
 async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
   const disk = new HookedDisk(volume);
-  const base = { disk, clock: steadyClock, logger: silentLogger };
-  const paths = names.map((name) => `${root}/${name}`);
-  const folders = await DataFolders.open({ ...base, paths, clusterId: "c" });
-  const config = BrokerConfig.of({ "log.dirs": paths });
+  const dataFolders = names.map((name) => `${root}/${name}`);
+  const storage = await openStorage({ disk, clock: steadyClock, dataFolders, epoch: ++brokerEpoch });
+  const { config, folders, partitions, topicStore } = storage;
   const resumed: string[] = [];
   const doubt = { isPending: false };
   const session = {
@@ -41,21 +41,16 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     admit: (bytes: number): string | null => (space.roomBytes -= bytes) < 0 ? "full" : null,
   };
   const hung = new Set<string>();
-  const guardedDisk = { spaceAt: () => space, isHung: (directory: string) => hung.has(directory) };
-  const partitions = new Partitions({
-    ...base,
-    folders,
-    guardedDisk: { ...guardedDisk, spaceAt: () => undefined as never },
-    logConfigOf: () => defaultLogConfig,
-  });
+  const isHung = (directory: string) => hung.has(directory);
+  storage.guardedDisk.isHung = isHung;
   const moves = new FolderMoves({
-    ...base,
-    guardedDisk,
+    ...storage.platform,
+    guardedDisk: { spaceAt: () => space, isHung },
     config,
     folders,
     partitions,
     session,
-    isPresent: () => Promise.resolve(true),
+    isPresent: (name, topicId) => topicStore.isPresent({ name, topicId }),
     onResumed: (topic, index) => void resumed.push(`${topic}/${index}`),
   });
   return {
@@ -70,8 +65,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     space,
     hung,
     leadershipOf: async (index: number) => (await folders.locate(`${root}/base/t/${index}`, ID)).directory,
-    /** Leads partition 0. */
-    lead: (epoch: number) => partitions.lead("t", 0, `${root}/base/t/0`, epoch, ID),
+    lead: (epoch: number, index = 0) => storage.lead("t", index, epoch),
     /** Moves partition 0, and returns it as it is led afterwards. */
     async moveTo(folder: string): Promise<Partition> {
       const before = resumed.length;
@@ -86,7 +80,7 @@ async function brokerOn(root: string, volume: Disk, names = ["base", "other"]) {
     },
     async [Symbol.asyncDispose]() {
       await moves.stop();
-      await partitions.relinquishAll();
+      await storage.stop();
     },
   };
 }
@@ -98,17 +92,15 @@ type Broker = Awaited<ReturnType<typeof brokerOn>>;
  * has started before the second data folder was added.
  */
 async function world(test: (broker: Broker, remote: Broker, early: Broker) => Promise<void>): Promise<void> {
-  const root = await Deno.makeTempDir();
+  using temporary = temporaryFolder();
+  const root = temporary.path;
   await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
-  await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
-  try {
-    await using early = await brokerOn(root, realDisk, ["base"]);
-    await using broker = await brokerOn(root, realDisk);
-    await using remote = await brokerOn(root, new CachingDisk(realDisk, steadyClock, Infinity, "all"));
-    await test(broker, remote, early);
-  } finally {
-    await Deno.remove(root, { recursive: true });
-  }
+  const store = new LockingTopicStore({ disk: unsyncedDisk, clock: steadyClock, dataFolder: `${root}/base` });
+  await store.createTopic({ name: "t", topicId: ID, partitions: [0] });
+  await using early = await brokerOn(root, unsyncedDisk, ["base"]);
+  await using broker = await brokerOn(root, unsyncedDisk);
+  await using remote = await brokerOn(root, new CachingDisk(unsyncedDisk, steadyClock, Infinity, "all"));
+  await test(broker, remote, early);
 }
 
 async function logOf(partition: Partition): Promise<PartitionLog> {
@@ -178,7 +170,7 @@ Deno.test("A broker that lacks a data folder starts no second log for a partitio
     await partition.opened();
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
     assert.deepEqual(
-      (await realDisk.list(`${root}/base/t/0`)).map(({ name }) => name).filter((name) => name[0] !== "."),
+      (await unsyncedDisk.list(`${root}/base/t/0`)).map(({ name }) => name).filter((name) => name[0] !== "."),
       [],
     );
 
@@ -203,7 +195,7 @@ Deno.test("A broker that lacks a data folder does not take a leftover for a part
 Deno.test("An old copy that cannot be fenced stays until the next move", async () => {
   await world(async ({ root, disk, lead, moveTo }) => {
     await appendTo(lead(1));
-    await moveTo("other");
+    await logOf(await moveTo("other"));
     disk.hook = failing("makeFolder", /other/, "no-space");
     await appendTo(await moveTo("base"));
     assert.ok(await exists(disk, `${root}/other/${ID}/0/${segmentStem(1, 0)}.log`));
@@ -244,9 +236,10 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
   await world(async ({ root, disk, lead, tryMove, resumed, leadershipOf }, remote) => {
     const partition = lead(1);
     await appendTo(partition);
-    disk.hook = once("syncFolder", /other\/.*\/0$/, () => {
-      partition.isReleased = true;
-      return appendTo(remote.lead(2));
+    disk.hook = once("open-create", /other\/.*\.log/, async () => {
+      await appendTo(remote.lead(2));
+      await partition.openLog!.checkpoint();
+      assert.ok(partition.release());
     });
     await tryMove("other");
     assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
@@ -326,12 +319,12 @@ for (const operation of ["remove", "syncFolder"]) {
 }
 
 Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
-  await world(async ({ root, partitions, moves, resumed, leadershipOf }) => {
+  await world(async ({ root, lead, moves, resumed, leadershipOf }) => {
     assert.equal(await moves.request("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
     assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.NONE);
     assert.deepEqual([...moves.to(`${root}/other`)], [], "it is nobody's yet");
     await Deno.mkdir(`${root}/base/t/1`, { recursive: true });
-    partitions.lead("t", 1, `${root}/base/t/1`, 0, ID);
+    lead(0, 1);
     await until(() => resumed.includes("t/1"), "the move");
     assert.equal(await leadershipOf(1), `${root}/other/${ID}/1`);
     await Deno.remove(`${root}/other/.kaas-folder.json`);
@@ -477,8 +470,7 @@ for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["
   Deno.test(`Without ${lost.join(" and ")}, a partition is offline until it is repaired`, async () => {
     await world(async ({ root, disk, partitions, lead, moveTo }) => {
       const write = (path: string, json: object) => Deno.writeTextFile(`${root}/base/${path}`, JSON.stringify(json));
-      await write("t/.topic-id.json", { topicId: ID });
-      await write("__cluster/cluster.json", { clusterId: "c", formatVersion: 1 });
+      await write("__cluster/cluster.json", { clusterId: "test-cluster", formatVersion: 1 });
       await write("__cluster/assignment.json", { topics: [{ name: "t", topicId: ID }], partitions: [{ topic: "t" }] });
       await appendTo(lead(1));
       await moveTo("other");
@@ -496,10 +488,9 @@ for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["
 
 Deno.test("Of two copies without a record, neither is served until a repair chooses the later one", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }) => {
-    await Deno.writeTextFile(`${root}/base/t/.topic-id.json`, JSON.stringify({ topicId: ID }));
     await Deno.writeTextFile(
       `${root}/base/__cluster/cluster.json`,
-      JSON.stringify({ clusterId: "c", formatVersion: 1 }),
+      JSON.stringify({ clusterId: "test-cluster", formatVersion: 1 }),
     );
     await appendTo(lead(1));
     disk.hook = failing("remove", /base.*\.log$/);

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { systemRandom, yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { LogFields, Logger } from "../../../../lib/base/observability/logger.ts";
+import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { LogMaintenance } from "../../../../lib/broker/partitions/log_maintenance.ts";
 import type { BrokerSettingName } from "../../../../lib/config/settings.ts";
@@ -9,14 +10,14 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { CleanerPace } from "../../../../lib/storage/compaction/cleaner_thread_pace.ts";
 import { inlineCleaner } from "../../../../lib/storage/compaction/cleaning_task.ts";
 import { logConfigOf } from "../../../../lib/storage/log/log_config.ts";
-import { type AdminBroker, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../support/brokers/admin_broker.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { damage, failing, HookedDisk, ManualClock } from "../../storage/support.ts";
 
 const DAY = 86_400_000;
 
 interface Given {
-  readonly broker: AdminBroker;
+  readonly broker: Broker;
   readonly maintenance: LogMaintenance;
   readonly clock: ManualClock;
   readonly disk: HookedDisk;
@@ -35,7 +36,7 @@ async function withMaintenance(
   const lines: Given["lines"] = [];
   await withAdminBroker(
     async (broker, restart) => {
-      const given = (broker: AdminBroker): Given => ({
+      const given = (broker: Broker): Given => ({
         broker,
         clock,
         disk,
@@ -89,7 +90,7 @@ async function put({ broker }: Given, name: string, keys: readonly string[], tim
   }
 }
 
-async function logOf(broker: AdminBroker, name: string) {
+async function logOf(broker: Broker, name: string) {
   const log = await broker.partitions.get(name, 0)!.log();
   assert.ok(typeof log === "object");
   return log;

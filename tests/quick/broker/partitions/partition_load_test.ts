@@ -1,27 +1,26 @@
 import assert from "node:assert/strict";
 import { PartitionLoad } from "../../../../lib/broker/partitions/partition_load.ts";
-import { Partitions } from "../../../../lib/broker/partitions/partitions.ts";
 import { readLoads, writeLoads } from "../../../../lib/cluster/membership/broker_load.ts";
-import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { openStorage } from "../../../support/brokers/broker_storage.ts";
+import { addTopic } from "../../../support/brokers/cluster_state.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
-import { loggedLines } from "../../network/server/toy_broker.ts";
 
 async function world() {
   const clock = new SimulatedClock();
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
-  await disk.makeFolder("/data/__cluster");
-  const { logger } = loggedLines();
-  const partitions = new Partitions({ disk, clock, logger, logConfigOf: () => defaultLogConfig });
+  const storage = await openStorage({ disk, clock, dataFolders: ["/data"], epoch: 1 });
+  await addTopic(storage, "a", 2);
+  const { partitions, lead } = storage;
   const load = new PartitionLoad({ disk, clock, dataFolder: "/data", nodeId: 4, partitions });
   const told = async () => Object.fromEntries(await readLoads(disk, "/data", [4]));
-  return { clock, disk, partitions, load, told };
+  return { clock, disk, partitions, lead, load, told };
 }
 
 Deno.test("What goes in and out of partitions is told as bytes a second, the latest counting most", async () => {
-  const { clock, partitions, load, told } = await world();
-  const [busy, idle] = [0, 1].map((index) => partitions.lead("a", index, `/data/a/${index}`, 0));
+  const { clock, lead, load, told } = await world();
+  const [busy, idle] = [0, 1].map((index) => lead("a", index, 0));
   busy.appendedBytes = 30_000;
   busy.fetchedBytes = 10_000;
   idle.appendedBytes = 100;
@@ -44,11 +43,11 @@ Deno.test("What goes in and out of partitions is told as bytes a second, the lat
 });
 
 Deno.test("A partition that is led again resumes from its former load; one that is gone is forgotten", async () => {
-  const { clock, partitions, load, told } = await world();
-  partitions.lead("a", 0, "/data/a/0", 0).appendedBytes = 40_000;
+  const { clock, partitions, lead, load, told } = await world();
+  lead("a", 0, 0).appendedBytes = 40_000;
   await clock.advance(10_000);
   await load.publish();
-  partitions.lead("a", 0, "/data/a/0", 1).appendedBytes = 20_000;
+  lead("a", 0, 1).appendedBytes = 20_000;
   await clock.advance(10_000);
   await load.publish();
   assert.deepEqual(await told(), { "a/0": 3_000 });
@@ -59,11 +58,11 @@ Deno.test("A partition that is led again resumes from its former load; one that 
 });
 
 Deno.test("A broker with nothing to tell writes nothing, and measures by itself once it is started", async () => {
-  const { clock, disk, partitions, load, told } = await world();
+  const { clock, disk, lead, load, told } = await world();
   await load.publish();
   await assert.rejects(disk.list("/data/__cluster/loads"));
   load.start();
-  partitions.lead("a", 0, "/data/a/0", 0).fetchedBytes = 20_000;
+  lead("a", 0, 0).fetchedBytes = 20_000;
   await clock.advance(10_000);
   for (let looks = 0; looks < 100 && Object.keys(await told()).length === 0; looks++);
   assert.deepEqual(await told(), { "a/0": 2_000 });

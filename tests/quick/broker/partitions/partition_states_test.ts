@@ -1,73 +1,79 @@
 import assert from "node:assert/strict";
-import { PartitionStates } from "../../../../lib/broker/partitions/partition_states.ts";
-import { Partitions } from "../../../../lib/broker/partitions/partitions.ts";
-import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
+import { ErrorCode } from "../../../../lib/base/errors.ts";
+import { writeInt32 } from "../../../../lib/protocol/records/batch.ts";
+import { openStorage } from "../../../support/brokers/broker_storage.ts";
+import { addTopic } from "../../../support/brokers/cluster_state.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
-import { loggedLines } from "../../network/server/toy_broker.ts";
+import { append, batchOf, offsetsOf, produce } from "../../storage/support.ts";
 
 async function world() {
   const clock = new SimulatedClock(1_000_000);
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
-  await disk.makeFolder("/data/a/0");
-  await disk.syncFolder("/data/a");
-  const { logger } = loggedLines();
-  const states = new PartitionStates(clock);
-  const partitions = new Partitions({ disk, clock, logger, states, logConfigOf: () => defaultLogConfig });
+  const storage = await openStorage({ disk, clock, dataFolders: ["/data"], epoch: 1 });
+  await addTopic(storage, "a");
+  await addTopic(storage, "b");
   const seen = () => {
-    const { state, sinceMs } = states.of("a", 0);
+    const { state, sinceMs } = storage.partitions.get("a", 0)!.status;
     return [state, sinceMs - 1_000_000];
   };
-  return { clock, disk, states, partitions, seen };
+  return { ...storage, clock, disk, seen };
 }
 
-Deno.test("A partition's states are noted as they change, each with its time and reason", async () => {
-  const { clock, states, partitions, seen } = await world();
-  assert.deepEqual(seen(), ["follower", 0]);
+Deno.test("A partition shows each state with its time and reason", async () => {
+  const { clock, lead, seen } = await world();
   clock.advance(1000);
-  const partition = partitions.lead("a", 0, "/data/a/0", 3);
-  assert.deepEqual(seen(), ["leading", 1000]);
-  assert.match(states.of("a", 0).why, /under epoch 3; opens on first use/);
+  const partition = lead("a", 0, 3);
+  assert.deepEqual(seen(), ["unopened", 1000]);
   clock.advance(1000);
   const opening = partition.opened();
   assert.deepEqual(seen(), ["opening", 2000]);
   await opening;
   assert.deepEqual(seen(), ["leading", 2000]);
-  assert.match(states.of("a", 0).why, /open under epoch 3; 0 bytes were read/);
+  assert.equal(partition.status.why, "the takeover has read 0 bytes");
   clock.advance(1000);
   const closing = partition.relinquish();
   assert.deepEqual(seen(), ["relinquishing", 3000]);
   await closing;
-  assert.deepEqual(seen(), ["follower", 3000]);
-  partitions.lead("a", 0, "/data/a/0", 4);
-  const dropped = partitions.drop("a", 0);
-  assert.equal(seen()[0], "abandoned");
-  await dropped;
-  assert.deepEqual(seen(), ["follower", 3000]);
-  states.forgetTopic("a", 1);
-  assert.deepEqual(seen(), ["follower", 0], "nothing is known of what is gone");
+  assert.deepEqual(seen(), ["closed", 3000]);
 });
 
-Deno.test("What a crashed leader left is read as recovering; a volume that refuses is a stall with its reason", async () => {
-  const { clock, disk, states, partitions, seen } = await world();
-  const log = await partitions.lead("a", 0, "/data/a/0", 1).log();
-  assert.ok(typeof log === "object");
-  log.append(buildBatch({ timestamp: 1, records: [{ value: "x" }] }), clock.wallMs());
-  await log.flush();
-  const noted: string[] = [];
-  const record = states.record.bind(states);
-  states.record = (topic, index, state, why) => {
-    noted.push(state);
-    record(topic, index, state, why);
-  };
-  await partitions.lead("a", 0, "/data/a/0", 2).opened();
-  assert.deepEqual(noted.filter((state) => state !== "abandoned"), ["leading", "opening", "recovering", "leading"]);
-
+Deno.test("A partition shows as stalled through new epochs, until a takeover succeeds", async () => {
+  const { disk, lead, seen } = await world();
   disk.faults = { ...disk.faults, open: 1, read: 1, names: 1 };
-  clock.advance(5000);
-  await partitions.lead("a", 0, "/data/a/0", 3).opened();
+  await lead("a", 0, 1).opened();
   assert.equal(seen()[0], "stalled");
-  assert.match(states.of("a", 0).why, /cannot be opened/);
+  disk.calm();
+  const next = lead("a", 0, 2);
+  const opening = next.opened();
+  assert.equal(seen()[0], "stalled");
+  assert.match(next.status.why, /cannot be opened/);
+  await opening;
+  assert.equal(seen()[0], "leading");
+});
+
+Deno.test("A violated invariant stops only its log, writes nothing more, and stays reported", async () => {
+  const { lead, partitions, resources } = await world();
+  const broken = lead("a", 0, 1);
+  const other = lead("b", 0, 1);
+  await broken.opened();
+  const log = broken.openLog!;
+  await produce(log, batchOf(2));
+  const unwritten = log.durable(append(log, batchOf(1)).ticket);
+  // A negative last offset delta, as if the validation of batches had a bug.
+  const backwards = batchOf(1);
+  writeInt32(backwards, 23, -2);
+
+  assert.equal(log.append(backwards, 0).kind, "refused");
+  assert.equal(await unwritten, ErrorCode.NOT_LEADER_OR_FOLLOWER);
+  assert.deepEqual([broken.status.state, resources.handles.open], ["stalled", 0]);
+  await other.opened();
+  await produce(other.openLog!, batchOf(1));
+  await broken.relinquish();
+  assert.equal(broken.syncedOffset, undefined);
+  const next = lead("a", 0, 2);
+  await next.opened();
+  assert.deepEqual(await offsetsOf(next.openLog!), [0, 1]);
+  assert.equal(partitions.violation, "a/0: an append raises the log end offset");
 });

@@ -1,64 +1,75 @@
 import assert from "node:assert/strict";
-import { systemClock } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { type Partition, Partitions, type PartitionsOptions } from "../../../../lib/broker/partitions/partitions.ts";
-import { StallBackoff } from "../../../../lib/broker/partitions/stall_backoff.ts";
+import type { AssignedPartition, Partition } from "../../../../lib/broker/partitions/partition.ts";
+import type { TopicSettingName } from "../../../../lib/config/topic_settings.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
-import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { readManifest } from "../../../../lib/storage/side_files/manifest.ts";
 import { readSnapshot } from "../../../../lib/storage/side_files/producer_snapshot.ts";
-import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
+import { folderOf } from "../../../../lib/volume/disk/atomic_replace.ts";
+import { DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
+import { openStorage } from "../../../support/brokers/broker_storage.ts";
+import { addTopic } from "../../../support/brokers/cluster_state.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { parseUnchecked } from "../../../support/volumes/json_files.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { loggedLines } from "../../network/server/toy_broker.ts";
 import { append, batchOf, failing, HookedDisk, ManualClock, offsetsOf, produce } from "../../storage/support.ts";
 
-/** Partitions on a folder of their own, whose disk can be made to fail or to wait. */
-class World {
-  readonly clock = new ManualClock();
-  readonly hooked = new HookedDisk();
-  readonly disk: Disk = new HandleRegistry(this.hooked);
-  readonly stalled: Partition[] = [];
-  readonly logged;
-  readonly partitions: Partitions;
-
-  constructor(readonly folder: string, options: Partial<PartitionsOptions>) {
-    const { logged, logger } = loggedLines();
-    this.logged = logged;
-    this.partitions = new Partitions({
-      disk: this.disk,
-      clock: this.clock,
-      logger,
-      logConfigOf: () => defaultLogConfig,
-      onStalled: (partition) => void this.stalled.push(partition),
-      ...options,
-    });
-  }
-
-  lead(index: number, epoch = 1): Partition {
-    const folder = `${this.folder}/${index}`;
-    Deno.mkdirSync(folder, { recursive: true });
-    return this.partitions.lead("t", index, folder, epoch);
-  }
+/** Opens a broker's storage and creates the topic `t`, on a disk whose operations can be made to fail or to wait. */
+async function openWorld(root: string, epoch: number) {
+  const clock = new ManualClock();
+  const hooked = new HookedDisk();
+  const disk = new HandleRegistry(hooked);
+  const { logged, logger } = loggedLines();
+  const storage = await openStorage({ disk, clock, logger, dataFolders: [root], epoch });
+  await addTopic(storage, "t");
+  await storage.lock.stop();
+  await storage.topicStore.settled();
+  hooked.operations.length = 0;
+  const folder = `${root}/t`;
+  return {
+    ...storage,
+    clock,
+    hooked,
+    disk,
+    logged,
+    folder,
+    lead(index: number, epoch = 1, more?: Partial<AssignedPartition>): Partition {
+      Deno.mkdirSync(`${folder}/${index}`, { recursive: true });
+      return storage.lead("t", index, epoch, more);
+    },
+    /** Returns the indexes of the partitions that were released, once for each release. */
+    released: () => storage.membership.report.released.map(({ partition }) => partition),
+    async configure(name: TopicSettingName, value: string): Promise<void> {
+      await storage.topics.configure(storage.topics.get("t")!, () => new Map([[name, value]]));
+      storage.partitions.applyConfig("t");
+    },
+  };
 }
 
-async function withPartitions(
-  test: (world: World) => Promise<void>,
-  options: Partial<PartitionsOptions> = {},
-): Promise<void> {
-  const folder = await Deno.makeTempDir();
-  const world = new World(folder, options);
-  try {
-    await test(world);
-    await world.partitions.abandonAll();
-    assert.deepEqual((world.disk as HandleRegistry).openPaths(folder), [], "every handle is closed");
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+const ARRIVAL = { from: "kaas-1", vacancy: undefined, handover: undefined };
+
+type World = Awaited<ReturnType<typeof openWorld>>;
+
+async function withPartitions(test: (world: World) => Promise<void>): Promise<void> {
+  using root = temporaryFolder();
+  const world = await openWorld(root.path, 1);
+  await test(world);
+  await world.partitions.abandonAll();
+  await world.stop();
+  assert.deepEqual(world.disk.openPaths(root.path), [], "every handle is closed");
+}
+
+/** Lets another broker delete `t`, create it again and write records, without telling `world`. */
+async function recreateTopic({ dataFolder, folder }: World, records: number): Promise<void> {
+  await Deno.rename(folder, `${dataFolder}/former t`);
+  const next = await openWorld(dataFolder, 2);
+  await produce(await opened(next.lead(0, 0)), batchOf(records));
+  await next.partitions.abandonAll();
+  await next.stop();
 }
 
 async function opened(partition: Partition): Promise<PartitionLog> {
@@ -113,11 +124,13 @@ Deno.test("Who asks for a partition that takes long to open is told to come back
 
 Deno.test("A failed takeover is reported, refused for a while without touching the volume, and tried again", async () => {
   await withPartitions(async (world) => {
-    const partition = world.lead(0);
     world.hooked.hook = failing("open-create", /\.log\./);
+    // After repeated stalls, the backoff delays the release of the epoch until after the next attempt.
+    for (const epoch of [1, 2, 3]) await world.lead(0, epoch).opened();
+    const partition = world.lead(0, 4);
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
-    assert.equal(partition.state, "unopened");
-    assert.deepEqual(world.stalled, [partition]);
+    assert.equal(partition.state, "stalled");
+    assert.deepEqual(world.released(), [0]);
     assert.ok(world.logged.some(({ message }) => message === "cannot open partition"));
     world.hooked.hook = () => {};
     const operations = world.hooked.operations.length;
@@ -133,7 +146,6 @@ Deno.test("A partition that has given its epoch back is not opened under it, sin
     const partition = world.lead(0);
     world.hooked.hook = failing("open-create", /\.log\./);
     await partition.log();
-    new StallBackoff(world.clock, { release: () => Promise.resolve() }).stalled(partition, () => true);
     world.hooked.hook = () => {};
     world.clock.advance(2_000);
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
@@ -144,8 +156,8 @@ Deno.test("A partition that has given its epoch back is not opened under it, sin
 Deno.test("A partition that is released while it opens never leads", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
-    world.hooked.hook = () => void (partition.isReleased = true);
-    assert.equal(await partition.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
+    world.hooked.hook = () => void partition.release();
+    assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
   });
 });
 
@@ -156,23 +168,22 @@ Deno.test("A takeover that fails after its partition was dropped reports no stal
       return failing("list", /./)(operation, path);
     };
     await world.lead(0).opened();
-    assert.deepEqual(world.stalled, []);
+    assert.deepEqual(world.released(), []);
   });
 });
 
 Deno.test("A partition whose folder is gone is refused again and again, and none is made", async () => {
   await withPartitions(async (world) => {
-    const partition = world.lead(0);
-    Deno.removeSync(partition.folder);
-    for (let tries = 0; tries < 3; tries++) {
+    for (const epoch of [1, 2, 3]) {
+      const partition = world.lead(0, epoch);
+      Deno.removeSync(partition.folder);
       assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
-      world.clock.advance(2_000);
+      assert.throws(() => Deno.statSync(partition.folder), Deno.errors.NotFound);
     }
-    assert.throws(() => Deno.statSync(partition.folder), Deno.errors.NotFound);
   });
 });
 
-Deno.test("A stall is told once in a while, reads go on, and the next epoch heals it without a loss", async () => {
+Deno.test("A stalled partition is released once, reads go on, and the next epoch heals it without a loss", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     const log = await opened(partition);
@@ -180,13 +191,14 @@ Deno.test("A stall is told once in a while, reads go on, and the next epoch heal
     world.hooked.hook = failing("sync", /\.log$/);
     assert.equal(await log.durable(append(log, batchOf(1)).ticket), ErrorCode.KAFKA_STORAGE_ERROR);
     assert.equal(partition.state, "stalled");
-    assert.deepEqual(world.stalled, [], "told when somebody asks");
+    assert.deepEqual(world.released(), [], "told when somebody asks");
     world.clock.advance(2_000);
     for (let asked = 0; asked < 3; asked++) assert.equal(partition.log(), log);
-    assert.deepEqual(world.stalled, [partition]);
     world.clock.advance(2_000);
+    assert.deepEqual(world.released(), [0]);
     partition.log();
-    assert.deepEqual(world.stalled, [partition, partition]);
+    world.clock.advance(2_000);
+    assert.deepEqual(world.released(), [0]);
     const refused = log.append(batchOf(1), 5_000);
     assert.ok(refused.kind === "refused" && refused.errorCode === ErrorCode.KAFKA_STORAGE_ERROR);
     assert.deepEqual(await offsetsOf(log), [0, 1]);
@@ -221,24 +233,20 @@ Deno.test("A partition under a new epoch is opened only after the one before has
 });
 
 Deno.test("Nothing is opened while this broker may not lead, or where the topic is another one", async () => {
-  let mayLead = false;
-  let present = true;
-  const barrier = new CommitBarrier(systemClock, () => mayLead);
-  const options = { barrier, isPresent: () => Promise.resolve(present) };
   await withPartitions(async (world) => {
+    let mayLead = false;
+    world.membership.confirm = () => mayLead;
     const partition = world.lead(0);
     assert.equal(await partition.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.deepEqual(world.hooked.operations, []);
     mayLead = true;
-    present = false;
-    const other = world.partitions.lead("t", 1, world.lead(1).folder, 1, "some-id");
+    const other = world.lead(1, 1, { topicId: crypto.randomUUID() });
     assert.equal(await other.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.deepEqual([...Deno.readDirSync(other.folder)], []);
-    present = true;
     await opened(partition);
     mayLead = false;
     assert.equal(partition.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER, "not even what is open");
-  }, options);
+  });
 });
 
 Deno.test("A partition that is closed at the very end of its takeover hands out no log", async () => {
@@ -284,7 +292,7 @@ Deno.test("Leaving in order leaves a manifest of everything; one partition's fai
       assert.equal(manifest.highWatermark, index + 1);
     }
     assert.deepEqual([...world.partitions.all()], []);
-    assert.deepEqual((world.disk as HandleRegistry).openPaths(world.folder), []);
+    assert.deepEqual(world.disk.openPaths(world.folder), []);
     assert.deepEqual([...Deno.readDirSync(`${world.folder}/3`)], [], "what was never used was never touched");
   });
 });
@@ -306,16 +314,14 @@ Deno.test("A partition that is dropped while it opens never leads", async () => 
 });
 
 Deno.test("New settings reach the partitions that are open, and those that open later", async () => {
-  let segmentBytes = 1_000;
   await withPartitions(async (world) => {
     const log = await opened(world.lead(0));
-    segmentBytes = 50;
-    world.partitions.applyConfig("t");
+    await world.configure("segment.bytes", "50");
     const refused = log.append(batchOf(1), 5_000);
     assert.ok(refused.kind === "refused" && refused.errorCode === ErrorCode.RECORD_LIST_TOO_LARGE);
     const later = (await opened(world.lead(1))).append(batchOf(1), 5_000);
     assert.equal(later.kind, "refused");
-  }, { logConfigOf: () => ({ ...defaultLogConfig, segmentBytes }) });
+  });
 });
 
 Deno.test("The last write of a handover that hangs is not acknowledged after the partition was abandoned", async () => {
@@ -344,7 +350,7 @@ Deno.test("A new partition is waited for longer, but the waits for several hung 
   await withPartitions(async (world) => {
     const slow = Promise.withResolvers<void>();
     const hung = Promise.withResolvers<void>();
-    world.hooked.hook = (_, path) => path.startsWith(`${world.folder}/0`) ? slow.promise : hung.promise;
+    world.hooked.hook = (_, path) => /\/t\/[12]\b/.test(path) ? hung.promise : slow.promise;
     const [first, second] = [0, 1].map((index) => world.lead(index, 0).log());
     world.clock.advance(4999);
     slow.resolve();
@@ -374,17 +380,17 @@ Deno.test("An unopened partition is measured once, and an open one by its log", 
 });
 
 Deno.test("Settings that change while a partition is being opened take effect", async () => {
-  let config = { ...defaultLogConfig, retentionBytes: 0 };
   await withPartitions(async (world) => {
-    world.hooked.hook = () => {
+    await world.configure("retention.bytes", "0");
+    world.hooked.hook = async (_, path) => {
+      if (!path.includes(".log")) return;
       world.hooked.hook = () => {};
-      config = { ...config, retentionBytes: -1 };
-      world.partitions.applyConfig("t");
+      await world.configure("retention.bytes", "-1");
     };
     const log = await opened(world.lead(0));
     await produce(log, batchOf(3));
     assert.equal((await log.enforceRetention()).logStartOffset, 0);
-  }, { logConfigOf: () => config });
+  });
 });
 
 /** Takes an empty folder over, and uses its log in all ways that change files. */
@@ -403,37 +409,31 @@ async function lifeOf(partition: Partition): Promise<void> {
 async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean): Promise<boolean> {
   const hung = Promise.withResolvers<string>();
   const resumed = Promise.withResolvers<void>();
-  let topicId = "old";
+  let isRecreated = false;
   let count = 0;
-  const isPresent = async (_: string, id: string) => {
-    if (!isIdLost) await pass("read the topic id");
-    if (isIdLost && topicId === "new") throw new DiskError("io", "read", "the topic id");
-    return id === topicId;
-  };
   // Later operations hang too, or they would race with the test's own changes.
   const pass = async (operation: string) => {
     if (count++ < hungAt) return;
     hung.resolve(operation);
     await resumed.promise;
   };
-  await withPartitions(async ({ folder: root, partitions, hooked, clock }) => {
-    const folder = `${root}/0`;
-    await Deno.mkdir(folder);
+  await withPartitions(async (world) => {
+    const { partitions, hooked, clock } = world;
     hooked.hook = (operation, path) => {
       clock.advance(300);
+      if (isIdLost && isRecreated && operation === "readFile" && folderOf(path) === world.folder) {
+        throw new DiskError("io", operation, path);
+      }
       if (!isIdLost || operation === "open-create") return pass(`${operation} ${path}`);
     };
-    const life = lifeOf(partitions.lead("t", 0, folder, epoch, topicId));
+    const life = lifeOf(world.lead(0, epoch));
     const operation = await Promise.race([hung.promise, life]);
     if (operation === undefined) return;
     await hooked.settled();
 
-    topicId = "new";
-    await Deno.rename(folder, `${root}/deleted`);
-    await Deno.mkdir(folder);
-    const next = new World(root, {}).partitions;
-    await produce(await opened(next.lead("t", 0, folder, 0)), batchOf(10));
-    await next.abandonAll();
+    await recreateTopic(world, 10);
+    isRecreated = true;
+    const folder = `${world.folder}/0`;
     const files = () =>
       [...Deno.readDirSync(folder)].map(({ name, isFile }) => [name, isFile && Deno.readFileSync(`${folder}/${name}`)]);
     const before = files();
@@ -441,8 +441,8 @@ async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean)
     await life;
     await partitions.abandonAll();
     assert.deepEqual(files(), before, operation);
-  }, { isPresent });
-  return topicId === "new";
+  });
+  return isRecreated;
 }
 
 Deno.test("A leader that hangs at any operation leaves the next topic of that name alone", async () => {
@@ -459,50 +459,36 @@ Deno.test("An unexpected error in a takeover is reported, and stalls the partiti
     world.hooked.hook = () => assert.fail();
     const partition = world.lead(0);
     assert.equal(await partition.log(), ErrorCode.KAFKA_STORAGE_ERROR);
-    assert.deepEqual([world.stalled, unhandled.errors.length], [[partition], 1]);
+    assert.deepEqual([world.released(), unhandled.errors.length], [[0], 1]);
   });
 });
 
 Deno.test("A leader that has not heard of its topic's successor stops acknowledging, although its path exists again", async () => {
-  let topicId = "old";
-  await withPartitions(async ({ folder: root, partitions, clock }) => {
-    const folder = `${root}/0`;
-    await Deno.mkdir(folder);
-    const log = await opened(partitions.lead("t", 0, folder, 0, topicId));
+  await withPartitions(async (world) => {
+    const { clock } = world;
+    const log = await opened(world.lead(0, 0));
     await produce(log, batchOf(3));
-    topicId = "new";
-    await Deno.rename(folder, `${root}/deleted`);
-    await Deno.mkdir(folder);
-    const next = new World(root, {}).partitions;
-    await produce(await opened(next.lead("t", 0, folder, 0)), batchOf(1));
-    await next.abandonAll();
+    await recreateTopic(world, 1);
     clock.advance(1000);
     await assert.rejects(produce(log, batchOf(1)));
     assert.equal(log.stalled?.kind, "superseded");
-  }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
+  });
 });
 
 Deno.test("A leader that has not heard of its topic's successor does not serve that topic's records", async () => {
-  let topicId = "old";
-  await withPartitions(async ({ folder: root, partitions, clock }) => {
-    const folder = `${root}/0`;
-    await Deno.mkdir(folder);
-    const first = await opened(partitions.lead("t", 0, folder, 0, topicId));
+  await withPartitions(async (world) => {
+    const { partitions, clock } = world;
+    const first = await opened(world.lead(0, 0));
     await produce(first, batchOf(3));
     await first.roll();
     await produce(first, batchOf(1));
     await partitions.relinquishAll();
-    const log = await opened(partitions.lead("t", 0, folder, 1, topicId));
-    topicId = "new";
-    await Deno.rename(folder, `${root}/deleted`);
-    await Deno.mkdir(folder);
-    const next = new World(root, {}).partitions;
-    await produce(await opened(next.lead("t", 0, folder, 0)), batchOf(3));
-    await next.abandonAll();
+    const log = await opened(world.lead(0, 1));
+    await recreateTopic(world, 3);
     clock.advance(1000);
     const outcome = await log.read({ offset: 0, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
     assert.deepEqual(outcome, { kind: "refused", errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
-  }, { isPresent: (_, id) => Promise.resolve(id === topicId) });
+  });
 });
 
 Deno.test("A stop writes the side files of a partition that was handed over and is not open yet", async () => {
@@ -512,7 +498,7 @@ Deno.test("A stop writes the side files of a partition that was handed over and 
     await produce(await opened(former), batchOf(1));
     await former.relinquish({ hasSuccessor: true });
     const syncedOffset = former.syncedOffset!;
-    Object.assign(world.lead(0, 2), { onOpen() {}, handover: { syncedOffset } });
+    world.lead(0, 2, { arrival: { ...ARRIVAL, handover: { syncedOffset } } });
 
     assert.deepEqual(await partitions.relinquishAll(), []);
     const { value: manifest } = await readManifest(disk, `${folder}/0`);
@@ -528,10 +514,25 @@ Deno.test("A stop opens a partition that has just arrived only if its former lea
     for (const former of [crashed, stopped]) await produce(await opened(former), batchOf(1));
     await crashed.abandon();
     await stopped.relinquish();
-    for (const index of [0, 1]) world.lead(index, 2).onOpen = () => {};
+    for (const index of [0, 1]) world.lead(index, 2, { arrival: ARRIVAL });
 
     assert.deepEqual(await partitions.relinquishAll(), []);
     assert.equal((await readManifest(disk, `${folder}/0`)).value?.epoch, 2);
     assert.equal((await readManifest(disk, `${folder}/1`)).value?.epoch, stopped.leaderEpoch);
+  });
+});
+
+Deno.test("An open partition reports its size although an old segment cannot be measured", async () => {
+  await withPartitions(async (world) => {
+    const former = world.lead(0, 1);
+    const log = await opened(former);
+    await produce(log, batchOf(3));
+    await log.roll();
+    await former.relinquish();
+
+    const partition = world.lead(0, 2);
+    await opened(partition);
+    world.hooked.hook = failing("stat", /\.log$/);
+    assert.equal(await partition.sizeBytes(), batchOf(3).length);
   });
 });

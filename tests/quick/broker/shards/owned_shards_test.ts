@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { shardOptions } from "../../../../lib/broker/shards/create_coordinators.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
 import { joinGroupRequest, joinGroupResponse } from "../../../../lib/protocol/messages/join_group.ts";
 import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
@@ -9,6 +9,7 @@ import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { joinOf } from "../../../support/groups/group_requests.ts";
 import { Rest } from "../../../support/schemas/rest.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
 
 Deno.test("Without a session, a coordinator completes no waiting join, and shows no groups or offsets", async () => {
   await withSimulatedBroker(async (simulated, { pass }) => {
@@ -25,10 +26,11 @@ Deno.test("Without a session, a coordinator completes no waiting join, and shows
 });
 
 Deno.test("Large journals load one at a time. They hold up no small journal, and nobody waits for a hung shard", async () => {
-  await withSimulatedBroker(async ({ broker: { clock, session } }, { disk, pass }) => {
-    const folderOf = (shard: number) => `data/__cluster/test-${shard}`;
+  await withSimulatedBroker(async ({ clock, storage }, { disk, pass }) => {
+    const options = shardOptions(storage.platform, storage, "__cluster/test");
+    const { folderOf } = options;
     for (const [shard, bytes] of [3e6, 3e6, 1].entries()) {
-      const journal = await Journal.open({ disk, clock, folder: folderOf(shard), epoch: 1 });
+      const journal = await Journal.open({ ...soleOwner, disk, clock, folder: folderOf(shard), epoch: 1 });
       await journal.append([{ key: Uint8Array.of(1), value: new Uint8Array(bytes) }]);
       await journal.close();
     }
@@ -41,7 +43,7 @@ Deno.test("Large journals load one at a time. They hold up no small journal, and
       list: () => [],
       stop: async () => {},
     };
-    const shards = new OwnedShards({ disk, clock, session, guardedDisk, folderOf, logger: silentLogger }, {
+    const shards = new OwnedShards({ ...options, guardedDisk }, {
       absent: loading,
       shardOf: () => 0,
       create(options) {
@@ -77,7 +79,7 @@ Deno.test("An owner of the registry that has not yet noticed its revocation deni
 Deno.test("A revoked session completes no takeover of a journal", async () => {
   await withSimulatedBroker(async ({ broker: { clock } }, { disk }) => {
     const barrier = new CommitBarrier(clock, () => true, () => false);
-    const journal = await Journal.open({ disk, clock, barrier, folder: "data/__cluster/test", epoch: 1 });
+    const journal = await Journal.open({ ...soleOwner, disk, clock, barrier, folder: "data/__cluster/test", epoch: 1 });
     await assert.rejects(journal.append([]));
     await journal.close();
   });

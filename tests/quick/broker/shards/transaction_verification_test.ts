@@ -3,14 +3,15 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { verifyOrAddPartitions } from "../../../../lib/broker/shards/transaction_verification.ts";
 import { groupParticipant } from "../../../../lib/cluster/membership/shard_layout.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
 
 const participants = [{ topic: "t", partition: 0 }, { topic: "t", partition: 1 }];
 
 /** The broker as another one sees it, whose coordinators are all on `coordinator`; `during` runs while it is asked. */
 function elsewhere(
-  coordinator: SimulatedBroker,
+  coordinator: TestBroker,
   during: (broker: Broker) => unknown = () => {},
   isGone = false,
 ): Broker {

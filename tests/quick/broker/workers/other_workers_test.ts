@@ -7,6 +7,8 @@ import { startBroker } from "../../../../lib/broker/start_broker.ts";
 import { OtherWorkers } from "../../../../lib/broker/workers/other_workers.ts";
 import type { WorkerSetup } from "../../../../lib/broker/workers/worker_calls.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
+import { steadyClock } from "../../../support/brokers/steady_clock.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 function setupOf(code: string): WorkerSetup {
   const module = `data:text/javascript,${encodeURIComponent(code)}`;
@@ -32,40 +34,37 @@ async function brokenWorker(onCall: string, last: "load" | "started" = "started"
   return workers;
 }
 
-const options = { sanitizeOps: false, sanitizeResources: false };
-
-Deno.test("A worker that hangs fails the liveness check, and does not hold up the shutdown", options, async () => {
+Deno.test("A worker that hangs fails the liveness check, and does not hold up the shutdown", async () => {
   const workers = await brokenWorker(`if (method === "stop") self.close();`);
   const first = { livez: () => ({ ok: true, reasons: [] }) } as unknown as BrokerHealth;
   assert.deepEqual(await healthOfAll(first, workers).livez(), { ok: false, reasons: ["worker 1: does not respond"] });
   await assert.rejects(keepAlive(workers.stop()), /worker 1 hangs/);
 });
 
-Deno.test("A worker that hangs while it starts fails the start", options, async () => {
+Deno.test("A worker that hangs while it starts fails the start", async () => {
   const workers = await brokenWorker(`if (method === "load") self.close();`, "load");
   await assert.rejects(keepAlive(workers.started()), /worker 1 hangs/);
 });
 
-Deno.test("A start that fails stops the other workers", options, async () => {
-  const folder = await Deno.makeTempDir();
+Deno.test("A start that fails stops the other workers", async () => {
+  using folder = temporaryFolder();
   for (const step of ["join", "started"]) {
-    const config = BrokerConfig.of({ "log.dirs": folder, listeners: "PLAINTEXT://127.0.0.1:0" });
+    const config = BrokerConfig.of({ "log.dirs": folder.path, listeners: "PLAINTEXT://127.0.0.1:0" });
     const calls: string[] = [];
     const call = (name: string) => () => {
       calls.push(name);
       return name === step ? Promise.reject(new Error("broken")) : Promise.resolve();
     };
     const workers = Object.assign(
-      new OtherWorkers({ config, clock: systemClock, random: systemRandom, setup: setupOf("") }),
+      new OtherWorkers({ config, clock: steadyClock, random: systemRandom, setup: setupOf("") }),
       { join: call("join"), started: call("started"), stop: call("stop") },
     );
-    await assert.rejects(startBroker(config, silentLogger, { workers }), /broken/);
+    await assert.rejects(startBroker(config, silentLogger, { workers, clock: steadyClock }), /broken/);
     assert.deepEqual(calls.slice(-2), [step, "stop"]);
   }
-  await Deno.remove(folder, { recursive: true });
 });
 
-Deno.test("A worker whose thread dies fails the broker", options, async () => {
+Deno.test("A worker whose thread dies fails the broker", async () => {
   const workers = await brokenWorker(`throw new Error("broken");`);
   assert.match(await workers.failed, /thread failed.*broken/);
 });

@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { assertValidStep } from "../../../../lib/cluster/controller/assignment_invariants.ts";
 import {
   planAssignment,
   type PlanInput,
@@ -8,7 +9,7 @@ import type { Assignment } from "../../../../lib/cluster/membership/assignment.t
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 
 function broker(id: string, facts: Partial<PlannedBroker> = {}): PlannedBroker {
-  return { id, alive: true, draining: false, brokerEpoch: 1, given: [], changes: 0, ...facts };
+  return { id, alive: true, draining: false, brokerEpoch: 1, released: [], changes: 0, ...facts };
 }
 
 function topic(name: string, partitionCount: number, topicId = `id of ${name}`) {
@@ -48,29 +49,29 @@ function shown(assignment: Assignment): string {
     ).join(" ");
 }
 
-Deno.test("New partitions go to the brokers with the least to do, under epoch 0", () => {
+Deno.test("New partitions go to the least loaded brokers, with epoch 0", () => {
   const next = planned(null, { topics: [topic("a", 4)], brokers: [broker("x"), broker("y")] });
   assert.equal(shown(next), "a/0=x@0 a/1=y@0 a/2=x@0 a/3=y@0");
 });
 
-Deno.test("A partition that no assignment knows gets an epoch above those of its segments", () => {
+Deno.test("An unassigned partition gets an epoch above those of its segments", () => {
   const next = planned(null, { topics: [topic("a", 1)], brokers: [broker("x")], epochOnDisk: () => 7 });
   assert.equal(shown(next), "a/0=x@8");
 });
 
-Deno.test("A partition with segments is given to nobody while a broker may still lead it", () => {
+Deno.test("A partition with segments stays unassigned while a broker may still lead it", () => {
   const facts = { topics: [topic("a", 2)], brokers: [broker("x")], epochOnDisk: (_: string, p: number) => p - 1 };
   const first = planned(null, { ...facts, mayBeLed: () => true });
   assert.equal(shown(first), "a/0=x@0");
   assert.equal(shown(planned(first, facts)), "a/0=x@0 a/1=x@1");
 });
 
-Deno.test("Nothing changes while nothing changes", () => {
+Deno.test("Unchanged inputs leave the assignment unchanged", () => {
   const facts = { topics: [topic("a", 4)], brokers: [broker("x"), broker("y")] };
   assert.equal(plan(planned(null, facts), facts), null);
 });
 
-Deno.test("Without a live broker nothing changes, whatever else is seen", () => {
+Deno.test("The assignment does not change without a live broker", () => {
   const first = planned(null, { topics: [topic("a", 2)], brokers: [broker("x")] });
   assert.equal(plan(first, { topics: [], brokers: [] }), null);
   assert.equal(plan(first, { topics: [topic("b", 2)], brokers: [broker("x", { alive: false })] }), null);
@@ -88,7 +89,7 @@ Deno.test("A broker with a new session keeps its partitions under the next epoch
   assert.equal(shown(next), "a/0=x@1 a/1=y@0");
 });
 
-Deno.test("A broker that drains is relieved of one partition after the other, each after it was closed", () => {
+Deno.test("A draining broker's partitions move one at a time, each after it was closed", () => {
   const topics = [topic("a", 2)];
   const draining = broker("x", { draining: true });
   const other = broker("y");
@@ -97,18 +98,18 @@ Deno.test("A broker that drains is relieved of one partition after the other, ea
   assignment = planned(assignment, { topics, brokers: [draining, other] });
   assert.equal(shown(assignment), "a/0=x@0>y a/1=x@0");
   assert.equal(plan(assignment, { topics, brokers: [draining, other] }), null, "it waits for the first to be closed");
-  const closed = { ...draining, given: [{ topic: "a", partition: 0, epoch: 0, why: "closed" as const }] };
+  const closed = { ...draining, released: [{ topic: "a", partition: 0, epoch: 0, why: "closed" as const }] };
   assignment = planned(assignment, { topics, brokers: [closed, other] });
   assert.equal(shown(assignment), "a/0=y@1 a/1=x@0>y");
 });
 
-Deno.test("A broker that drains alone keeps everything: there is nowhere to move it", () => {
+Deno.test("The only broker keeps its partitions when it drains", () => {
   const topics = [topic("a", 2)];
   const first = planned(null, { topics, brokers: [broker("x")] });
   assert.equal(shown(planned(first, { topics, brokers: [broker("x", { draining: true })] })), "a/0=x@0 a/1=x@0");
 });
 
-Deno.test("A move whose target dies is called off; what was closed for it comes back under the next epoch", () => {
+Deno.test("A move is cancelled if its target dies, and the closed partition reopens under the next epoch", () => {
   const topics = [topic("a", 1)];
   const draining = broker("x", { draining: true });
   const moving = planned(planned(null, { topics, brokers: [broker("x")] }), {
@@ -118,13 +119,13 @@ Deno.test("A move whose target dies is called off; what was closed for it comes 
   assert.equal(shown(moving), "a/0=x@0>y");
   const dead = broker("y", { alive: false });
   assert.equal(shown(planned(moving, { topics, brokers: [broker("x"), dead] })), "a/0=x@0");
-  const closed = broker("x", { given: [{ topic: "a", partition: 0, epoch: 0, why: "closed" }] });
+  const closed = broker("x", { released: [{ topic: "a", partition: 0, epoch: 0, why: "closed" }] });
   assert.equal(shown(planned(moving, { topics, brokers: [closed, dead] })), "a/0=x@1");
 });
 
 Deno.test("A stalled partition goes to another broker, or to the same one where there is no other", () => {
   const topics = [topic("a", 1)];
-  const stalled = broker("x", { given: [{ topic: "a", partition: 0, epoch: 0, why: "stalled" }] });
+  const stalled = broker("x", { released: [{ topic: "a", partition: 0, epoch: 0, why: "stalled" }] });
   const first = planned(null, { topics, brokers: [broker("x")] });
   assert.equal(shown(planned(first, { topics, brokers: [stalled, broker("y")] })), "a/0=y@1");
   assert.equal(shown(planned(first, { topics, brokers: [stalled] })), "a/0=x@1");
@@ -133,7 +134,7 @@ Deno.test("A stalled partition goes to another broker, or to the same one where 
 
 Deno.test("A partition avoids the brokers on which it has stalled, for five minutes or until it is reassigned", () => {
   const stall = (id: string, epoch: number) =>
-    broker(id, { given: [{ topic: "a", partition: 0, epoch, why: "stalled" }] });
+    broker(id, { released: [{ topic: "a", partition: 0, epoch, why: "stalled" }] });
   for (const isPreferred of [false, true]) {
     const facts = { topics: [topic("a", 3)], brokers: [broker("x"), broker("y"), broker("z")] };
     const first = planned(null, {
@@ -160,7 +161,7 @@ function withSickBroker(first: Assignment, facts: Pick<PlanInput, "topics" | "br
   for (let round = 0; round < 100; round++) {
     const brokers = facts.brokers.map((one): PlannedBroker => ({
       ...one,
-      given: assignment.partitions.filter(({ broker, moveTo }) => broker === one.id && (broker === "x" || moveTo))
+      released: assignment.partitions.filter(({ broker, moveTo }) => broker === one.id && (broker === "x" || moveTo))
         .map(({ topic, partition, epoch }) => ({
           topic,
           partition,
@@ -168,7 +169,7 @@ function withSickBroker(first: Assignment, facts: Pick<PlanInput, "topics" | "br
           why: one.id === "x" ? "stalled" : "closed",
         })),
     }));
-    stalls += brokers[0].given.length;
+    stalls += brokers[0].released.length;
     assignment = plan(assignment, { ...facts, brokers }) ?? assignment;
   }
   return { assignment, stalls };
@@ -188,8 +189,8 @@ Deno.test("A partition leaves a replica list on all of whose brokers it stalls",
     wanted: () => ["x", "y"],
   });
   for (const epoch of [0, 1]) {
-    const given = [{ topic: "a", partition: 0, epoch, why: "stalled" as const }];
-    assignment = planned(assignment, { topics, brokers: ["x", "y", "z"].map((id) => broker(id, { given })) });
+    const released = [{ topic: "a", partition: 0, epoch, why: "stalled" as const }];
+    assignment = planned(assignment, { topics, brokers: ["x", "y", "z"].map((id) => broker(id, { released })) });
   }
   assert.equal(shown(assignment), "a/0=z@2");
 });
@@ -202,19 +203,19 @@ Deno.test("New partitions are spread evenly after stalls on most brokers", () =>
   assert.match(shown(next), /b\/0=x@0 b\/1=y@0 b\/2=z@0$/);
 });
 
-Deno.test("Balancing does not feed a broker on which everything stalls", () => {
+Deno.test("Balancing moves nothing to a broker on which all partitions stall", () => {
   const facts = { topics: [topic("a", 30)], brokers: [broker("x"), broker("y"), broker("z")] };
-  assert.equal(withSickBroker(planned(null, facts), facts).stalls, 11, "its own ten, and one that was on its way");
+  assert.equal(withSickBroker(planned(null, facts), facts).stalls, 10, "only its own");
 });
 
-Deno.test("A broker that joins gets its share, a few partitions at a time", () => {
+Deno.test("A joining broker receives partitions a few at a time, until the cluster is balanced", () => {
   const topics = [topic("a", 6)];
   const first = planned(null, { topics, brokers: [broker("x")] });
   const next = planned(first, { topics, brokers: [broker("x"), broker("y")], movesAtOnce: 2 });
   assert.equal(shown(next), "a/0=x@0>y a/1=x@0>y a/2=x@0 a/3=x@0 a/4=x@0 a/5=x@0");
 });
 
-Deno.test("A leader chosen by hand stays, whatever the load, and comes back when its broker does", () => {
+Deno.test("A manually chosen leader stays, whatever the load, and comes back when its broker does", () => {
   const topics = [topic("a", 2)];
   const both = [broker("x"), broker("y")];
   const first = planned(null, { topics, brokers: both, wanted: () => ["x"] });
@@ -239,7 +240,7 @@ Deno.test("A deleted topic leaves the assignment", () => {
   assert.equal(shown(planned(first, { topics: [topic("b", 1)], brokers })), "b/0=x@0");
 });
 
-Deno.test("Whatever happens: epochs rise by one with each change, live brokers close before others lead, all ends even", () => {
+Deno.test("Under random events, each change raises the epoch by one, live leaders close first, and the cluster ends balanced", () => {
   for (let seed = 1; seed <= 200; seed++) {
     const random = new SeededRandom(seed);
     const pick = (n: number) => Math.floor(random.next() * n);
@@ -258,7 +259,7 @@ Deno.test("Whatever happens: epochs rise by one with each change, live brokers c
         if (entry.broker === before.broker) continue;
         assert.equal(entry.epoch, before.epoch + 1, message);
         const former = brokers.get(before.broker)!;
-        const gaveUp = former.given.some(({ topic, partition, epoch }) =>
+        const gaveUp = former.released.some(({ topic, partition, epoch }) =>
           topic === before.topic && partition === before.partition && epoch === before.epoch
         );
         const brokerEpoch = assignment!.brokers.find(({ id }) => id === before.broker)?.brokerEpoch;
@@ -270,10 +271,10 @@ Deno.test("Whatever happens: epochs rise by one with each change, live brokers c
       assignment = next ?? assignment;
       for (const [id, one] of brokers) {
         if (!one.alive) continue;
-        const given = (assignment?.partitions ?? [])
+        const released = (assignment?.partitions ?? [])
           .filter(({ broker, moveTo }) => broker === id && moveTo !== undefined && random.next() < 0.7)
           .map(({ topic, partition, epoch }) => ({ topic, partition, epoch, why: "closed" as const }));
-        brokers.set(id, { ...one, given });
+        brokers.set(id, { ...one, released });
       }
     };
     for (let turn = 0; turn < 40; turn++) {
@@ -281,10 +282,15 @@ Deno.test("Whatever happens: epochs rise by one with each change, live brokers c
       const one = brokers.get(id)!;
       const what = pick(5);
       if (what === 0) {
-        brokers.set(id, { ...one, alive: !one.alive, given: [], brokerEpoch: one.brokerEpoch + (one.alive ? 0 : 1) });
+        brokers.set(id, {
+          ...one,
+          alive: !one.alive,
+          released: [],
+          brokerEpoch: one.brokerEpoch + (one.alive ? 0 : 1),
+        });
       }
       if (what === 1) brokers.set(id, { ...one, draining: !one.draining });
-      if (what === 2) brokers.set(id, { ...one, brokerEpoch: one.brokerEpoch + 1, given: [] });
+      if (what === 2) brokers.set(id, { ...one, brokerEpoch: one.brokerEpoch + 1, released: [] });
       step();
     }
     for (const id of ids) brokers.set(id, { ...brokers.get(id)!, alive: true, draining: false });
@@ -294,7 +300,7 @@ Deno.test("Whatever happens: epochs rise by one with each change, live brokers c
   }
 });
 
-Deno.test("A move that is stuck holds up no other", () => {
+Deno.test("A move that is stuck blocks no other", () => {
   const topics = [topic("a", 3)];
   const brokers = [broker("x", { draining: true }), broker("y")];
   const moving = planned(planned(null, { topics, brokers: [broker("x")] }), { topics, brokers });
@@ -303,7 +309,7 @@ Deno.test("A move that is stuck holds up no other", () => {
   assert.equal(shown(planned(moving, { topics, brokers, isStuck })), "a/0=x@0>y a/1=x@0>y a/2=x@0");
 });
 
-Deno.test("By load, the heaviest partitions that help are moved, and hardly uneven brokers are left alone", () => {
+Deno.test("Balancing by load moves the heaviest partitions that reduce the imbalance, and tolerates a small imbalance", () => {
   const topics = [topic("a", 6)];
   const x = broker("x");
   const y = broker("y");
@@ -324,7 +330,7 @@ Deno.test("By load, the heaviest partitions that help are moved, and hardly unev
   assert.deepEqual(planned(split, even).balance, load, "the assignment says what it was planned by");
 });
 
-Deno.test("By load, no sequence of moves ever turns back while the load stays as it is", () => {
+Deno.test("Balancing by load does not oscillate under constant load", () => {
   const random = new SeededRandom(7);
   for (let round = 0; round < 50; round++) {
     const topics = [topic("a", 24)];
@@ -349,7 +355,7 @@ Deno.test("By load, no sequence of moves ever turns back while the load stays as
   }
 });
 
-Deno.test("Leaders chosen by hand are forgotten once when that is asked for", () => {
+Deno.test("A request to reset manually chosen leaders is applied once", () => {
   const topics = [topic("a", 2)];
   const brokers = [broker("x"), broker("y")];
   const chosen = planned(null, { topics, brokers, wanted: () => ["x"] });
@@ -371,11 +377,14 @@ Deno.test("Leaders chosen by hand are forgotten once when that is asked for", ()
 /** Plans until nothing changes. Every broker closes at once what is to move. */
 function settled(previous: Assignment | null, facts: Partial<PlanInput>): Assignment {
   for (let round = 0; round < 100; round++) {
-    const given = previous?.partitions.filter(({ moveTo }) => moveTo).map((one) => ({
+    const released = previous?.partitions.filter(({ moveTo }) => moveTo).map((one) => ({
       ...one,
       why: "closed" as const,
     }));
-    const next = plan(previous, { ...facts, brokers: facts.brokers!.map((one) => ({ ...one, given: given ?? [] })) });
+    const next = plan(previous, {
+      ...facts,
+      brokers: facts.brokers!.map((one) => ({ ...one, released: released ?? [] })),
+    });
     if (next === null) return previous!;
     previous = next;
   }
@@ -391,7 +400,7 @@ const listed = (count: number, replicationFactor: number) => [{ ...topic("a", co
 const lists = ({ partitions }: Assignment) =>
   partitions.map(({ broker, replicas = [] }) => `${broker}:${replicas.join("")}`).join(" ");
 
-Deno.test("A replica list stays while leadership moves within it, out of it, and back to its first", () => {
+Deno.test("A replica list is unchanged while leadership moves within it, out of it, and back to the preferred replica", () => {
   let assignment: Assignment | null = null;
   for (const [letters, leader] of [["xyz", "x"], ["Xzy", "y"], ["XYz", "z"], ["Xyz", "y"], ["xyz", "x"]]) {
     assignment = settled(assignment, { topics: listed(1, 2), brokers: brokersOf(letters) });
@@ -399,7 +408,7 @@ Deno.test("A replica list stays while leadership moves within it, out of it, and
   }
 });
 
-Deno.test("A broker that is gone for good is replaced in a list as soon as there is another", () => {
+Deno.test("A permanently lost broker is replaced in a replica list as soon as another is available", () => {
   const topics = listed(1, 2);
   const first = settled(null, { topics, brokers: brokersOf("xy") });
   const short = settled(first, { topics, brokers: brokersOf("Xy", true) });
@@ -407,12 +416,56 @@ Deno.test("A broker that is gone for good is replaced in a list as soon as there
   assert.equal(lists(settled(short, { topics, brokers: brokersOf("Xyz", true) })), "z:zy");
 });
 
-Deno.test("Lists span racks", () => {
+Deno.test("Changes of topics, of a chosen leader or of the controller move no other partition", () => {
+  for (const replicationFactor of [1, 3]) {
+    const brokers = brokersOf("xyz");
+    const all = [..."abcdefghi"].map((name) => ({ ...topic(name, 1), replicationFactor }));
+    const first = settled(null, { topics: all, brokers });
+    const topics = all.filter((_, at) => first.partitions[at].broker !== "x");
+    const uneven = settled(first, { topics, brokers });
+    const leadersAfter = (facts: Partial<PlanInput>) =>
+      settled(uneven, { topics, brokers, ...facts }).partitions.map(({ broker }) => broker).join("");
+    assert.equal(leadersAfter({}), "yzyzyz");
+    assert.equal(leadersAfter({ topics: [...topics, topic("j", 1)] }), "yzyzyzx");
+    assert.equal(leadersAfter({ wanted: (name) => name === "b" ? ["z"] : undefined }), "zzyzyz");
+    assert.equal(leadersAfter({ controller: { name: "other", epoch: 2 } }), "yzyzyz");
+    assert.equal(leadersAfter({ balance: { by: "count", releases: 0, requests: 1 } }), "xxyzyz");
+  }
+});
+
+Deno.test("While rebalances are deferred, partitions return only on request", () => {
+  const facts = { topics: listed(4, 2), brokers: brokersOf("xy"), defersRebalance: true, leaderChoices: [] };
+  for (const absence of [{ alive: false }, { draining: true }]) {
+    const back = settled(
+      settled(settled(null, facts), { ...facts, brokers: [broker("x", absence), broker("y")] }),
+      facts,
+    );
+    assert.equal(lists(back), "y:xy y:yx y:xy y:yx");
+    // The request for an election is withdrawn once it is recorded, which may be long before its move.
+    const elected = planned(back, {
+      ...facts,
+      wanted: (_, partition) => partition === 0 ? ["x", "y"] : undefined,
+      movesAtOnce: 0,
+    });
+    assert.equal(lists(settled(elected, facts)), "x:xy y:yx y:xy y:yx");
+    for (const cause of [{ defersRebalance: false }, { balance: { by: "count", releases: 0, requests: 1 } }] as const) {
+      assert.equal(lists(settled(planned(back, { ...facts, ...cause }), facts)), "x:xy y:yx x:xy y:yx");
+    }
+  }
+});
+
+Deno.test("A broker on which all partitions stalled gets its share again when the stalls expire", () => {
+  const facts = { topics: [topic("a", 30)], brokers: brokersOf("xyz") };
+  const { partitions } = settled(withSickBroker(planned(null, facts), facts).assignment, { ...facts, wallMs: 300_000 });
+  assert.equal(partitions.filter(({ broker }) => broker === "x").length, 10);
+});
+
+Deno.test("Replica lists span racks", () => {
   const brokers = [..."wxyz"].map((id, at) => broker(id, { rack: at < 2 ? "left" : "right" }));
   assert.equal(lists(settled(null, { topics: listed(4, 2), brokers })), "w:wy x:xz y:yw z:zx");
 });
 
-Deno.test("Lists wait for enough brokers, and take in a new broker", () => {
+Deno.test("Replica lists wait for enough brokers, and include a new broker", () => {
   const topics = listed(3, 2);
   const alone = settled(null, { topics, brokers: brokersOf("x") });
   assert.equal(lists(alone), "x: x: x:");
@@ -421,7 +474,7 @@ Deno.test("Lists wait for enough brokers, and take in a new broker", () => {
   assert.equal(lists(three), "z:zy y:yx x:xy");
 });
 
-Deno.test("Whatever happens to brokers, lists keep their length, leaders come from them, and moves end", () => {
+Deno.test("Under random broker events, replica lists keep their length and contain the leaders, and moves finish", () => {
   for (let seed = 0; seed < 100; seed++) {
     const random = new SeededRandom(seed);
     const topics = [...listed(7, 2 + seed % 2), topic("b", 4)];
@@ -438,5 +491,53 @@ Deno.test("Whatever happens to brokers, lists keep their length, leaders come fr
         assert.equal(replicas.includes(broker), replicas.some((id) => able.includes(id)), `seed ${seed}`);
       }
     }
+  }
+});
+
+Deno.test("Each step that would break fencing fails an assertion", () => {
+  const brokers = [broker("x"), broker("y"), broker("z", { alive: false })];
+  const previous = planned(null, {
+    topics: [{ name: "a", topicId: "id", partitionCount: 2, revision: 0 }],
+    brokers,
+    firstLeaderEpoch: 5,
+  });
+  const entry = previous.partitions.find(({ broker }) => broker === "x")!;
+  const step = (change: object) => () =>
+    assertValidStep(previous, { ...previous, assignmentVersion: 2, partitions: [{ ...entry, ...change }] }, brokers);
+  assert.doesNotThrow(step({ moveTo: "y" }));
+  assert.throws(step({ broker: "y" }), /needs a new epoch/);
+  assert.throws(step({ epoch: 4 }), /must not fall/);
+  assert.throws(step({ broker: "y", epoch: 6 }), /must release it first/);
+  assert.throws(step({ broker: "z", epoch: 6 }), /must be alive/);
+  assert.throws(() => assertValidStep(previous, previous, brokers), /version must rise/);
+});
+
+Deno.test("No content of the previous assignment or of the brokers' records fails an assertion", () => {
+  const random = new SeededRandom(1);
+  const topics = [{ name: "a", topicId: "id", partitionCount: 5, revision: 0 }];
+  const valid = planned(null, { topics, brokers: [broker("x"), broker("y")] });
+  const anyId = () => random.pick(["x", "y", "unknown"]);
+  const garbled = <T>(value: T, changes: Partial<T>[]): T =>
+    random.chance(0.3) ? { ...value, ...random.pick(changes) } : value;
+  for (let round = 0; round < 5000; round++) {
+    const partitions = valid.partitions.map((entry) =>
+      garbled(entry, [
+        { partition: random.below(7) },
+        { topic: "other" },
+        { broker: anyId() },
+        { moveTo: anyId() },
+        { replicas: [anyId(), anyId()] },
+        { epoch: random.pick([7, 2 ** 53]) },
+      ])
+    );
+    const sessions = valid.brokers.map((session) => garbled(session, [{ id: anyId() }, { brokerEpoch: undefined }]));
+    const previous = garbled<Assignment>({ ...valid, partitions, brokers: sessions }, [{ topics: undefined }, {
+      controllerEpoch: 99,
+    }]);
+    const released = [{ ...random.pick(partitions), why: random.pick(["closed", "stalled"] as const) }];
+    const brokers = ["x", "y"].map((id) =>
+      garbled(broker(id, { released }), [{ id: anyId() }, { alive: false }, { draining: true }, { brokerEpoch: 0 }])
+    );
+    plan(previous, { topics, brokers, leaderChoices: [] });
   }
 });

@@ -1,10 +1,19 @@
 import assert from "node:assert/strict";
+import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { PlannedTopic } from "../../../../lib/cluster/controller/assignment_plan.ts";
-import { Controller, type ControllerOptions } from "../../../../lib/cluster/controller/controller.ts";
+import {
+  Controller,
+  type ControllerHost,
+  type ControllerOptions,
+} from "../../../../lib/cluster/controller/controller.ts";
+import type { PlanningReader } from "../../../../lib/cluster/controller/planning_inputs.ts";
 import { HeldLease, parseLease } from "../../../../lib/cluster/lease/lease.ts";
 import { LeaseWatch } from "../../../../lib/cluster/lease/lease_watch.ts";
 import { type Assignment, parseAssignment } from "../../../../lib/cluster/membership/assignment.ts";
+import { AssignmentFile } from "../../../../lib/cluster/membership/assignment_file.ts";
+import { defaultBalancePolicy } from "../../../../lib/cluster/membership/balance_policy.ts";
 import { type BrokerRecord, parseBrokerRecord } from "../../../../lib/cluster/membership/broker_record.ts";
+import { Heartbeats } from "../../../../lib/cluster/membership/heartbeats.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { Unhandled } from "../../../support/processes/unhandled.ts";
@@ -38,6 +47,7 @@ class World {
   given: BrokerRecord["given"] = [];
   /** Whether the brokers stay at the assignment that they have. */
   areBehind = false;
+  readonly #random = new SeededRandom(2);
   #renewals = 0;
   /** What the brokers act on. */
   #version = 0;
@@ -52,39 +62,55 @@ class World {
 
   controller(
     name: string,
-    at: Pick<ControllerOptions, "disk" | "clock" | "operatorRequests" | "shouldYield" | "remembered"> = this,
+    at: Pick<ControllerOptions, "disk" | "clock"> & Partial<PlanningReader & ControllerHost> = this,
   ): Controller {
-    let incarnations = 0;
+    const { disk, clock } = at;
+    const brokers = new LeaseWatch({
+      disk,
+      clock,
+      durationMs: DURATION_MS,
+      folder: `${FOLDER}/brokers`,
+      parse: parseBrokerRecord,
+    });
+    // No broker answers, so the controller learns everything from the volume.
+    const connections = { call: () => Promise.resolve(null), wasRefused: () => false };
     return new Controller({
-      disk: at.disk,
-      clock: at.clock,
+      disk,
+      clock,
+      random: this.#random,
+      logger: { ...silentLogger, error: (problem) => void this.problems.push(problem) },
       folder: FOLDER,
+      file: new AssignmentFile(disk, FOLDER),
       coordinators: [],
-      ...at.operatorRequests && { operatorRequests: at.operatorRequests },
-      ...at.remembered && { remembered: at.remembered },
-      ...at.shouldYield && { shouldYield: at.shouldYield, shouldCampaign: () => true },
       lease: {
         holder: name,
         durationMs: DURATION_MS,
         holderIsGone: () => false,
         process: { host: name, bootMs: 0, address: "" },
       },
-      newIncarnation: () => `${name} ${incarnations++}`,
-      brokers: new LeaseWatch<BrokerRecord>({
-        durationMs: DURATION_MS,
-        disk: at.disk,
-        clock: at.clock,
-        folder: `${FOLDER}/brokers`,
-        parse: parseBrokerRecord,
-      }),
+      brokers,
+      heartbeats: new Heartbeats({ clock, connections, brokers }),
       topics: {
         refresh: (names) => Promise.resolve(names === "all" ? undefined : this.#reread(names)),
         isOwnCreation: (name, reporter = 0) => reporter === 0 && name === "new",
         all: () => this.topics,
         isInDoubt: (name) => this.inDoubt.has(name),
+        digestOf: () => 0,
       },
-      epochOnDisk: () => Promise.resolve(41),
-      onProblem: (problem) => void this.problems.push(problem),
+      reader: {
+        operatorRequests: at.operatorRequests ??
+          (() => Promise.resolve({ drains: new Map(), balance: defaultBalancePolicy })),
+        loads: () => Promise.resolve(new Map()),
+        firstLeaderEpoch: () => Promise.resolve(0),
+        epochOnDisk: at.epochOnDisk ?? (() => Promise.resolve(41)),
+      },
+      host: {
+        remembered: at.remembered ?? (() => null),
+        shouldYield: at.shouldYield ?? (() => false),
+        shouldCampaign: () => true,
+        onElected() {},
+        onAssigned() {},
+      },
     });
   }
 
@@ -139,7 +165,7 @@ class World {
   }
 }
 
-Deno.test("Partitions of a broker that is silent are given away after its whole session, and not before", async () => {
+Deno.test("A silent broker's partitions are reassigned after its session timeout, not before", async () => {
   const world = await World.make([0, 1]);
   const controller = world.controller("a");
   controller.start();
@@ -176,7 +202,7 @@ Deno.test("The time in which a candidate yields to a dead controller counts towa
   assert.equal(await holder(), "broker");
 });
 
-Deno.test("While the brokers cannot be looked at nothing changes, and afterwards each has its whole session again", async () => {
+Deno.test("Nothing is reassigned while the brokers' leases are unreadable, and their timeouts restart afterwards", async () => {
   const world = await World.make([0, 1]);
   const hooked = new HookedDisk(world.disk);
   const controller = world.controller("a", { disk: hooked, clock: world.clock });
@@ -194,7 +220,7 @@ Deno.test("While the brokers cannot be looked at nothing changes, and afterwards
 });
 
 for (const step of ["open-create", "rename"]) {
-  Deno.test(`A controller that was paused before its ${step} comes too late: its successor's assignment stands`, async () => {
+  Deno.test(`A controller that was paused before its ${step} cannot overwrite its successor's assignment`, async () => {
     const world = await World.make([0, 1]);
     const gate = new ProcessGate(world.clock, world.disk, 500_000);
     const hooked = new HookedDisk(gate.disk);
@@ -261,7 +287,7 @@ Deno.test("The controller recalls the NFS delegations of the assignment and its 
   assert.deepEqual([opened.has(PATH), opened.has(`${FOLDER}/assignment-delta.json`)], [true, true]);
 });
 
-Deno.test("An assignment that is damaged or lost is written again by who knows it; who does not makes no other", async () => {
+Deno.test("A damaged or lost assignment is rewritten only by a controller that has it in memory", async () => {
   const world = await World.make([0, 1]);
   const controller = world.controller("a");
   controller.start();
@@ -375,7 +401,7 @@ Deno.test("A new controller that cannot read the operator's requests keeps those
   assert.deepEqual([controller, brokers[1].health, assignment.balance], ["b", "draining", balance]);
 });
 
-Deno.test("An unexpected error is reported, and the controller goes on", async () => {
+Deno.test("An unexpected error is reported, and the controller continues", async () => {
   using unhandled = new Unhandled();
   const world = await World.make([0, 1]);
   const hooked = new HookedDisk(world.disk);
@@ -426,7 +452,7 @@ Deno.test("The release of a deleted topic's partition does not count for the nex
   }
 });
 
-Deno.test("A controller whose lease was taken before its time writes no assignment", async () => {
+Deno.test("A controller whose lease was taken before it expired writes no assignment", async () => {
   const world = await World.make([0]);
   const controller = world.controller("a");
   controller.start();
@@ -462,4 +488,18 @@ Deno.test("A broker that is down keeps its place in replica lists, even if its l
   await world.pass(2 * DURATION_MS);
   assert.ok(!(await world.leaders()).includes("kaas-1"));
   assert.deepEqual(await lists(), before);
+});
+
+Deno.test("A plan that violates an invariant is not written, and another candidate takes over", async () => {
+  const world = await World.make([0]);
+  const { disk, clock } = world;
+  const faulty = world.controller("a", { disk, clock, epochOnDisk: () => Promise.resolve(NaN) });
+  faulty.start();
+  await world.pass(500);
+  assert.match(faulty.violation!, /orders.0: its leader epoch/);
+  assert.equal(await readJson(disk, PATH, parseAssignment), null);
+  const healthy = world.controller("b");
+  healthy.start();
+  await world.pass(2 * DURATION_MS);
+  assert.deepEqual([(await world.assignment()).controller, healthy.violation], ["b", null]);
 });

@@ -12,7 +12,7 @@ function dueAfter(next: Assignment | null, changes: Partial<PlanBasis>, awaitsBr
   return [1, 1000].map((atMs) => schedule.isDue({ ...basis, ...changes, atMs }));
 }
 
-Deno.test("News are planned at once", () => {
+Deno.test("A change triggers a plan immediately", () => {
   assert.deepEqual(dueAfter(null, { state: "a broker died" }), [true, true]);
   assert.deepEqual(dueAfter(null, { requests: new Set(["b"]) }), [true, true]);
   assert.deepEqual(dueAfter(null, { previous: second }), [true, true]);
@@ -23,7 +23,7 @@ Deno.test("A plan that was not written is made again at once", () => {
   assert.deepEqual(dueAfter(second, {}), [true, true]);
 });
 
-Deno.test("A written plan and a withdrawn request are followed up a moment later", () => {
+Deno.test("A written plan or a withdrawn request triggers another plan after a short delay", () => {
   assert.deepEqual(dueAfter(second, { previous: second }), [false, true]);
   assert.deepEqual(dueAfter(null, { requests: new Set() }), [false, true]);
 });

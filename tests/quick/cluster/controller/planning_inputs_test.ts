@@ -14,8 +14,7 @@ async function world() {
   const clock = new SimulatedClock();
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock, syncTurns: 1 });
   await disk.makeFolder("/data/__cluster");
-  const inputs = new PlanningInputs({
-    clock,
+  const inputs = new PlanningInputs(clock, {
     operatorRequests: async () => ({
       drains: await readDrainRequests(disk, "/data"),
       balance: await readBalancePolicy(disk, "/data"),
@@ -37,7 +36,7 @@ function moving(broker: string): Assignment {
   };
 }
 
-Deno.test("Orders are followed from the next look on, until they are taken back", async () => {
+Deno.test("Operator requests apply from the next poll until they are withdrawn", async () => {
   const { disk, inputs } = await world();
   await inputs.refresh();
   assert.deepEqual([inputs.isDrained(2), inputs.balance.by], [false, "count"]);
@@ -55,7 +54,7 @@ Deno.test("Orders are followed from the next look on, until they are taken back"
   assert.equal(inputs.isDrained(2), false);
 });
 
-Deno.test("A damaged policy is taken from the assignment, and holds up no drain", async () => {
+Deno.test("A damaged policy is taken from the assignment, and blocks no drain", async () => {
   const { disk, inputs } = await world();
   await replaceJson(disk, "/data/__cluster/assignment.json", {
     ...moving("kaas-0"),
@@ -74,7 +73,7 @@ Deno.test("A damaged policy is taken from the assignment, and holds up no drain"
   );
 });
 
-Deno.test("A move is stuck after the time that the order to drain its broker says, or half a minute", async () => {
+Deno.test("A move counts as stuck after the drain request's timeout, or 30 seconds by default", async () => {
   const { clock, disk, inputs } = await world();
   await requestDrain(disk, "/data", 2, { partitionTimeoutMs: 5_000 });
   await inputs.refresh();
@@ -105,7 +104,7 @@ Deno.test("A move is stuck after the time that the order to drain its broker say
   assert.equal(inputs.isStuck(other.partitions[0]), true);
 });
 
-Deno.test("How busy partitions are is looked at now and then, and only while it matters", async () => {
+Deno.test("Partition loads are read periodically, and only while they are needed", async () => {
   const { clock, disk, inputs } = await world();
   await writeLoads(disk, "/data", 0, new Map([["a/0", 64 * 1024], ["a/1", 128 * 1024]]));
   await writeLoads(disk, "/data", 1, new Map([["a/1", 1024]]));
@@ -123,13 +122,23 @@ Deno.test("How busy partitions are is looked at now and then, and only while it 
   assert.deepEqual([0, 1].map((partition) => inputs.costOf("a", partition)), [1, 1]);
 });
 
-Deno.test("A broker is gone for good 15 minutes after its last session", () => {
+Deno.test("A broker counts as permanently lost 15 minutes after its last session", () => {
   const clock = new SimulatedClock();
-  const inputs = new PlanningInputs({ clock });
+  const inputs = new PlanningInputs(clock, { operatorRequests: assert.fail, loads: assert.fail });
   const after = (minutes: number, epoch: number, alive: boolean) => {
     clock.advance(minutes * 60_000);
     return inputs.isGone({ nodeId: 1, epoch }, alive);
   };
   assert.deepEqual([after(0, 1, false), after(14, 1, false), after(1, 1, false)], [false, false, true]);
   assert.deepEqual([after(1, 2, false), after(20, 3, true), after(20, 3, false)], [false, false, false]);
+});
+
+Deno.test("A move counts towards the pace once it has finished, and only for a moment", async () => {
+  const { clock, inputs } = await world();
+  const recentAfter = (ms: number, assignment: Assignment | null) => {
+    clock.advance(ms);
+    inputs.observe(assignment);
+    return inputs.recentMoves;
+  };
+  assert.deepEqual([recentAfter(0, moving("kaas-0")), recentAfter(100, null), recentAfter(250, null)], [0, 1, 0]);
 });

@@ -4,7 +4,7 @@ import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { ManualClock, storageTest } from "../../storage/support.ts";
 
 storageTest(
-  "A controller removes the leases of those that stopped, or that died long ago",
+  "A controller removes the leases of controllers that stopped, or died long ago",
   async ({ disk, folder }) => {
     const clock = new ManualClock();
     const volume = {

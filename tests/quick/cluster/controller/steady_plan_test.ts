@@ -6,7 +6,7 @@ import type { Assignment, PartitionAssignment } from "../../../../lib/cluster/me
 import { indexOf } from "../../../../lib/cluster/membership/partition_index.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 
-Deno.test("Most plans skip partitions, and each equals the plan that visits all", () => {
+Deno.test("Incremental plans skip partitions, and equal the full plan", () => {
   const random = new SeededRandom(1);
   const chance = (probability: number) => random.next() < probability;
   const brokers = [0, 1, 2, 3].map((at) => ({
@@ -39,7 +39,7 @@ Deno.test("Most plans skip partitions, and each equals the plan that visits all"
       if (chance(0.01)) Object.assign(topic, { topicId: `${round}`, partitionCount: 6 });
     }
     const entries: PartitionAssignment[] = [...previous?.partitions ?? [], ...previous?.coordinators ?? []];
-    const given = entries.filter(({ moveTo }) => chance(moveTo ? 0.6 : 0.01))
+    const released = entries.filter(({ moveTo }) => chance(moveTo ? 0.6 : 0.01))
       .map((entry) => ({ ...entry, why: chance(0.9) ? "closed" as const : "stalled" as const }));
     const chosen = entries.filter(() => chance(0.005));
     const replicas = [0, 1].slice(round % 2).map((next) => brokers[(round + next) % 4].id);
@@ -48,7 +48,7 @@ Deno.test("Most plans skip partitions, and each equals the plan that visits all"
       previous,
       topics: chance(0.01) ? topics.slice(0, -1) : topics,
       coordinators: [{ name: "groups", partitionCount: 3 }],
-      brokers: brokers.map((one) => ({ ...one, given: given.filter(({ broker }) => broker === one.id) })),
+      brokers: brokers.map((one) => ({ ...one, released: released.filter(({ broker }) => broker === one.id) })),
       controller: { name: "kaas-0", epoch: 1 },
       wallMs: round * 60_000,
       epochOnDisk: () => -1,
@@ -62,7 +62,7 @@ Deno.test("Most plans skip partitions, and each equals the plan that visits all"
       balance: { by: "count", releases: Math.floor(round / 100) },
       costOf: () => 1,
     };
-    const next = planAssignment({ ...input, chosen });
+    const next = planAssignment({ ...input, leaderChoices: chosen });
     if (visits < entries.length) shortened++;
     assert.deepEqual(next, planAssignment(input), `round ${round}`);
     // As the assignment file does, derive each index from the last.

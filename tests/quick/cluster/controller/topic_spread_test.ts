@@ -26,18 +26,18 @@ class PlannedCluster {
     for (let plans = 0, moves = 0;; plans++) {
       assert.ok(plans < 1000, "the moves never end");
       const before = this.assignment?.partitions ?? [];
-      const given = before.filter(({ moveTo }) => moveTo).map((entry) => ({ ...entry, why: "closed" as const }));
+      const released = before.filter(({ moveTo }) => moveTo).map((entry) => ({ ...entry, why: "closed" as const }));
       const next = planAssignment({
         previous: this.assignment,
         topics: this.topics,
         coordinators: [],
-        brokers: this.brokers.map((one) => ({ ...one, given: given.filter(({ broker }) => broker === one.id) })),
+        brokers: this.brokers.map((one) => ({ ...one, released: released.filter(({ broker }) => broker === one.id) })),
         controller: { name: "kaas-0", epoch: 1 },
         wallMs: 0,
         epochOnDisk: () => -1,
         mayBeLed: () => false,
         wanted: (topic) => topic === "t0" && this.pinnedTo ? [this.pinnedTo] : undefined,
-        chosen: [],
+        leaderChoices: [],
         movesAtOnce,
         isStuck: () => false,
         balance: { by: "count", releases: 0 },

@@ -72,7 +72,7 @@ function outcomeOf(promise: Promise<unknown>): { now: "pending" | "done" | unkno
   return outcome;
 }
 
-Deno.test("A lease is held from its first epoch on, is renewed for as long as it is held, and carries its facts", async () => {
+Deno.test("A lease starts at its first epoch, is renewed while it is held, and stores its holder's data", async () => {
   const world = await World.make();
   let extraFields = 1;
   const lease = await world.acquire("a", { extraFields: () => ({ extraFields }) });
@@ -90,7 +90,7 @@ Deno.test("A lease is held from its first epoch on, is renewed for as long as it
   await lease.release();
 });
 
-Deno.test("A lease that was released is followed at once, by a higher epoch, and is not held any more", async () => {
+Deno.test("A released lease is invalid, and can be acquired at once with a higher epoch", async () => {
   const world = await World.make();
   const first = await world.acquire("a");
   await first.release();
@@ -106,7 +106,7 @@ Deno.test("A lease that was released is followed at once, by a higher epoch, and
   assert.deepEqual(world.losses, []);
 });
 
-Deno.test("Another machine's lease is waited out for as long as its own duration says, not shorter", async () => {
+Deno.test("Another machine's lease is acquired only after its recorded duration", async () => {
   const world = await World.make();
   await replaceJson(world.simulated, PATH, {
     holder: "dead",
@@ -128,7 +128,7 @@ Deno.test("Another machine's lease is waited out for as long as its own duration
   await lease.release();
 });
 
-Deno.test("Who finds a lease that is renewed is refused, and is told whose it is and where", async () => {
+Deno.test("Acquiring a lease that is being renewed fails, and names its holder and host", async () => {
   const world = await World.make();
   const lease = await world.acquire("a");
   const outcome = outcomeOf(world.acquire("b"));
@@ -139,7 +139,7 @@ Deno.test("Who finds a lease that is renewed is refused, and is told whose it is
   await lease.release();
 });
 
-Deno.test("A holder that is known to be gone is followed at once", async () => {
+Deno.test("The lease of a holder that is known to be dead is acquired at once", async () => {
   const world = await World.make();
   await world.acquire("a");
   const lease = await world.acquire("b", { holderIsGone: ({ holder }) => holder === "a" });
@@ -147,7 +147,7 @@ Deno.test("A holder that is known to be gone is followed at once", async () => {
   await lease.release();
 });
 
-Deno.test("A lease in whose place another's is found is lost at the next renewal, and is not written again", async () => {
+Deno.test("A lease that another holder has replaced is lost at the next renewal, and is not rewritten", async () => {
   const world = await World.make();
   const lost = await world.acquire("a");
   const taken = await world.acquire("b", { holderIsGone: () => true });
@@ -163,7 +163,7 @@ Deno.test("A lease in whose place another's is found is lost at the next renewal
 });
 
 for (const gone of ["the lease", "the folder"]) {
-  Deno.test(`A lease is lost at the next renewal when ${gone} is gone, and nothing is made in its place`, async () => {
+  Deno.test(`A lease is lost at the next renewal when ${gone} is gone, and is not recreated`, async () => {
     const world = await World.make();
     const lease = await world.acquire("a");
     await world.simulated.remove(gone === "the lease" ? PATH : "/data", { recursive: true });
@@ -176,7 +176,7 @@ for (const gone of ["the lease", "the folder"]) {
   });
 }
 
-Deno.test("A volume that fails renewals ends the lease when its duration is over, not before", async () => {
+Deno.test("Failing renewals end a lease when it expires, not before", async () => {
   const world = await World.make();
   const lease = await world.acquire("a");
   world.simulated.faults = { ...world.simulated.faults, read: 1 };
@@ -190,7 +190,7 @@ Deno.test("A volume that fails renewals ends the lease when its duration is over
   assert.deepEqual(world.losses, [{ kind: "lapsed" }]);
 });
 
-Deno.test("A volume that fails for less than the duration leaves the lease as it is", async () => {
+Deno.test("A lease survives a volume outage shorter than its duration", async () => {
   const world = await World.make();
   const lease = await world.acquire("a");
   world.simulated.faults = { ...world.simulated.faults, names: 1 };
@@ -278,7 +278,7 @@ Deno.test("A renewal that takes longer than the lease lasts does not prolong it"
   assert.deepEqual(world.losses, [{ kind: "lapsed" }]);
 });
 
-Deno.test("A renewal in time counts, although the candidate's last look had begun before it", async () => {
+Deno.test("A timely renewal counts, even if the candidate's last poll began before it", async () => {
   const world = await World.make();
   const lease = await world.acquire("a");
   await replaceJson(world.simulated, PATH, { ...await world.content(), durationMs: 1_000 });
@@ -301,7 +301,7 @@ Deno.test("A renewal in time counts, although the candidate's last look had begu
   await lease.release();
 });
 
-Deno.test("Of many candidates at a time one wins each epoch, whatever their order", async () => {
+Deno.test("Exactly one of many concurrent candidates wins each epoch, in any order", async () => {
   const world = await World.make();
   const outcomes = ["a", "b", "c", "d"].map((holder) => outcomeOf(world.acquire(holder)));
   await world.pass(DURATION_MS * 2);
@@ -311,7 +311,7 @@ Deno.test("Of many candidates at a time one wins each epoch, whatever their orde
   assert.equal((await world.content()).epoch, 1);
 });
 
-Deno.test("A claim whose maker died of it is passed over after the time of a lease", async () => {
+Deno.test("A dead candidate's claim is skipped after one lease duration", async () => {
   const world = await World.make();
   (await world.simulated.open(`${PATH}.1`, "create")).close();
   const acquiring = world.acquire("a");
@@ -331,7 +331,7 @@ Deno.test("A claim whose maker died of it is passed over after the time of a lea
   await lease.release();
 });
 
-Deno.test("A candidate that was paused after its claim, and passed over, is told who holds the lease", async () => {
+Deno.test("A paused candidate whose claim was skipped learns who holds the lease", async () => {
   const world = await World.make();
   await (await world.acquire("first")).release();
   const resumed = Promise.withResolvers<void>();
@@ -347,7 +347,7 @@ Deno.test("A candidate that was paused after its claim, and passed over, is told
   assert.equal((await world.content()).holder, "b");
 });
 
-Deno.test("A candidate that passes over a claim gives up if its maker has written the lease after all", async () => {
+Deno.test("A candidate that skips a claim gives up if the claimant has written the lease meanwhile", async () => {
   const world = await World.make();
   await (await world.acquire("first")).release();
   await createMarker(world.simulated, `${PATH}.2`);
@@ -392,4 +392,31 @@ Deno.test("A damaged lease lasts as long as its holder's duration, however short
   const watch = new LeaseWatch({ disk, clock, folder: "/data", durationMs: DURATION_MS, parse: parseLease });
   for (let ms = 0; ms < 2 * DURATION_MS; ms += 1000) await watch.observe().then(() => world.pass(1000));
   assert.deepEqual([lease.isValid(), outcome.now, watch.isComplete], [true, "pending", false]);
+});
+
+for (
+  const corruption of [{ epoch: 0 }, { incarnation: "other" }, { durationMs: 1 }, { revision: 4 }, { released: true }]
+) {
+  Deno.test(`A lease that would be renewed with ${JSON.stringify(corruption)} is lost, and writes nothing more`, async () => {
+    const world = await World.make();
+    const fields = { revision: 5 };
+    const lease = await world.acquire("a", { extraFields: () => fields });
+    const before = await world.content();
+    Object.assign(fields, corruption);
+    await lease.renewNow();
+    assert.equal(lease.isValid(), false);
+    await world.pass(DURATION_MS);
+    await lease.release();
+    assert.deepEqual(world.losses.map(({ kind }) => kind), ["broken"]);
+    assert.deepEqual(await world.content(), before);
+  });
+}
+
+Deno.test("Unexpected values in the lease file fail no assertion", async () => {
+  const world = await World.make();
+  const lease = await world.acquire("a");
+  await replaceJson(world.simulated, PATH, { ...await world.content(), epoch: 9, revision: 9, released: true });
+  await lease.renewNow();
+  assert.deepEqual(world.losses, []);
+  await lease.release();
 });

@@ -57,7 +57,7 @@ class World {
   }
 }
 
-Deno.test("A holder is alive until its lease stood still for its own duration, counted from when that was seen", async () => {
+Deno.test("A holder is alive until its lease has been observed unchanged for its duration", async () => {
   const world = await World.make();
   await world.renew("a", 1);
   await world.renew("b", 1, { durationMs: 2 * DURATION_MS });
@@ -74,7 +74,7 @@ Deno.test("A holder is alive until its lease stood still for its own duration, c
   assert.deepEqual(world.alive(), ["b"]);
 });
 
-Deno.test("Nobody is given up for what an observer did not see: after a time without a look each has its duration again", async () => {
+Deno.test("After a gap in observation, each lease gets its full duration again", async () => {
   const world = await World.make();
   await world.renew("a", 1);
   await world.look(POLL_MS);
@@ -87,7 +87,7 @@ Deno.test("Nobody is given up for what an observer did not see: after a time wit
   assert.deepEqual(world.alive(), []);
 });
 
-Deno.test("Who has left, or is known to have died, is not waited for", async () => {
+Deno.test("A holder that has left or is known to be dead is not waited for", async () => {
   const world = await World.make();
   for (const holder of ["a", "b", "c"]) await world.renew(holder, 1);
   await world.watch.observe();
@@ -99,7 +99,7 @@ Deno.test("Who has left, or is known to have died, is not waited for", async () 
   assert.deepEqual(world.alive(), ["c"]);
 });
 
-Deno.test("A wall clock that jumps, and a lease that cannot be read, change nothing", async () => {
+Deno.test("A wall clock jump or an unreadable lease does not change a holder's liveness", async () => {
   const world = await World.make();
   await world.renew("a", 1);
   await world.look(POLL_MS);

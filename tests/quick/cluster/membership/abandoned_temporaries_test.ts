@@ -6,7 +6,7 @@ import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 
 const FOLDER = "/data/__cluster";
 
-Deno.test("Replacements that nobody finished for a day are removed, and nothing else is", async () => {
+Deno.test("Only temporary files older than a day are removed", async () => {
   const clock = new SimulatedClock();
   const disk = new SimulatedDisk({ random: new SeededRandom(1), clock });
   const make = async (...names: string[]) => {

@@ -48,7 +48,7 @@ storageTest("After a deleted topic, only one line is parsed again", async (bench
   assert.equal((await reader.readOrThrow())!.partitions.filter((entry) => !before.has(entry)).length, 64);
 });
 
-storageTest("Whatever changes and is skipped, each version and its index are as if read afresh", async (bench) => {
+storageTest("After any changes and skipped versions, an incremental read equals a full read", async (bench) => {
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   const random = new SeededRandom(1);
   const topics: PartitionAssignment[][] = [[], [], [], []];
@@ -126,7 +126,7 @@ storageTest("A move in a large cluster neither writes nor reads the other partit
   assert.deepEqual(await new AssignmentFile(bench.disk, bench.folder).readOrThrow(), latest);
 });
 
-storageTest("Other changes than a few moves make a new base, which outdates the delta", async (bench) => {
+storageTest("Any change other than a few moves writes a new base, which supersedes the delta", async (bench) => {
   const moved = withMoves(LARGE, 0);
   const changes: Partial<Assignment>[] = [
     withMoves(moved, 0, 2000),
@@ -146,7 +146,7 @@ storageTest("Other changes than a few moves make a new base, which outdates the 
   }
 });
 
-storageTest("Damage to the base or the delta is noticed, and the next write mends it", async (bench) => {
+storageTest("Damage to the base or the delta is detected, and the next write repairs it", async (bench) => {
   const open = () => new AssignmentFile(bench.disk, bench.folder);
   for (const name of [NAME, DELTA_NAME]) {
     for (const hasSuccessor of [false, true]) {

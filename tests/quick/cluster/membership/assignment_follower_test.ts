@@ -62,7 +62,7 @@ class World {
   }
 }
 
-Deno.test("Each assignment of the controller is handed on once", async () => {
+Deno.test("Each assignment is delivered once", async () => {
   const world = await World.make();
   await world.poll();
   await world.elect(3);
@@ -75,7 +75,7 @@ Deno.test("Each assignment of the controller is handed on once", async () => {
   assert.equal(world.follower.latest?.assignmentVersion, 8);
 });
 
-Deno.test("What a deposed controller writes is not obeyed, however late it comes and whatever version it names", async () => {
+Deno.test("A deposed controller's assignment is ignored, whatever its timing and version", async () => {
   const world = await World.make();
   await world.elect(3);
   await world.assign(3, 7);
@@ -95,7 +95,7 @@ Deno.test("What a deposed controller writes is not obeyed, however late it comes
   assert.deepEqual(late.obeyed, [], "nor by a broker that knows no other");
 });
 
-Deno.test("An assignment that cannot be read leaves the last one in effect, and is looked at again", async () => {
+Deno.test("An unreadable assignment leaves the previous one in effect, and is read again", async () => {
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);
@@ -110,7 +110,7 @@ Deno.test("An assignment that cannot be read leaves the last one in effect, and 
   assert.deepEqual(world.obeyed, [[1, 1], [1, 2]]);
 });
 
-Deno.test("However many ask for another look, there is one at a time, and one more for all that came meanwhile", async () => {
+Deno.test("Concurrent refresh requests are coalesced into one running and one pending read", async () => {
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);
@@ -128,7 +128,7 @@ Deno.test("However many ask for another look, there is one at a time, and one mo
   await first;
 });
 
-Deno.test("News of a version that has been delivered costs no read", async () => {
+Deno.test("The announcement of an already delivered version causes no read", async () => {
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);

@@ -21,7 +21,7 @@ function heartbeatsOfBroker() {
   return { heartbeats, sent };
 }
 
-Deno.test("A broker that has not answered yet is told once more when it has, of all that came meanwhile", async () => {
+Deno.test("Updates during a pending heartbeat are coalesced into one further heartbeat", async () => {
   const { heartbeats, sent } = heartbeatsOfBroker();
   for (const version of [8, 9, 10]) heartbeats.announceAssignment(version);
   heartbeats.announceStateChange();
@@ -40,10 +40,10 @@ Deno.test("A record is sent neither to a dedicated controller nor to the broker 
   assert.deepEqual(sent.map(({ to }) => to), [2]);
 });
 
-Deno.test("A heartbeat passes its news on, and the response says whether the broker has caught up", () => {
+Deno.test("A heartbeat delivers its updates, and the response reports whether the broker has caught up", () => {
   const { heartbeats } = heartbeatsOfBroker();
   const news: unknown[] = [];
-  heartbeats.onAssignment = (version) => news.push(version);
+  heartbeats.assignmentListeners.add((version) => news.push(version));
   heartbeats.stateListeners.add(() => news.push("state"));
   const ask = (currentMetadataOffset: number, stateChanged: boolean) => {
     const heartbeat = { currentMetadataOffset, stateChanged, controllerState: 1, record: new Uint8Array(0) };

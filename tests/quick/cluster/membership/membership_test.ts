@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { registerBroker } from "../../../../lib/broker/register_broker.ts";
 import type { LeaseLoss } from "../../../../lib/cluster/lease/lease.ts";
 import { LeaseMarks } from "../../../../lib/cluster/lease/lease_marks.ts";
 import {
@@ -7,7 +8,9 @@ import {
   type MembershipOptions,
   NodeIdInUseError,
 } from "../../../../lib/cluster/membership/membership.ts";
+import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import type { MachineLocks } from "../../../../lib/volume/disk/machine.ts";
+import { noAuthorizer } from "../../../support/brokers/no_authorizer.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
@@ -55,7 +58,6 @@ class World {
       machine: { host, bootMs: 0 },
       locks,
       nodeId: null,
-      preferredNodeId: null,
       rack: null,
       listeners: [{ name: "PLAINTEXT", host, port: 9092 }],
       durationMs: SESSION_MS,
@@ -88,16 +90,16 @@ function lossOf(membership: Membership): { readonly losses: LeaseLoss[] } {
   return { losses };
 }
 
-Deno.test("Brokers without a node id take the lowest that are free, or the one that their host's name has", async () => {
+Deno.test("A broker without a node id takes the lowest free id", async () => {
   const world = await World.make();
   assert.equal((await world.join("a")).nodeId, 0);
   assert.equal((await world.join("b")).nodeId, 1);
-  const named = await world.join("kaas-7", { preferredNodeId: 7 });
+  const named = await world.join("kaas-7", { nodeId: 7 });
   assert.deepEqual([named.nodeId, named.name, named.isValid(), named.brokerEpoch], [7, "kaas-7", true, 1]);
   assert.equal((await world.join("c")).nodeId, 2);
 });
 
-Deno.test("A broker that comes back to its address has its node id again, under a later session", async () => {
+Deno.test("A broker that restarts at the same address regains its node id, with a new session", async () => {
   const world = await World.make();
   await world.join("a");
   const before = await world.join("b");
@@ -107,7 +109,24 @@ Deno.test("A broker that comes back to its address has its node id again, under 
   assert.deepEqual([after.nodeId, after.brokerEpoch], [1, 2]);
 });
 
-Deno.test("A node id that a live broker has is refused to others, with where that broker is", async () => {
+Deno.test("A replacement machine takes over the node id, even if its host name ends in a number", async () => {
+  const world = await World.make();
+  await (await world.join("a")).leave();
+  const { disk, clock, random } = world;
+  const replacement = await registerBroker({ disk, clock, random, logger: loggedLines().logger }, {
+    config: BrokerConfig.of(),
+    dataFolder: "/data",
+    machine: { host: "ip-10-0-1-23", bootMs: 0 },
+    locks: { lockForLife: () => Promise.resolve("locked"), isLockFree: () => Promise.resolve(true) },
+    listeners: [{ name: "PLAINTEXT", host: "a", port: 9092 }],
+    authorizer: noAuthorizer,
+    healthUrl: null,
+    noRoom: () => null,
+  });
+  assert.equal(replacement.nodeId, 0);
+});
+
+Deno.test("A live broker's node id is refused to others, and the error names that broker's location", async () => {
   const world = await World.make();
   const first = await world.join("a", { nodeId: 5 });
   let refusal: unknown = null;
@@ -119,7 +138,7 @@ Deno.test("A node id that a live broker has is refused to others, with where tha
   await first.leave();
 });
 
-Deno.test("A process that died on this machine is followed at once, one on another machine after its session", async () => {
+Deno.test("A dead process is replaced at once on the same machine, and after its session timeout on another", async () => {
   const world = await World.make();
   const dead = await world.join("a", { nodeId: 0 });
   // What a killed process leaves: its file, and a lock that the kernel has taken back.
@@ -141,11 +160,11 @@ Deno.test("A process that died on this machine is followed at once, one on anoth
   assert.equal((joined as Membership | null)?.nodeId, 1);
 });
 
-Deno.test("A session that runs out is told, and followed by another one under the same node id", async () => {
+Deno.test("An expired session is reported to listeners, and a new one starts with the same node id", async () => {
   const world = await World.make();
   const membership = await world.join("a");
   const { losses } = lossOf(membership);
-  await membership.release([{ topic: "t", partition: 0, epoch: 3 }], "stalled");
+  await membership.report.release([{ topic: "t", partition: 0, epoch: 3 }], "stalled");
   assert.equal((await world.record(0)).given.length, 1);
   await world.expireSession();
   assert.deepEqual([membership.isValid(), membership.brokerEpoch], [false, -1]);
@@ -156,7 +175,7 @@ Deno.test("A session that runs out is told, and followed by another one under th
   await membership.leave();
 });
 
-Deno.test("No new session begins before the end of the old one has been dealt with", async () => {
+Deno.test("A new session starts only after listeners have handled the loss of the old one", async () => {
   const world = await World.make();
   const membership = await world.join("a");
   const closed = Promise.withResolvers<void>();
@@ -171,7 +190,7 @@ Deno.test("No new session begins before the end of the old one has been dealt wi
 });
 
 for (const gone of ["at once", "after the session had run out"]) {
-  Deno.test(`A volume that is gone ends the broker for good, noticed ${gone}`, async () => {
+  Deno.test(`A missing volume stops the broker permanently, when detected ${gone}`, async () => {
     const world = await World.make();
     const membership = await world.join("a");
     const { losses } = lossOf(membership);
@@ -193,7 +212,7 @@ for (const gone of ["at once", "after the session had run out"]) {
   });
 }
 
-Deno.test("A broker whose node id was taken ends for good, and says by whom", async () => {
+Deno.test("A broker whose node id was taken stops permanently, and names the new holder", async () => {
   const world = await World.make();
   const membership = await world.join("a", { nodeId: 0 });
   lossOf(membership);
@@ -209,36 +228,36 @@ Deno.test("A broker whose node id was taken ends for good, and says by whom", as
   assert.equal((await world.record(0)).released, false, "what is another's is not given back");
 });
 
-Deno.test("What a broker says of itself is on the volume when it has said it, and is forgotten when acted on", async () => {
+Deno.test("A broker's requests are on the volume when they resolve, and are removed once they are handled", async () => {
   const world = await World.make();
   const membership = await world.join("a", { rack: "r" });
   const said = async () => {
     const { rack, draining, leaderChoices, given, changes, assignmentVersion } = await world.record(0);
     return { rack, draining, leaderChoices: leaderChoices.length, given: given.length, changes, assignmentVersion };
   };
-  await membership.drain(true);
+  await membership.report.drain(true);
   // The next choice replaces this one.
-  await membership.chooseLeaders([{ topic: "t", partition: 1, replicas: [2] }]);
-  await membership.chooseLeaders([{ topic: "t", partition: 0, replicas: [1] }, {
+  await membership.report.chooseLeaders([{ topic: "t", partition: 1, replicas: [2] }]);
+  await membership.report.chooseLeaders([{ topic: "t", partition: 0, replicas: [1] }, {
     topic: "t",
     partition: 1,
     replicas: [1],
   }]);
-  await membership.release([{ topic: "t", partition: 0, epoch: 1 }], "closed");
+  await membership.report.release([{ topic: "t", partition: 0, epoch: 1 }], "closed");
   const changed = Array.from({ length: 70 }, (_, i) => `t${i}`);
-  await Promise.all(changed.map((name) => membership.topicChanged(name)));
+  await Promise.all(changed.map((name) => membership.report.topicChanged(name)));
   const facts = { rack: "r", draining: true, changes: { count: 70, latest: changed } };
   assert.deepEqual(await said(), { ...facts, leaderChoices: 2, given: 1, assignmentVersion: 0 });
-  membership.assigned(
+  membership.report.assigned(
     { version: 9, changesSeen: 67 },
     () => true,
     ({ partition }) => partition === 0,
   );
-  await membership.publish();
+  await membership.report.publish();
   const left = { ...facts, changes: { count: 70, latest: ["t67", "t68", "t69"] } };
   assert.deepEqual(await said(), { ...left, leaderChoices: 1, given: 0, assignmentVersion: 9 });
-  membership.assigned({ version: 10, changesSeen: 70 }, () => true, () => true);
-  await Promise.all(Array.from({ length: 1_002 }, (_, i) => membership.topicChanged(`u${i}`)));
+  membership.report.assigned({ version: 10, changesSeen: 70 }, () => true, () => true);
+  await Promise.all(Array.from({ length: 1_002 }, (_, i) => membership.report.topicChanged(`u${i}`)));
   const { changes } = await said();
   assert.deepEqual([changes.count, changes.latest.length, changes.latest.at(-1)], [1_072, 1_000, "u1001"]);
   await membership.leave();

@@ -7,7 +7,7 @@
  * beginnings find more than few ends.
  */
 
-import { ClusterWorld, type Flaws } from "./cluster_world.ts";
+import { ClusterWorld, type Flaws, type Process } from "./cluster_world.ts";
 
 const NODES = [0, 1, 2];
 const TOPICS = ["a", "b"];
@@ -70,11 +70,13 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
         break;
       case 3:
         if (process && running().length > 1) {
-          for (const topic of TOPICS) {
-            if (process.node?.storage.partitions.get(topic, 0)) world.produce(process, topic, 0);
-          }
+          // After a recent acknowledgement, only the broker's clocks keep it from acknowledging the next write late.
+          produceToAll(world, process);
+          await world.pass(random.below(60));
+          produceToAll(world, process);
           await world.pause(process, random.below(60));
           paused.push({ nodeId: process.nodeId, resume: () => process.gate.resume() });
+          if (random.chance(0.5)) await world.pass(2 * sessionMs);
         }
         break;
       case 4:
@@ -145,6 +147,15 @@ async function run(world: ClusterWorld, steps: number): Promise<void> {
   await world.pass(2 * sessionMs);
   world.verifyHandles();
   await world.verifyAfterRestart();
+}
+
+/** Writes a record to each partition that a broker leads. */
+function produceToAll(world: ClusterWorld, process: Process): void {
+  for (const topic of TOPICS) {
+    for (let index = 0; index < PARTITIONS; index++) {
+      if (process.node?.storage.partitions.get(topic, index)) world.produce(process, topic, index);
+    }
+  }
 }
 
 /** Replaces the lasting fault of the volume by another, or by none. Only guarded brokers feel it. */

@@ -16,6 +16,7 @@ import { type Clock, sleep, within } from "../../../../lib/base/clock.ts";
 import { ErrorCode, isRefusal } from "../../../../lib/base/errors.ts";
 import { memoryBudget } from "../../../../lib/base/memory_budget.ts";
 import { createLogger, type Logger, silentLogger } from "../../../../lib/base/observability/logger.ts";
+import { connectObjectStores } from "../../../../lib/broker/backup/object_stores.ts";
 import { type ClusterNode, joinCluster } from "../../../../lib/broker/join_cluster.ts";
 import { BatchThread } from "../../../../lib/broker/partitions/batch_thread.ts";
 import { brokersFolder, lockPath } from "../../../../lib/cluster/membership/membership.ts";
@@ -89,6 +90,7 @@ export interface WorldOptions {
   readonly isGuarded?: boolean;
   /** Additional data folders. */
   readonly otherFolders?: readonly string[];
+  readonly settings?: Parameters<typeof BrokerConfig.of>[0];
 }
 
 /** See the file's head. */
@@ -112,6 +114,8 @@ export class ClusterWorld {
   heartbeatLoss: number;
   /** Returns whether the connections from one broker to another are lost without a trace. */
   isCut = (_from: number, _to: number) => false;
+  /** Returns whether a firewall resets the connections from one broker to another. */
+  isRejected = (_from: number, _to: number) => false;
   /** Whether the machine of a dead broker still answers. */
   refusesConnections = false;
   #nextRecord = 1;
@@ -187,21 +191,20 @@ export class ClusterWorld {
           "broker.session.timeout.ms": this.sessionMs,
           "log.dirs": paths,
           "log.dir.ballast.bytes": 64 * 1024,
+          ...this.options.settings,
         });
         const sparePool = () => this.trouble.poolOf(gate);
-        const guardedDisk = this.options.isGuarded
-          ? new GuardedDisk({ disk: sparePool(), clock: gate.clock, logger, config, sparePool })
-          : undefined;
-        const disk = guardedDisk ?? gate.disk;
-        const hasHang = (path: string) => (guardedDisk?.threadsAt(path).hungCount ?? 0) > 0;
+        const guardedDisk = new GuardedDisk({ disk: sparePool(), clock: gate.clock, logger, config, sparePool });
+        const disk = this.options.isGuarded ? guardedDisk : gate.disk;
+        const hasHang = (path: string) => guardedDisk.threadsAt(path).hungCount > 0;
         const platform = { disk, clock: gate.clock, random: this.random.fork(), logger };
         const node = await joinCluster(platform, {
           guardedDisk,
           config,
           authorizer: noAuthorizer,
-          folders: paths.length > 1
-            ? await DataFolders.open({ disk, logger, paths, clusterId: "id", hasHang })
-            : undefined,
+          folders: await DataFolders.open({ disk, logger, paths, clusterId: "id", hasHang }),
+          remote: connectObjectStores(platform, config, null).reader,
+          healthUrl: null,
           network: { connect: () => this.#connectionsOf(process) },
           clientActivity: () => process.requests,
           cleaning: inlineCleaner(paceOf(gate.clock)),
@@ -504,14 +507,16 @@ export class ClusterWorld {
   #connectionsOf({ gate, nodeId: from }: Process): InterBrokerConnections {
     const deliver = async (to: Process | undefined, heartbeat: object) => {
       if (to && this.isCut(from, to.nodeId)) await new Promise(() => {});
-      if (!to?.leads || this.random.chance(this.heartbeatLoss)) return null;
+      if (!to?.leads || this.isRejected(from, to.nodeId) || this.random.chance(this.heartbeatLoss)) return null;
       await to.gate.pass();
       const response = to.node!.heartbeats.answer(heartbeat as never);
       return this.random.chance(this.heartbeatLoss) ? null : response;
     };
     return {
       close() {},
-      wasRefused: (nodeId) => this.refusesConnections && !this.processes.has(nodeId) && !this.isCut(from, nodeId),
+      wasRefused: (nodeId) =>
+        this.isRejected(from, nodeId) ||
+        (this.refusesConnections && !this.processes.has(nodeId) && !this.isCut(from, nodeId)),
       call: async (nodeId, request, _response, _version, input) => {
         if (request.apiKey !== brokerHeartbeatRequest.apiKey) return null;
         await gate.pass();
@@ -527,7 +532,11 @@ export class ClusterWorld {
       level: "info",
       format: "text",
       clock: this.clock,
-      write: (line) => this.note(`${nodeId}: ${line.trim().replace(/^\S+ /, "")}`),
+      write: (line) => {
+        this.note(`${nodeId}: ${line.trim().replace(/^\S+ /, "")}`);
+        // A broker recovers from a failed assertion, which must still fail the simulation.
+        if (/invariant is violated|AssertionError/.test(line)) this.failure ??= new Violation(line);
+      },
     });
   }
 

@@ -14,11 +14,11 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
   const world = await worldOf([0, 1]);
   const opened: string[] = [];
   const open = world.disk.open.bind(world.disk);
-  world.disk.open = (path, mode) => {
+  world.disk.open = (path, mode, hints) => {
     if (path.startsWith("/data/orders/0/") && path.endsWith(".log")) {
       opened.push(`${mode} ${parseInt(path.slice(15), 16)}`);
     }
-    return open(path, mode);
+    return open(path, mode, hints);
   };
   for (let epoch = 0; epoch < MOVES; epoch++) {
     const [leader] = world.leaders("orders", 0);
@@ -36,7 +36,7 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
     void leader.node!.cluster.chooseLeaders([{ topic: "orders", partition: 0, replicas: [1 - leader.nodeId] }]);
     await world.pass(2000);
     assert.equal(world.acknowledgedIn("orders", 0), 2 * (epoch + 1));
-    assert.deepEqual(opened, [`write ${epoch}`, `write ${epoch + 1}`]);
+    assert.deepEqual(opened, [`read ${epoch}`]);
   }
   for (const process of world.processes.values()) world.kill(process);
   assert.equal(world.failure, null);
@@ -50,11 +50,11 @@ Deno.test("A released epoch is not led again after a failed deletion of its topi
   // No later assignment reaches this broker.
   const apply = leadership.apply.bind(leadership);
   leadership.apply = () => {};
-  void membership.release([{ topic: "orders", partition: 0, epoch: 0 }], "stalled");
+  void membership.report.release([{ topic: "orders", partition: 0, epoch: 0 }], "stalled");
   void leadership.topicClosing(topics.get("orders")!);
   apply(outdated);
   await world.pass(500);
-  assert.equal(partitions.get("orders", 0)!.log(), ErrorCode.KAFKA_STORAGE_ERROR);
+  assert.equal(partitions.get("orders", 0)!.log(), ErrorCode.NOT_LEADER_OR_FOLLOWER);
   world.kill(process);
 });
 
@@ -69,9 +69,9 @@ Deno.test("No choice of a leader is lost among more than ten thousand", async ()
     [...Array(100).keys()].map((partition) => ({ topic, partition, replicas: [0] }))
   );
   let mostPending = 0;
-  const wish = membership.chooseLeaders.bind(membership);
-  membership.chooseLeaders = (leaderChoices) => {
-    mostPending = Math.max(mostPending, membership.pendingChoices + leaderChoices.length);
+  const wish = membership.report.chooseLeaders.bind(membership.report);
+  membership.report.chooseLeaders = (leaderChoices) => {
+    mostPending = Math.max(mostPending, membership.report.pendingChoices + leaderChoices.length);
     return wish(leaderChoices);
   };
   void cluster.chooseLeaders(chosen);

@@ -58,7 +58,7 @@ Deno.test("Brokers agree on a topic that is deleted and created again through ea
 });
 
 for (const [who, nodeId] of [["The controller", 0], ["A broker", 2]] as const) {
-  Deno.test(`${who} corrects a topic of which the volume gave an outdated answer`, async () => {
+  Deno.test(`${who} corrects a topic after a stale read from the volume`, async () => {
     using world = await World.of(3);
     const { topicStore: store } = world.at(nodeId).node!.metadata;
     const peekTopic = store.peekTopic;
@@ -75,7 +75,7 @@ for (const [who, nodeId] of [["The controller", 0], ["A broker", 2]] as const) {
   });
 }
 
-Deno.test("An idle broker reads no lease but its own, and uses the volume no more among nine than among three", async () => {
+Deno.test("An idle broker reads only its own lease, and does no more I/O with nine brokers than with three", async () => {
   const callsOf = async (brokerCount: number) => {
     using world = await World.of(brokerCount);
     const { gate } = world.at(1);
@@ -112,7 +112,7 @@ for (const [who, nodeId] of [["the controller", 0], ["a leader", 1]] as const) {
   }
 }
 
-Deno.test("Changes get through when heartbeats suddenly do not", async () => {
+Deno.test("Changes propagate when heartbeats suddenly fail", async () => {
   using world = await World.of(3);
   world.heartbeatLoss = 1;
   world.deleteTopic(world.at(1), "orders");
@@ -146,5 +146,5 @@ Deno.test("A recall that blocks the controller ends no session, and stops no par
   expire();
   await world.pass(2 * SESSION_MS);
   assert.equal(world.leaders("more", 0).length, 1);
-  assert.doesNotMatch(world.log.join(), /session expired/);
+  assert.doesNotMatch(world.log.join(), /session (expired|revoked)/);
 });

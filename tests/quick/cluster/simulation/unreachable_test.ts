@@ -70,27 +70,34 @@ function networkTest(name: string, brokerCount: number, test: (network: Network)
     world.createTopic(world.processes.get(0)!, "t", PARTITIONS);
     await network.pass(4000);
     await test(network);
-    assert.doesNotMatch(world.log.join("\n"), /session expired/);
+    assert.doesNotMatch(world.log.join("\n"), /session (expired|revoked)/);
     for (const process of world.processes.values()) world.kill(process);
   });
 }
 
 for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
-  networkTest(`A ${role} that is cut off loses all that it leads, and gets it back`, 3, async (network) => {
-    network.cutOff(nodeId);
-    await network.pass(SESSION_MS + 5000);
-    assert.deepEqual(network.duties, [9, 9, 9].with(nodeId, 0));
-    assert.notEqual(network.assignmentAt(1).controllerId, nodeId);
-    assert.deepEqual(network.listedAt(1), [0, 1, 2].toSpliced(nodeId, 1));
-    assert.deepEqual(network.listedAt(nodeId), [0, 1, 2]);
-    network.cutOff();
-    await network.pass(4 * SESSION_MS);
-    assert.deepEqual(network.duties, [6, 6, 6]);
-    assert.deepEqual(network.listedAt(1), [0, 1, 2]);
-  });
+  networkTest(
+    `An unreachable ${role} loses its partitions, and regains them when it is reachable`,
+    3,
+    async (network) => {
+      let silences = 0;
+      network.assignmentAt(1).silenceListeners.add(() => silences++);
+      network.cutOff(nodeId);
+      await network.pass(SESSION_MS + 5000);
+      assert.deepEqual(network.duties, [9, 9, 9].with(nodeId, 0));
+      assert.notEqual(network.assignmentAt(1).controllerId, nodeId);
+      assert.deepEqual(network.listedAt(1), [0, 1, 2].toSpliced(nodeId, 1));
+      assert.deepEqual(network.listedAt(nodeId), [0, 1, 2]);
+      network.cutOff();
+      await network.pass(4 * SESSION_MS);
+      assert.deepEqual(network.duties, [6, 6, 6]);
+      assert.deepEqual(network.listedAt(1), [0, 1, 2]);
+      assert.equal(silences, 1);
+    },
+  );
 }
 
-networkTest("A one-way cut drains a broker only if nothing gets in", 3, async (network) => {
+networkTest("A one-way network failure drains a broker only if it blocks inbound traffic", 3, async (network) => {
   network.world.isCut = (from) => from === 0;
   await network.assertNothingMoves(() => network.pass(2 * SESSION_MS));
   network.world.isCut = (_, to) => to === 1;
@@ -99,7 +106,7 @@ networkTest("A one-way cut drains a broker only if nothing gets in", 3, async (n
   assert.deepEqual(network.duties, [9, 0, 9]);
 });
 
-networkTest("Short cuts move nothing, and a flapping link moves partitions once", 3, async (network) => {
+networkTest("Short network outages move nothing, and a flapping link moves partitions once", 3, async (network) => {
   const flap = async (downMs: number, upMs: number) => {
     network.cutOff(2);
     await network.pass(downMs);
@@ -112,19 +119,23 @@ networkTest("Short cuts move nothing, and a flapping link moves partitions once"
   assert.deepEqual(network.duties, [9, 9, 0]);
 });
 
-networkTest("Of two brokers, the clients tell which is cut off; without clients nothing moves", 2, async (network) => {
-  network.cutOff(0);
-  network.hidden = [0, 1];
-  await network.assertNothingMoves(() => network.pass(2 * SESSION_MS));
-  network.hidden = [0];
-  await network.pass(SESSION_MS);
-  assert.deepEqual(network.duties, [0, 18]);
-  network.world.kill(network.world.processes.get(1)!);
-  await network.pass(3 * SESSION_MS);
-  assert.ok(network.world.leadsAll(0));
-});
+networkTest(
+  "With two brokers, client traffic decides which is unreachable; without clients nothing moves",
+  2,
+  async (network) => {
+    network.cutOff(0);
+    network.hidden = [0, 1];
+    await network.assertNothingMoves(() => network.pass(2 * SESSION_MS));
+    network.hidden = [0];
+    await network.pass(SESSION_MS);
+    assert.deepEqual(network.duties, [0, 18]);
+    network.world.kill(network.world.processes.get(1)!);
+    await network.pass(3 * SESSION_MS);
+    assert.ok(network.world.leadsAll(0));
+  },
+);
 
-networkTest("Nothing moves while the brokers lose each other, but serve clients", 3, async (network) => {
+networkTest("Nothing moves while brokers cannot reach each other but still serve clients", 3, async (network) => {
   await network.assertNothingMoves(async () => {
     network.world.isCut = () => true;
     await network.pass(2 * SESSION_MS);

@@ -31,7 +31,7 @@ function refusal(records: Uint8Array | null, topic: Topic, apiVersion = 9) {
 const batch = (input: Partial<BatchInput> = {}) =>
   buildBatch({ timestamp: nowMs, records: [{ key: "k", value: "v".repeat(1_000) }], ...input });
 
-Deno.test("A batch that follows the topic's rules is the producer's own bytes, not a copy", () => {
+Deno.test("A batch that needs no conversion is not copied", () => {
   const records = batch({ compression: Compression.gzip });
   for (const topic of [topicWith(), topicWith({ "compression.type": "gzip" })]) {
     const stored = prepared(records, topic);
@@ -41,7 +41,7 @@ Deno.test("A batch that follows the topic's rules is the producer's own bytes, n
   }
 });
 
-Deno.test("A topic with a codec of its own stores everything with it, and the same records", () => {
+Deno.test("A topic with its own codec recompresses batches without changing their records", () => {
   for (const [name, codec] of [["uncompressed", Compression.none], ["lz4", Compression.lz4]] as const) {
     const topic = topicWith({ "compression.type": name });
     assert.equal(storedCodec(topic.settings), codec);
@@ -53,7 +53,7 @@ Deno.test("A topic with a codec of its own stores everything with it, and the sa
   assert.equal(storedCodec(topicWith().settings), null);
 });
 
-Deno.test("What kaas compresses itself is compressed by the topic's level", () => {
+Deno.test("Recompression uses the topic's compression level", () => {
   const value = Array.from({ length: 2_000 }, (_, i) => `{"id":${(i * 7919) % 10007},"name":"user ${i % 97}"}`).join();
   const records = batch({ records: [{ key: "k", value }] });
   const size = (settings: Record<string, unknown>) => prepared(records.slice(), topicWith(settings)).length;
@@ -65,20 +65,20 @@ Deno.test("What kaas compresses itself is compressed by the topic's level", () =
   }
 });
 
-Deno.test("A batch that becomes too large in the topic's codec is refused by the size that it would have", () => {
+Deno.test("The size limit applies to a batch after recompression", () => {
   const topic = topicWith({ "compression.type": "uncompressed", "max.message.bytes": 500 });
   const { errorCode, message } = refusal(batch({ compression: Compression.gzip }), topic);
   assert.equal(errorCode, ErrorCode.MESSAGE_TOO_LARGE);
   assert.match(message, /t-3 takes 1\d\d\d bytes .* more than the 500 that max\.message\.bytes allows/);
 });
 
-Deno.test("Old formats are converted, and refused where record batches have to come", () => {
+Deno.test("Legacy message formats are converted, or rejected where record batches are required", () => {
   const old = javaBatch("v1 none");
   assert.ok(Array.isArray(recordsOf(prepared(old.slice(), topicWith(), 2))));
   assert.equal(refusal(old.slice(), topicWith(), 3).errorCode, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("The topic's rules reach the check: size, keys, times", () => {
+Deno.test("Validation applies the topic's rules for size, keys and timestamps", () => {
   const code = (overrides: Record<string, unknown>, input: Partial<BatchInput> = {}) =>
     refusal(batch(input), topicWith(overrides)).errorCode;
   assert.equal(code({ "max.message.bytes": 500 }), ErrorCode.MESSAGE_TOO_LARGE);
@@ -94,7 +94,7 @@ Deno.test("The topic's rules reach the check: size, keys, times", () => {
   );
 });
 
-Deno.test("No records are no batch", () => {
+Deno.test("Empty record data is rejected", () => {
   for (const records of [null, new Uint8Array(0)]) {
     for (const version of [2, 3, 9]) {
       assert.equal(

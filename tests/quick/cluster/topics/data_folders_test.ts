@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { DataFolders, ForeignFolderError, LOCATION } from "../../../../lib/cluster/topics/data_folders.ts";
@@ -6,6 +7,7 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { LockingTopicStore } from "../../../support/brokers/cluster_state.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 const ID = "00000000-0000-4000-8000-000000000001";
 
@@ -16,38 +18,31 @@ async function world(
     store(folders: DataFolders): LockingTopicStore;
   }) => Promise<void>,
 ): Promise<void> {
-  const root = await Deno.makeTempDir();
+  using temporary = temporaryFolder();
+  const root = temporary.path;
   await Deno.mkdir(`${root}/base/__cluster`, { recursive: true });
-  try {
-    await test({
-      root,
-      open: (names, clusterId = "c1", cordoned = new Set()) =>
-        DataFolders.open({
-          disk: realDisk,
-          logger: silentLogger,
-          paths: names.map((name) => `${root}/${name}`),
-          clusterId,
-          isCordoned: (path) => cordoned.has(path.slice(root.length + 1)),
-        }),
-      store: (folders) =>
-        new LockingTopicStore({ disk: realDisk, dataFolder: folders.home, clock: systemClock, folders }),
-    });
-  } finally {
-    await Deno.remove(root, { recursive: true });
-  }
+  await test({
+    root,
+    open: (names, clusterId = "c1", cordoned = new Set()) =>
+      DataFolders.open({
+        disk: realDisk,
+        logger: silentLogger,
+        paths: names.map((name) => `${root}/${name}`),
+        clusterId,
+        isCordoned: (path) => cordoned.has(path.slice(root.length + 1)),
+      }),
+    store: (folders) =>
+      new LockingTopicStore({ disk: realDisk, dataFolder: folders.home, clock: systemClock, folders }),
+  });
 }
 
-async function exists(path: string): Promise<boolean> {
-  return await Deno.stat(path).then(() => true, () => false);
-}
-
-Deno.test("One folder is all that there is: nothing is recorded, and nothing is looked for elsewhere", async () => {
+Deno.test("With a single data folder, no location is recorded or looked up", async () => {
   await world(async ({ root, open }) => {
     const folders = await open(["base"]);
     assert.equal(folders.areSeveral, false);
     assert.deepEqual(await folders.locate(`${root}/base/t/0`, ID), { directory: `${root}/base/t/0`, folder: null });
     assert.deepEqual(await folders.choose(2), [null, null]);
-    assert.equal(await exists(`${root}/base/__cluster/folders.json`), false);
+    assert.equal(existsSync(`${root}/base/__cluster/folders.json`), false);
   });
 });
 
@@ -101,7 +96,7 @@ Deno.test("A cordoned folder gets no new partitions, and keeps those it has", as
   });
 });
 
-Deno.test("A folder that does not show who it is takes its partitions down, and nothing is made in its place", async () => {
+Deno.test("A data folder without its identity file takes its partitions offline, and is not recreated", async () => {
   await world(async ({ root, open, store }) => {
     const first = await open(["base", "x"]);
     await store(first).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1] });
@@ -134,7 +129,7 @@ Deno.test("A folder of another cluster is refused", async () => {
   });
 });
 
-Deno.test("A damaged record is a failure of the volume, not an empty partition", async () => {
+Deno.test("A damaged location record is a disk error, not an empty partition", async () => {
   await world(async ({ root, open }) => {
     const folders = await open(["base", "x"]);
     await Deno.mkdir(`${root}/base/t/0`, { recursive: true });
@@ -146,7 +141,7 @@ Deno.test("A damaged record is a failure of the volume, not an empty partition",
   });
 });
 
-Deno.test("A deleted topic goes from all folders; from one that is away as soon as that is back", async () => {
+Deno.test("A deleted topic is removed from all folders, and from an unavailable folder when it returns", async () => {
   await world(async ({ root, open, store }) => {
     const folders = await open(["base", "x"]);
     const topic = { name: "t", topicId: ID, config: {}, partitions: [0, 1] };
@@ -157,24 +152,15 @@ Deno.test("A deleted topic goes from all folders; from one that is away as soon 
     const one = store(await open(["base", "x"]));
     await one.delete(topic);
     await one.settled();
-    assert.equal(await exists(`${root}/base/t`), false, "its name is free");
+    assert.equal(existsSync(`${root}/base/t`), false, "its name is free");
     assert.equal([...Deno.readDirSync(`${root}/base/.deleted`)].length, 1, "where it is, is not forgotten");
     await Deno.remove(`${root}/x`, { recursive: true }).catch(() => {});
     await Deno.rename(`${root}/away`, `${root}/x`);
     await store(await open(["base", "x"])).sweep();
-    assert.equal(await exists(`${root}/x/${ID}`), false);
+    assert.equal(existsSync(`${root}/x/${ID}`), false);
     assert.deepEqual([...Deno.readDirSync(`${root}/base/.deleted`)], []);
   });
 });
-
-function existsSync(path: string): boolean {
-  try {
-    Deno.statSync(path);
-    return true;
-  } catch {
-    return false;
-  }
-}
 
 Deno.test("An emptied list of folders and emptied identity files are restored", async () => {
   await world(async ({ root, open }) => {

@@ -35,7 +35,7 @@ Deno.test("planTopic() fills in the broker's defaults", () => {
   assert.equal(plan.replicationFactor, 1);
 });
 
-Deno.test("planTopic() refuses each wrong wish with Kafka's error code", () => {
+Deno.test("planTopic() rejects each invalid request with Kafka's error code", () => {
   const table: [Partial<TopicSpec>, number][] = [
     [{ name: "a b" }, ErrorCode.INVALID_TOPIC_EXCEPTION],
     [{ name: "there" }, ErrorCode.TOPIC_ALREADY_EXISTS],
@@ -65,14 +65,14 @@ Deno.test("No partition can be planned while every data folder is cordoned", () 
   assert.equal(codeOf(planTopic(wish(), of(["/b"]))), ErrorCode.NONE);
 });
 
-Deno.test("planTopic() takes an assignment by hand to the brokers there are", () => {
+Deno.test("planTopic() accepts a manual assignment to existing brokers", () => {
   const plan = planTopic(byHand([1, 0], [0, 0]), cluster());
   assert.ok(!("errorCode" in plan));
   assert.equal(plan.partitionCount, 2);
   assert.deepEqual([...plan.leaders].sort(), [[0, [0]], [1, [0]]]);
 });
 
-Deno.test("planTopic() refuses wrong assignments by hand", () => {
+Deno.test("planTopic() rejects invalid manual assignments", () => {
   const table: [TopicSpec, number][] = [
     [byHand([0, 7]), ErrorCode.INVALID_REPLICA_ASSIGNMENT],
     [byHand([0]), ErrorCode.INVALID_REPLICA_ASSIGNMENT],
@@ -85,7 +85,7 @@ Deno.test("planTopic() refuses wrong assignments by hand", () => {
   for (const [asked, code] of table) assert.equal(codeOf(planTopic(asked, cluster())), code, JSON.stringify(asked));
 });
 
-Deno.test("planPartitions() only lets the number grow", () => {
+Deno.test("planPartitions() only increases the partition count", () => {
   const topic = { name: "t", partitionCount: 3 };
   assert.equal(codeOf(planPartitions({ count: 5, assignments: null }, topic, cluster())), ErrorCode.NONE);
   for (const count of [3, 2, 0, -1]) {
@@ -93,7 +93,7 @@ Deno.test("planPartitions() only lets the number grow", () => {
   }
 });
 
-Deno.test("planPartitions() wants one assignment for each new partition", () => {
+Deno.test("planPartitions() requires one assignment for each new partition", () => {
   const topic = { name: "t", partitionCount: 1 };
   const plan = planPartitions({ count: 3, assignments: [{ brokerIds: [0] }, { brokerIds: [0] }] }, topic, cluster());
   assert.deepEqual("leaders" in plan && [...plan.leaders], [[1, [0]], [2, [0]]]);

@@ -1,23 +1,21 @@
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic, getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { Topic } from "../../../../lib/cluster/topics/topic_registry.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { type AdminBroker, appendRecords, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
+import { appendRecords, withAdminBroker } from "../../../support/brokers/admin_broker.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 import { HookedDisk, ManualClock } from "../../storage/support.ts";
 
-async function created(broker: AdminBroker, name: string, numPartitions = 1): Promise<Topic> {
+async function created(broker: Broker, name: string, numPartitions = 1): Promise<Topic> {
   const wish = { name, numPartitions, replicationFactor: 1, assignments: [], configs: [] };
   const topic = await createTopic(broker, wish);
   assert.ok("topicId" in topic);
   return topic;
-}
-
-async function exists(path: string): Promise<boolean> {
-  return await Deno.stat(path).then(() => true, () => false);
 }
 
 /** The real disk, on which renames fail with `kind` while that is set. */
@@ -59,7 +57,7 @@ Deno.test("Topics that are created at once take the lock once, and are reported 
   }, { disk, clock: new ManualClock() });
 });
 
-Deno.test("No name that kaas gives its own files keeps a topic from being changed", async () => {
+Deno.test("A topic named like one of kaas's own files can be changed", async () => {
   await withAdminBroker(async (broker, restart) => {
     const names = [".probe.a-1.tmp", ".topic-id.json", ".config.json", ".nfs0001", ".x.a-1.tmp", "last"];
     for (const name of names) await created(broker, name);
@@ -97,7 +95,7 @@ Deno.test("Deleting a topic that was deleted or recreated meanwhile leaves the n
   });
 });
 
-Deno.test("A topic is changed as the volume has it: what another broker changed a moment ago is not undone", async () => {
+Deno.test("A topic change starts from the stored state, and preserves another broker's recent change", async () => {
   await withAdminBroker(async (broker) => {
     const topic = await created(broker, "t");
     const path = `${broker.dataFolders[0]}/t/.config.json`;
@@ -122,7 +120,7 @@ Deno.test("A topic is changed as the volume has it: what another broker changed 
   });
 });
 
-Deno.test("A topic counts as it was created only until a change of it is tried", async () => {
+Deno.test("A topic counts as newly created only until a change is attempted", async () => {
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker) => {
     const { topics } = broker;
@@ -144,7 +142,7 @@ Deno.test("A topic counts as it was created only until a change of it is tried",
   }, { disk });
 });
 
-Deno.test("Every handle on a topic's files is closed before they go", async () => {
+Deno.test("Every handle on a topic's files is closed before they are removed", async () => {
   const disk = new HandleRegistry(realDisk);
   await withAdminBroker(async (broker) => {
     const topic = await created(broker, "t");
@@ -152,7 +150,7 @@ Deno.test("Every handle on a topic's files is closed before they go", async () =
     const folder = `${broker.dataFolders[0]}/t`;
     assert.ok(disk.openPaths(folder).length > 0);
     assert.equal(await broker.topics.delete(topic), null);
-    assert.equal(await exists(folder), false);
+    assert.equal(existsSync(folder), false);
   }, { disk });
 });
 
@@ -168,7 +166,7 @@ Deno.test("A recreated topic has no data of the earlier topic with its name", as
   });
 });
 
-Deno.test("A topic that the volume did not take is not there, and can be created later", async () => {
+Deno.test("A topic whose creation failed on a disk error does not exist, and can be created later", async () => {
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker) => {
     refuseRenames("no-space");
@@ -180,7 +178,7 @@ Deno.test("A topic that the volume did not take is not there, and can be created
   }, { disk });
 });
 
-Deno.test("A topic that could not be removed stays, and nobody is told to drop its offsets", async () => {
+Deno.test("A topic that could not be deleted keeps existing, with its committed offsets", async () => {
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker, restart) => {
     const first = await created(broker, "t");
@@ -197,7 +195,7 @@ Deno.test("A topic that could not be removed stays, and nobody is told to drop i
   }, { disk });
 });
 
-Deno.test("A settings change that the volume did not take is not in effect", async () => {
+Deno.test("A settings change that could not be stored has no effect", async () => {
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker) => {
     const topic = await created(broker, "t");
@@ -237,7 +235,7 @@ Deno.test("An altered broker setting reaches every topic that does not set it, a
   });
 });
 
-Deno.test("Partitions that a crash kept from being added are made, a folder far behind them is not a partition", async () => {
+Deno.test("Partitions whose creation a crash interrupted are created; a folder with a much higher index is ignored", async () => {
   await withAdminBroker(async (broker, restart) => {
     await created(broker, "t", 2);
     const folder = `${broker.dataFolders[0]}/t`;
@@ -245,13 +243,13 @@ Deno.test("Partitions that a crash kept from being added are made, a folder far 
     await Deno.mkdir(`${folder}/2147483647`);
     const again = await restart();
     assert.equal(again.topics.get("t")?.partitionCount, 5);
-    assert.ok(await exists(`${folder}/2`) && await exists(`${folder}/3`));
+    assert.ok(existsSync(`${folder}/2`) && existsSync(`${folder}/3`));
     await again.partitions.get("t", 3)?.opened();
     assert.equal(typeof await again.partitions.get("t", 3)?.log(), "object");
   });
 });
 
-Deno.test("A partition whose folder somebody removed is not recreated, and the topic keeps its number", async () => {
+Deno.test("A removed partition folder is not recreated, and the topic keeps its partition count", async () => {
   await withAdminBroker(async (broker) => {
     const topic = await created(broker, "t", 3);
     const [folder] = broker.dataFolders;
@@ -259,19 +257,19 @@ Deno.test("A partition whose folder somebody removed is not recreated, and the t
       await Deno.remove(`${folder}/t/${removed}`, { recursive: true });
       await broker.topics.reload("t");
       assert.equal(broker.topics.get("t")?.partitionCount, topic.partitionCount);
-      assert.equal(await exists(`${folder}/t/${removed}`), false);
+      assert.equal(existsSync(`${folder}/t/${removed}`), false);
     }
   });
 });
 
-Deno.test("A topic cannot be created where the data folder is gone, and makes none", async () => {
+Deno.test("Creating a topic fails if the data folder is missing, and does not recreate the folder", async () => {
   await withAdminBroker(async (broker) => {
     const [folder] = broker.dataFolders;
     await Deno.rename(folder, `${folder}-aside`);
     const wish = { name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
     const refusal = await createTopic(broker, wish);
     assert.ok("errorCode" in refusal && refusal.errorCode === ErrorCode.KAFKA_STORAGE_ERROR);
-    assert.equal(await exists(folder), false);
+    assert.equal(existsSync(folder), false);
     await Deno.rename(`${folder}-aside`, folder);
   });
 });

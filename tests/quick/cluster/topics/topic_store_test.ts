@@ -22,7 +22,7 @@ function topic(name: string, changes: Partial<StoredTopic> = {}): StoredTopic {
   return { name, topicId: ids[0], partitions: [0], ...changes };
 }
 
-storageTest("A topic is found again with its id, settings and partitions", async (bench) => {
+storageTest("A stored topic is loaded with its id, settings and partitions", async (bench) => {
   const created = topic("orders", { config: { retentionMs: 1000, cleanupPolicy: "compact" }, partitions: [0, 1, 2] });
   await storeOn(bench).createTopic(created);
   assert.deepEqual(await storeOn(bench).scan(), [{ ...created, hasConfig: true }]);
@@ -30,7 +30,7 @@ storageTest("A topic is found again with its id, settings and partitions", async
   assert.deepEqual(bench.json("orders/.config.json"), { retentionMs: 1000, cleanupPolicy: "compact" });
 });
 
-storageTest("A topic of a taken name is refused and leaves the one that is there alone", async (bench) => {
+storageTest("Creating a topic with an existing name fails, and leaves the existing topic unchanged", async (bench) => {
   const store = storeOn(bench);
   await store.createTopic(topic("t"));
   await assert.rejects(store.createTopic(topic("t", { topicId: ids[1] })), DiskError);
@@ -50,7 +50,7 @@ storageTest("Creating a topic that fails half-way leaves nothing of it", async (
   await store.createTopic(topic("t", { topicId: ids[1] }));
 });
 
-storageTest("Partitions and settings are added to the topic that is meant, and to no other", async (bench) => {
+storageTest("Partitions and settings are added only to the topic with the given id", async (bench) => {
   const store = storeOn(bench);
   await store.createTopic(topic("t"));
   await store.addPartitions({ name: "t", topicId: ids[0] }, [1, 2]);
@@ -84,13 +84,14 @@ storageTest("Deleting a topic that was recreated meanwhile does nothing", async 
   assert.equal((await store.scan()).length, 1);
 });
 
-storageTest("What the volume does not let go of a deleted topic is removed by a later sweep", async (bench) => {
+storageTest("A later sweep removes the files of a deleted topic that could not be removed at first", async (bench) => {
   const messages: string[] = [];
   const store = storeOn(bench, messages);
   await store.createTopic(topic("t"));
-  bench.hooked.hook = failing("remove", /\.deleted/, "not-empty");
+  bench.hooked.hook = failing("remove", /\.deleted\/[^/]+$/, "not-empty");
   await store.delete(topic("t"));
   await store.settled();
+  assert.equal(messages.join(), "");
   await store.sweep();
   assert.deepEqual(await store.scan(), []);
   assert.ok(messages.some((message) => message.includes("could not be removed yet")));
@@ -99,7 +100,7 @@ storageTest("What the volume does not let go of a deleted topic is removed by a 
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
 });
 
-storageTest("A sweep leaves a topic alone that is being made, until it is surely forgotten", async (bench) => {
+storageTest("A sweep keeps a topic that is being created, until the creation is certainly abandoned", async (bench) => {
   const store = storeOn(bench);
   const making = bench.path(`.deleted/.new-${ids[0]}`);
   Deno.mkdirSync(making, { recursive: true });
@@ -111,7 +112,7 @@ storageTest("A sweep leaves a topic alone that is being made, until it is surely
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
 });
 
-storageTest("A topic of an older writer is given an id for good; other folders are none of ours", async (bench) => {
+storageTest("A topic from an older version gets a permanent id, and unrelated folders are ignored", async (bench) => {
   for (const path of ["t1/0", "t1/1", "__cluster/topics/0", "lost+found/0", "empty", ".snapshot/0", "other/stuff"]) {
     Deno.mkdirSync(bench.path(path), { recursive: true });
   }
@@ -147,7 +148,7 @@ storageTest("A folder with the name of an internal topic is not served", async (
   assert.deepEqual(await storeOn(bench).scan(), []);
 });
 
-storageTest("A topic fails as a whole if a sweep takes it for forgotten while it is being made", async (bench) => {
+storageTest("A topic creation fails completely if a sweep removes it as abandoned", async (bench) => {
   const store = storeOn(bench);
   bench.clock.nowMs = Date.now() + 2 * 60 * 60 * 1000;
   bench.hooked.hook = (operation, path) =>

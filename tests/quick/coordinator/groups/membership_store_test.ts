@@ -17,6 +17,7 @@ import { MalformedFrame } from "../../../../lib/protocol/malformed_frame.ts";
 import { Journal, type JournalEntry } from "../../../../lib/storage/journal/journal.ts";
 import { described, join } from "../../../support/groups/consumer_group_world.ts";
 import { type GroupWorld, ToyTopics, withGroups } from "../../../support/groups/group_world.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
 
 const TOPIC = "0f1e2d3c-4b5a-4978-8695-a4b3c2d1e0ff";
 const metadata: ConsumerMetadata = {
@@ -113,7 +114,7 @@ Deno.test("Removals have the keys of what they remove", () => {
 /** Adds to what is stored, as a crash may leave it, and starts again. */
 async function storedToo(world: GroupWorld, entries: readonly JournalEntry[]): Promise<void> {
   await world.groups.stop();
-  const journal = await Journal.open({ disk: world.disk, folder: "data/groups", epoch: 2 });
+  const journal = await Journal.open({ ...soleOwner, disk: world.disk, folder: "data/groups", epoch: 2 });
   await Promise.all([journal.append(entries), world.settle()]);
   await journal.close();
   await world.crash();

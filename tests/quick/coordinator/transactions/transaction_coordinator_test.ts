@@ -11,6 +11,7 @@ import type { EndTransactionMarker } from "../../../../lib/protocol/records/cont
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
 
 const TIMEOUT_MS = 60_000;
 const one = [{ topic: "t", partition: 0 }];
@@ -61,6 +62,7 @@ class World {
       disk.crashed || this.hangs ? new Promise<T>(() => {}) : Promise.resolve(codes);
     return new TransactionCoordinator({
       journal: {
+        ...soleOwner,
         disk: this.disk,
         folder: "data/transactions",
         epoch: this.epoch++,
@@ -377,7 +379,12 @@ Deno.test("An unreadable entry is passed over and reported, the others are serve
   await world.ongoing();
   await world.coordinator.stop();
   const { Journal } = await import("../../../../lib/storage/journal/journal.ts");
-  const journal = await Journal.open({ disk: world.disk, folder: "data/transactions", epoch: world.epoch++ });
+  const journal = await Journal.open({
+    ...soleOwner,
+    disk: world.disk,
+    folder: "data/transactions",
+    epoch: world.epoch++,
+  });
   await journal.append([{ key: Uint8Array.of(0, 0, 0, 1, 121), value: Uint8Array.of(0, 0, 0) }]);
   await journal.close();
   await world.open();

@@ -13,6 +13,7 @@ import {
   writeInt32,
 } from "../../../../lib/protocol/records/batch.ts";
 import { decompress } from "../../../../lib/protocol/records/compression.ts";
+import { concatenate } from "../../../../lib/protocol/records/concatenate.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { RecordsFault } from "../../../../lib/protocol/records/fault.ts";
 import { downConvert, upConvert } from "../../../../lib/protocol/records/legacy.ts";
@@ -24,10 +25,6 @@ const rules: ProduceRules = { ...produceRules, apiVersion: 2 };
 const kinds = ["none", "gzip", "snappy", "lz4"] as const;
 const decoder = new TextDecoder();
 const readable = (bytes: Uint8Array | null) => bytes === null ? null : decoder.decode(bytes);
-
-function concatenate(...parts: Uint8Array[]): Uint8Array {
-  return Uint8Array.from(parts.flatMap((part) => [...part]));
-}
 
 function converted(messages: Uint8Array, overrides: Partial<ProduceRules> = {}): Uint8Array {
   const outcome = upConvert(messages, { ...rules, ...overrides });
@@ -118,7 +115,7 @@ Deno.test("A wrapper stamped with append time gives its time to all messages ins
 });
 
 Deno.test("Several wrappers of one set become one batch in their order", () => {
-  const batch = converted(concatenate(javaBatch("v1 gzip"), javaBatch("v1 none"), javaBatch("v1 gzip")));
+  const batch = converted(concatenate([javaBatch("v1 gzip"), javaBatch("v1 none"), javaBatch("v1 gzip")]));
   assert.deepEqual(plainRecords(batch), [...expectedRecords(1), ...expectedRecords(1), ...expectedRecords(1)]);
   assert.equal(compressionOf(batch), Compression.gzip);
 });
@@ -141,15 +138,15 @@ Deno.test("A wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
   }
   const inner = javaBatch("v1 none");
   inner[20] ^= 1;
-  const wrapper = concatenate(new Uint8Array(34), inner);
+  const wrapper = concatenate([new Uint8Array(34), inner]);
   writeInt32(wrapper, 8, wrapper.length - 12);
   wrapper[16] = 1;
   wrapper[17] = Compression.snappy;
   writeInt32(wrapper, 26, -1);
   // A raw snappy literal holds the inner set as it is.
-  const literal = concatenate(Uint8Array.of(0x80 | (inner.length & 0x7f), inner.length >> 7, 0xf0, 0), inner);
+  const literal = concatenate([Uint8Array.of(0x80 | (inner.length & 0x7f), inner.length >> 7, 0xf0, 0), inner]);
   literal[3] = inner.length - 1;
-  const whole = concatenate(wrapper.subarray(0, 34), literal);
+  const whole = concatenate([wrapper.subarray(0, 34), literal]);
   writeInt32(whole, 8, whole.length - 12);
   writeInt32(whole, 30, literal.length);
   assert.match(refusal(sealed(whole)).message, /wrong CRC/);
@@ -182,7 +179,7 @@ Deno.test("Impossible sizes and magics are corrupt; impossible field lengths und
 });
 
 Deno.test("Messages of different magic in one set are invalid", () => {
-  const mixed = concatenate(javaBatch("v0 none"), javaBatch("v1 none"));
+  const mixed = concatenate([javaBatch("v0 none"), javaBatch("v1 none")]);
   assert.equal(refusal(mixed).errorCode, ErrorCode.INVALID_RECORD);
 });
 
@@ -244,7 +241,7 @@ Deno.test("Down-conversion leaves out control batches, batches without records a
   const empty = buildBatch({ records: [], baseOffset: 4, lastOffsetDelta: 3 });
   const last = buildBatch({ records: [{ value: "d" }], baseOffset: 8, compression: Compression.gzip });
   setBaseOffset(marker, 0, 3);
-  const set = downConvert(concatenate(first, marker, empty, last), 1, 1);
+  const set = downConvert(concatenate([first, marker, empty, last]), 1, 1);
   assert.ok(!(set instanceof RecordsFault));
   assert.deepEqual(plainRecords(converted(set)).map((record) => record.value), ["b", "c", "d"]);
   assert.equal(new DataView(set.buffer, set.byteOffset).getBigInt64(0), 1n);
@@ -296,7 +293,7 @@ Deno.test("Small records that would take too much in an old format are a fault",
 Deno.test("What many wrappers unpack to counts together", () => {
   const setIn = (compression: Compression) =>
     downConvert(buildBatch({ records: [{ value: new Uint8Array(2000) }], compression }), 1) as Uint8Array;
-  const two = concatenate(setIn(Compression.gzip), setIn(Compression.gzip));
+  const two = concatenate([setIn(Compression.gzip), setIn(Compression.gzip)]);
   const unpacked = setIn(Compression.none).length;
   assert.equal(upConvert(two, rules, 2 * unpacked).kind, "valid");
   for (const maxUnpackedBytes of [unpacked, unpacked + 1, 2 * unpacked - 1]) {

@@ -8,6 +8,7 @@ import {
   writeInt32,
   writeInt64,
 } from "../../../../lib/protocol/records/batch.ts";
+import { concatenate } from "../../../../lib/protocol/records/concatenate.ts";
 import { buildBatch, type RecordInput } from "../../../../lib/protocol/records/record.ts";
 import { type ProduceRules, validateProduced } from "../../../../lib/protocol/records/validate.ts";
 import { generateBatch, recordFlaws } from "../../../support/clients/batch_generator.ts";
@@ -16,10 +17,6 @@ import { damaged, javaBatch, produceRules as rules, seeded } from "./golden.ts";
 
 const { nowMs } = rules;
 const kinds = ["none", "gzip", "snappy", "lz4", "zstd"] as const;
-
-function concatenate(...parts: Uint8Array[]): Uint8Array {
-  return Uint8Array.from(parts.flatMap((part) => [...part]));
-}
 
 /** A good batch changed by `change`, with a right CRC again. */
 function changed(change: (batch: Uint8Array) => void): Uint8Array {
@@ -65,16 +62,16 @@ Deno.test("No records, or records of length 0, are invalid", () => {
 });
 
 Deno.test("Two batches are invalid", () => {
-  assertRefused(concatenate(javaBatch("v2 none"), javaBatch("v2 gzip")), ErrorCode.INVALID_RECORD);
-  assertRefused(concatenate(javaBatch("v2 none"), javaBatch("v1 none")), ErrorCode.INVALID_RECORD);
+  assertRefused(concatenate([javaBatch("v2 none"), javaBatch("v2 gzip")]), ErrorCode.INVALID_RECORD);
+  assertRefused(concatenate([javaBatch("v2 none"), javaBatch("v1 none")]), ErrorCode.INVALID_RECORD);
 });
 
 Deno.test("Bytes behind the batch that are no whole batch are left out", () => {
   const batch = javaBatch("v2 none");
   for (const rest of [Uint8Array.of(1), new Uint8Array(11), javaBatch("v2 gzip").subarray(0, 80)]) {
-    assert.deepEqual(validateProduced(concatenate(batch, rest), rules), { kind: "valid", batch });
+    assert.deepEqual(validateProduced(concatenate([batch, rest]), rules), { kind: "valid", batch });
   }
-  assertRefused(concatenate(batch, new Uint8Array(12)), ErrorCode.CORRUPT_MESSAGE);
+  assertRefused(concatenate([batch, new Uint8Array(12)]), ErrorCode.CORRUPT_MESSAGE);
 });
 
 Deno.test("Messages of magic 0 and 1 are invalid from Produce v3 on", () => {

@@ -7,11 +7,13 @@ import { stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 const clock = new SimulatedClock();
 
-async function withFolder(test: (open: () => Promise<QuotaStore>, folder: string) => Promise<void>) {
-  const folder = await Deno.makeTempDir();
+async function withQuotaStores(test: (open: () => Promise<QuotaStore>, folder: string) => Promise<void>) {
+  using temporary = temporaryFolder();
+  const folder = temporary.path;
   const options = stateOptions({ disk: realDisk, clock, dataFolder: folder });
   await Deno.mkdir(`${folder}/__cluster`);
   const opened: QuotaStore[] = [];
@@ -24,7 +26,6 @@ async function withFolder(test: (open: () => Promise<QuotaStore>, folder: string
   } finally {
     for (const store of opened) store.stop();
     await options.lock.stop();
-    await Deno.remove(folder, { recursive: true });
   }
 }
 
@@ -36,7 +37,7 @@ const set = (user: string | null, value: number) => (present: QuotaTable) => {
 const rateOf = ({ table }: QuotaStore, user: string) => table.find("producer_byte_rate", user, "")?.rate;
 
 Deno.test("What alter() answers null to is in effect, and still is after a restart", async () => {
-  await withFolder(async (open) => {
+  await withQuotaStores(async (open) => {
     const store = await open();
     assert.equal(await store.alter(set("u", 10)), null);
     assert.equal(await store.alter(set(null, 20)), null);
@@ -48,7 +49,7 @@ Deno.test("What alter() answers null to is in effect, and still is after a resta
 });
 
 Deno.test("Alterations of two brokers, one after the other, both hold", async () => {
-  await withFolder(async (open) => {
+  await withQuotaStores(async (open) => {
     const here = await open();
     const there = await open();
     await here.alter(set("u", 1));
@@ -58,7 +59,7 @@ Deno.test("Alterations of two brokers, one after the other, both hold", async ()
 });
 
 Deno.test("A broker that follows learns of another one's alterations", async () => {
-  await withFolder(async (open) => {
+  await withQuotaStores(async (open) => {
     const here = await open();
     const there = await open();
     there.start();
@@ -80,7 +81,7 @@ Deno.test("A broker that follows learns of another one's alterations", async () 
 });
 
 Deno.test("Quotas that this version does not know are kept and have no effect", async () => {
-  await withFolder(async (open, folder) => {
+  await withQuotaStores(async (open, folder) => {
     const path = `${folder}/__cluster/configs/quotas.json`;
     await realDisk.makeFolder(`${folder}/__cluster/configs`);
     const stored = [
@@ -103,7 +104,7 @@ Deno.test("Quotas that this version does not know are kept and have no effect", 
 });
 
 Deno.test("A volume that refuses is told, and nothing is altered", async () => {
-  await withFolder(async (open, folder) => {
+  await withQuotaStores(async (open, folder) => {
     const store = await open();
     await Deno.writeTextFile(`${folder}/__cluster/configs`, "a file where the folder should be");
     assert.equal((await store.alter(set("u", 1)))?.errorCode, ErrorCode.KAFKA_STORAGE_ERROR);

@@ -88,13 +88,13 @@ for (const compression of [0, 1, 2, 3, 4] as Compression[]) {
   });
 }
 
-Deno.test("A batch of which all stays is not touched", async () => {
+Deno.test("A batch whose records are all retained is not rewritten", async () => {
   const cleaner = cleanerOf({ newest: { a: 10, c: 5 } });
   const batch = batchAt(10, { records: [{ key: "a", value: "1" }, { key: "z", value: "" }, { key: "c", value: "" }] });
   assert.deepEqual(await cleaner.clean(batch, 0), { kind: "same", aborted: null });
 });
 
-Deno.test("A record without a key goes; what lies at or past the end is not judged", async () => {
+Deno.test("A record without a key is removed; records at or past the end offset are kept", async () => {
   const keyless = batchAt(10, { records: [{ key: null, value: "1" }, { key: "a", value: "1" }] });
   assert.deepEqual(offsetsIn(await changed(cleanerOf({}), keyless)), [11]);
   const cleaner = cleanerOf({ newest: { a: 999, b: 999, c: 999 }, endOffset: 11 });
@@ -102,7 +102,7 @@ Deno.test("A record without a key goes; what lies at or past the end is not judg
   assert.equal((await cleaner.clean(batchAt(11), 0)).kind, "same");
 });
 
-Deno.test("A delete mark gets its horizon from the first pass, stays until then, and goes with the next one", async () => {
+Deno.test("A tombstone gets its delete horizon in the first pass, and is removed by the first pass after the horizon", async () => {
   const first = await changed(cleanerOf({ nowMs: 50_000 }), batchAt(10));
   assert.deepEqual([deleteHorizonOf(first), offsetsIn(first)], [51_000, [10, 11, 12]]);
   assert.deepEqual(recordsOf(first), recordsOf(batchAt(10)), "times and values are those of before");
@@ -112,13 +112,13 @@ Deno.test("A delete mark gets its horizon from the first pass, stays until then,
   assert.deepEqual(offsetsIn(await changed(due, first)), [10, 12]);
 });
 
-Deno.test("An empty value is no delete mark", async () => {
+Deno.test("An empty value is not a tombstone", async () => {
   const batch = batchAt(10, { records: [{ key: "c", value: "" }] });
   const cleaner = cleanerOf({});
   assert.deepEqual([(await cleaner.clean(batch, 0)).kind, cleaner.latestHorizonMs], ["same", null]);
 });
 
-Deno.test("A batch of which nothing stays goes; its stub has its range and no record", async () => {
+Deno.test("A batch without retained records is removed; its stub keeps the offset range", async () => {
   const cleaned = await cleanerOf({ newest: { a: 99, b: 99, c: 99 } }).clean(batchAt(10, { compression: 4 }), 0);
   assert.equal(cleaned.kind, "gone");
   const stub = cleaned.kind === "gone" ? cleaned.stub : new Uint8Array();
@@ -138,7 +138,7 @@ Deno.test("The last batch of a producer stays, without its records, and is then 
   assert.equal((await cleanerOf(given).clean(earlier, 0)).kind, "gone");
 });
 
-Deno.test("Sequences that wrap around name the right last batch", () => {
+Deno.test("A producer's last batch is identified when sequence numbers wrap around", () => {
   const window = [{ firstSequence: 0x7fff_ffff, lastSequence: 1, baseOffset: 40 }];
   assert.equal(lastOfProducers([{ ...entry, producerId: 7, window }]).get(7)?.lastOffset, 42);
 });
@@ -153,7 +153,7 @@ function markerAt(offset: number, result: "commit" | "abort"): Uint8Array {
   return bytes;
 }
 
-Deno.test("Aborted data goes although its keys have no later record; the marker stays for as long as there was data", async () => {
+Deno.test("Aborted records are removed even without later records for their keys; the marker stays while data precedes it", async () => {
   const aborted = [{ producerId: 7, firstOffset: 10, lastOffset: 13, lastStableOffset: 14 }];
   const cleaner = cleanerOf({ aborted });
   assert.equal((await cleaner.clean(batchAt(10, transactional), 0)).kind, "gone");
@@ -162,7 +162,7 @@ Deno.test("Aborted data goes although its keys have no later record; the marker 
   assert.notEqual((await cleaner.clean(batchAt(14, transactional), 0)).kind, "gone");
 });
 
-Deno.test("A marker without data gets a horizon, and goes behind it, together with what it says of aborts", async () => {
+Deno.test("A marker without data gets a delete horizon, after which it is removed with its aborted-transaction entry", async () => {
   const aborted = [{ producerId: 7, firstOffset: 10, lastOffset: 13, lastStableOffset: 14 }];
   for (const result of ["abort", "commit"] as const) {
     const told = result === "abort" ? aborted : [];
@@ -176,7 +176,7 @@ Deno.test("A marker without data gets a horizon, and goes behind it, together wi
   }
 });
 
-Deno.test("A committed transaction's marker stays while a batch of it was met, even one that goes", async () => {
+Deno.test("A commit marker is kept if the pass saw a batch of its transaction, even a removed one", async () => {
   const cleaner = cleanerOf({ newest: { a: 99, b: 99, c: 99 } });
   assert.equal((await cleaner.clean(batchAt(10, transactional), 0)).kind, "gone");
   assert.equal((await cleaner.clean(markerAt(13, "commit"), 0)).kind, "same");

@@ -13,7 +13,7 @@ function grouped(from: PlannedSegment[], segmentBytes: number): number[][] {
   return groupsOf(from, segmentBytes).map((group) => group.map(({ sizeBytes }) => sizeBytes));
 }
 
-Deno.test("Neighbours become one segment as long as they fit", () => {
+Deno.test("Adjacent segments are merged up to the size limit", () => {
   assert.deepEqual(grouped(segments(10, 20, 30, 40, 90, 200, 5, 5), 100), [[10, 20, 30, 40], [90], [200], [5, 5]]);
   assert.deepEqual(grouped([], 100), []);
 });
@@ -29,11 +29,11 @@ Deno.test("A group spans no more offsets than a segment may", () => {
   assert.equal(groupsOf([first, { ...far, endOffset: 0x7fff_ffff }], 100).length, 1);
 });
 
-Deno.test("Very many tiny segments become several", () => {
+Deno.test("A very large number of tiny segments is split into several groups", () => {
   assert.ok(groupsOf(segments(...Array<number>(500).fill(1)), 1_000_000).length > 5);
 });
 
-Deno.test("A segment is clean when passes have seen all of it", () => {
+Deno.test("A segment is clean when compaction has covered all of it", () => {
   const all = segments(10, 20, 30, 40);
   assert.deepEqual(dirtyRangeOf(all, 0), { cleanBytes: 0, dirtyBytes: 100, ratio: 1 });
   assert.deepEqual(dirtyRangeOf(all, 20), { cleanBytes: 30, dirtyBytes: 70, ratio: 0.7 });

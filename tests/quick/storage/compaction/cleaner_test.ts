@@ -51,24 +51,27 @@ storageTest("A log is due once more than min.cleanable.dirty.ratio of it is dirt
   await log.relinquish();
 });
 
-storageTest("How far passes came is known after a restart; without that everything is dirty again", async (bench) => {
-  const log = await bench.takeOver(1, compacting);
-  await put(log, "a", "b", "c", "d", "e");
-  await clean(log);
-  await log.relinquish();
-  const again = await bench.takeOver(2, compacting);
-  const clean4 = await again.cleanable();
-  assert.ok(clean4.ratio < 0.4, `${clean4.ratio}`);
-  await again.relinquish();
-  for (const broken of ["{", JSON.stringify({ cleanedUpTo: 99 })]) {
-    Deno.writeTextFileSync(bench.path("cleaner-checkpoint.json"), broken);
-    const without = await bench.takeOver(3, compacting);
-    assert.equal((await without.cleanable()).ratio, 1);
-    await without.relinquish();
-  }
-});
+storageTest(
+  "Compaction progress survives a restart; without the cleaner checkpoint the whole log is dirty",
+  async (bench) => {
+    const log = await bench.takeOver(1, compacting);
+    await put(log, "a", "b", "c", "d", "e");
+    await clean(log);
+    await log.relinquish();
+    const again = await bench.takeOver(2, compacting);
+    const clean4 = await again.cleanable();
+    assert.ok(clean4.ratio < 0.4, `${clean4.ratio}`);
+    await again.relinquish();
+    for (const broken of ["{", JSON.stringify({ cleanedUpTo: 99 })]) {
+      Deno.writeTextFileSync(bench.path("cleaner-checkpoint.json"), broken);
+      const without = await bench.takeOver(3, compacting);
+      assert.equal((await without.cleanable()).ratio, 1);
+      await without.relinquish();
+    }
+  },
+);
 
-storageTest("Records younger than min.compaction.lag.ms, and all behind them, are left alone", async (bench) => {
+storageTest("Records younger than min.compaction.lag.ms, and all later records, are not compacted", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, minCompactionLagMs: 5_000 });
   bench.clock.nowMs = 10_000;
   const at = (key: string, timestamp: number) => produce(log, batchOf(key, { timestamp }));
@@ -83,22 +86,25 @@ storageTest("Records younger than min.compaction.lag.ms, and all behind them, ar
   await log.relinquish();
 });
 
-storageTest("A record older than max.compaction.lag.ms is due, also out of the active segment", async (bench) => {
-  const config = { ...compacting, minCleanableDirtyRatio: 1, maxCompactionLagMs: 60_000 };
-  const log = await bench.takeOver(1, config);
-  await put(log, "a");
-  await produce(log, batchOf("a", { timestamp: 2_000 }));
-  bench.clock.nowMs = 61_000;
-  assert.equal((await log.cleanable()).isDue, false);
-  bench.clock.nowMs = 61_001;
-  assert.equal((await log.cleanable()).isDue, true);
-  assert.equal((await clean(log)).cleanedUpTo, 2);
-  assert.deepEqual(await offsetsOf(log), [1]);
-  assert.equal((await log.cleanable()).isDue, false);
-  await log.relinquish();
-});
+storageTest(
+  "A record older than max.compaction.lag.ms triggers compaction, even in the active segment",
+  async (bench) => {
+    const config = { ...compacting, minCleanableDirtyRatio: 1, maxCompactionLagMs: 60_000 };
+    const log = await bench.takeOver(1, config);
+    await put(log, "a");
+    await produce(log, batchOf("a", { timestamp: 2_000 }));
+    bench.clock.nowMs = 61_000;
+    assert.equal((await log.cleanable()).isDue, false);
+    bench.clock.nowMs = 61_001;
+    assert.equal((await log.cleanable()).isDue, true);
+    assert.equal((await clean(log)).cleanedUpTo, 2);
+    assert.deepEqual(await offsetsOf(log), [1]);
+    assert.equal((await log.cleanable()).isDue, false);
+    await log.relinquish();
+  },
+);
 
-storageTest("Readers get no reply without a record but at the end of the log", async (bench) => {
+storageTest("A read returns no records only at the end of the log", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, maxCompactionLagMs: 60_000 });
   await put(log, ..."aaaaaaaaa"); // each pair a segment, of which the last batch leaves its header
   await clean(log);
@@ -128,7 +134,7 @@ storageTest("Nothing at or past the last stable offset is compacted", async (ben
 });
 
 storageTest(
-  "Aborted data leaves the volume at once, its marker and what tells of it after two horizons",
+  "Aborted records are removed at once, their marker and index entry after two delete horizons",
   async (bench) => {
     const log = await bench.takeOver(1, { ...compacting, segmentBytes: 1_200, deleteRetentionMs: 1_000 });
     const transaction = { producerId: 7, producerEpoch: 0, isTransactional: true };
@@ -182,7 +188,7 @@ storageTest(
   },
 );
 
-storageTest("An idle log's delete marks leave by themselves when their time has come", async (bench) => {
+storageTest("Tombstones in an idle log are removed after their delete horizon", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, deleteRetentionMs: 60_000 });
   await put(log, "a", "b");
   await produce(log, batchOf("a", { value: null }));
@@ -197,7 +203,7 @@ storageTest("An idle log's delete marks leave by themselves when their time has 
   await log.relinquish();
 });
 
-storageTest("A table of keys that is too small for all makes several passes of one", async (bench) => {
+storageTest("Compaction takes several passes if the offset map cannot hold all keys", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   for (let i = 0; i < 30; i++) await put(log, `key ${i % 10}`);
   let passes = 0;
@@ -213,7 +219,7 @@ storageTest("A table of keys that is too small for all makes several passes of o
   await log.relinquish();
 });
 
-storageTest("Reads that come while segments are swapped wait and are answered from the new ones", async (bench) => {
+storageTest("Reads during a segment swap wait, and are served from the new segments", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "b", "a", "b", "a");
   bench.clock.advance(1_000_000); // nothing is recent
@@ -246,7 +252,7 @@ storageTest("A file is closed before another takes its name", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("Records that are deleted during a pass end it, and nothing comes back", async (bench) => {
+storageTest("DeleteRecords aborts a running pass, and the deleted records do not reappear", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "c", "d", "e", "f", "g");
   await produce(log, batchOf("a"));
@@ -292,7 +298,7 @@ storageTest("A leader whose session is over changes nothing", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A log whose durability is relaxed is made durable first", async (bench) => {
+storageTest("A log with unsynced acknowledgements is synced before compaction", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, flushMessages: 1_000_000 });
   for (const key of ["a", "b", "a", "b", "a"]) await produce(log, batchOf(key));
   assert.equal((await log.cleanable()).isDue, true);
@@ -304,7 +310,7 @@ storageTest("A log whose durability is relaxed is made durable first", async (be
   await again.relinquish();
 });
 
-storageTest("A volume without room fails the pass and nothing else", async (bench) => {
+storageTest("A full volume fails only the compaction pass", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "b", "a");
   bench.hooked.hook = failing("write", /\.tmp$/, "no-space");
@@ -320,7 +326,7 @@ storageTest("A volume without room fails the pass and nothing else", async (benc
 });
 
 storageTest(
-  "A damaged segment, and what lies behind it, is never touched; what is in front is compacted",
+  "Compaction covers only the segments before a damaged segment",
   async (bench) => {
     const log = await bench.takeOver(1, compacting);
     await put(log, "a", "a", "a", "a", "a", "a", "a");
@@ -337,7 +343,7 @@ storageTest(
   },
 );
 
-storageTest("Appends go on during a pass, and segments sealed meanwhile wait for the next one", async (bench) => {
+storageTest("Appends continue during a pass, and segments sealed meanwhile wait for the next one", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "b", "a");
   let more = 0;
@@ -352,7 +358,7 @@ storageTest("Appends go on during a pass, and segments sealed meanwhile wait for
   await log.relinquish();
 });
 
-storageTest("With compact and delete, old segments leave a compacted log", async (bench) => {
+storageTest("With cleanup.policy=compact,delete, retention removes old segments", async (bench) => {
   bench.clock.nowMs = 10_000_000;
   const log = await bench.takeOver(1, { ...compacting, deletes: true, retentionMs: 60_000 });
   await put(log, "a", "b", "c", "d");
@@ -377,7 +383,7 @@ storageTest("The newest record is found although compaction removed a newer one"
   await log.relinquish();
 });
 
-storageTest("A segment of which nothing is left to remove is not written again", async (bench) => {
+storageTest("A segment with nothing to remove is not rewritten", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "a", "b", "b", "a", "b", "c");
   await clean(log);
@@ -390,7 +396,7 @@ storageTest("A segment of which nothing is left to remove is not written again",
   await log.relinquish();
 });
 
-storageTest("A batch that is larger than the buffer passes through whole", async (bench) => {
+storageTest("A batch larger than the cleaner's buffer is copied intact", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, segmentBytes: 1 << 20 });
   const large = buildBatch({ records: [{ key: "l", value: new Uint8Array(50_000) }], timestamp: 1_000 });
   await produce(log, large);
@@ -439,7 +445,7 @@ storageTest("A merge does not revive a dead segment that the takeover failed to 
   await again.relinquish();
 });
 
-storageTest("Records without keys, from before the topic was compacted, go", async (bench) => {
+storageTest("Keyless records from before compaction was enabled are removed", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   for (let i = 0; i < 2; i++) await produce(log, batchOfBytes(300));
   await put(log, "a", "b", "c");
@@ -448,7 +454,7 @@ storageTest("Records without keys, from before the topic was compacted, go", asy
   await log.relinquish();
 });
 
-storageTest("A producer that lies about offsets inside its batch loses nobody else's records", async (bench) => {
+storageTest("A batch with false offset deltas causes no loss of other producers' records", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b");
   const records = [{ key: "x", value }, { key: "x", value, offsetDelta: 2 }, { key: "x", value, offsetDelta: 3 }];
@@ -460,7 +466,7 @@ storageTest("A producer that lies about offsets inside its batch loses nobody el
   await log.relinquish();
 });
 
-storageTest("Sparse offsets need no more memory than there is: several passes make one", async (bench) => {
+storageTest("Sparse offsets are compacted in several passes, within the memory limit", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, segmentBytes: 100_000 });
   for (let i = 0; i < 6; i++) {
     await produce(log, buildBatch({ records: [{ key: "a", value }], timestamp: 1_000, lastOffsetDelta: 100_000 }));
@@ -474,7 +480,7 @@ storageTest("Sparse offsets need no more memory than there is: several passes ma
   await log.relinquish();
 });
 
-storageTest("A delete mark that has gone from a batch that stays leaves nothing to come back for", async (bench) => {
+storageTest("Removing a tombstone from a retained batch schedules no further pass", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, deleteRetentionMs: 1_000 });
   const records = [{ key: "a", value }, { key: "b", value: null }];
   await produce(log, buildBatch({ records, timestamp: 1_000 }));
@@ -619,7 +625,7 @@ storageTest("A pass that was due ends when the topic is no longer compacted", as
   await log.relinquish();
 });
 
-storageTest("A pass goes on if the first segment is removed while it collects keys", async (bench) => {
+storageTest("A pass continues if the first segment is removed while it collects keys", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, deletes: true });
   await put(log, "a", "b", "a", "b", "a", "b", "c");
   bench.hooked.hook = async (operation, path) => {

@@ -29,14 +29,14 @@ function slice(pace: CleanerPace, clock: ManualClock): number {
   return clock.nowMs - beganMs;
 }
 
-Deno.test("Others get their turn after each slice, and nothing sleeps while nothing is owed", async () => {
+Deno.test("The cleaner yields after each time slice, and does not sleep below its rate limit", async () => {
   const clock = new ManualClock();
   const pace = paceOf(clock);
   assert.ok(pace.isDue());
   for (let i = 0; i < 5; i++) assert.deepEqual([await rest(pace, clock), slice(pace, clock)], [0, 5]);
 });
 
-Deno.test("How long work goes on until others have their turn may change", async () => {
+Deno.test("The cleaner's time slice can change while it runs", async () => {
   const clock = new ManualClock();
   let runMs = 0.5;
   const turns: number[] = [];
@@ -57,7 +57,7 @@ Deno.test("How long work goes on until others have their turn may change", async
   assert.deepEqual(turns, [0, 0, 50], "what is owed is passed in the same way");
 });
 
-Deno.test("No more bytes are moved than a second may have; the limit may change meanwhile", async () => {
+Deno.test("The cleaner obeys its byte rate limit, which can change while it runs", async () => {
   const clock = new ManualClock();
   let limit = 1_000;
   const pace = paceOf(clock, () => limit);
@@ -76,7 +76,7 @@ Deno.test("No more bytes are moved than a second may have; the limit may change 
   assert.ok(clock.nowMs - laterMs <= 210, `${clock.nowMs - laterMs} ms`);
 });
 
-Deno.test("A rest is short, however much is owed: who wants to end it gets a look in", async () => {
+Deno.test("The throttled cleaner sleeps in short steps, so that it can be cancelled", async () => {
   const clock = new ManualClock();
   const pace = paceOf(clock, () => 1);
   pace.moved(1_000_000);

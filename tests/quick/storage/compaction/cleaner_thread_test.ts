@@ -47,7 +47,7 @@ async function begun(bench: Bench): Promise<void> {
   while (temporaryFiles(bench).length === 0) await new Promise((resolve) => setTimeout(resolve, 2));
 }
 
-storageTest("Passes on a thread of their own compact as any other, one after the other", async (bench) => {
+storageTest("The cleaner thread runs passes sequentially, with the same result as the main thread", async (bench) => {
   await withThread(async (clean, thread) => {
     const log = await bench.takeOver(1, { ...compacting, segmentBytes: 1_500, deleteRetentionMs: 0 });
     const transaction = { producerId: 7, producerEpoch: 0, isTransactional: true, baseSequence: 0 };
@@ -79,7 +79,7 @@ storageTest("Passes on a thread of their own compact as any other, one after the
 });
 
 for (const end of ["relinquish", "abandon"] as const) {
-  storageTest(`A log that ends by ${end} during a pass finds none of its files open elsewhere`, async (bench) => {
+  storageTest(`After ${end} during a pass, the cleaner thread has none of the log's files open`, async (bench) => {
     await withThread(async (clean) => {
       const log = await bench.takeOver(1, compacting);
       await put(log, "abababab");
@@ -92,7 +92,7 @@ for (const end of ["relinquish", "abandon"] as const) {
   });
 }
 
-storageTest("A segment that is to go does so once the thread has closed it", async (bench) => {
+storageTest("A segment is removed only after the cleaner thread has closed it", async (bench) => {
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, { ...compacting, deletes: true });
     await put(log, "abababab");
@@ -105,7 +105,7 @@ storageTest("A segment that is to go does so once the thread has closed it", asy
   }, { bytesPerSecond: () => 3_000 });
 });
 
-storageTest("The thread learns of a new limit in the midst of its work", async (bench) => {
+storageTest("The cleaner thread applies a new rate limit during a pass", async (bench) => {
   let limit = 100;
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, compacting);
@@ -119,7 +119,7 @@ storageTest("The thread learns of a new limit in the midst of its work", async (
   }, { bytesPerSecond: () => limit });
 });
 
-storageTest("Requests that never end do not keep a pass from its end", async (bench) => {
+storageTest("Continuous requests do not starve a compaction pass", async (bench) => {
   let requests = 0;
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, compacting);
@@ -130,7 +130,7 @@ storageTest("Requests that never end do not keep a pass from its end", async (be
   assert.ok(requests > 0);
 });
 
-storageTest("What is wrong with a segment is told by its name", async (bench) => {
+storageTest("An error from the cleaner thread names the damaged segment", async (bench) => {
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, compacting);
     await put(log, "ababab");
@@ -142,7 +142,7 @@ storageTest("What is wrong with a segment is told by its name", async (bench) =>
   });
 });
 
-storageTest("A thread that breaks fails the pass, not the process", async (bench) => {
+storageTest("A crash of the cleaner thread fails the pass, not the process", async (bench) => {
   const module = `data:text/javascript,throw new Error("broken")`;
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, compacting);

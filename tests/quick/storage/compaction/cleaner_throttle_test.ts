@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { CleanerThrottle } from "../../../../lib/storage/compaction/cleaner_throttle.ts";
 
-Deno.test("What the owner sets is seen through the same memory", () => {
+Deno.test("Throttle settings are visible through shared memory", () => {
   const owned = new CleanerThrottle();
   const seen = new CleanerThrottle(owned.memory);
   assert.deepEqual([seen.isServing, seen.isEnding], [false, false]);
@@ -13,7 +13,7 @@ Deno.test("What the owner sets is seen through the same memory", () => {
   assert.deepEqual([seen.isServing, seen.isEnding], [false, true]);
 });
 
-Deno.test("A limit of any size stays one: never none at all, and never less because it is large", () => {
+Deno.test("A very small or very large rate limit neither becomes unlimited nor overflows", () => {
   const conditions = new CleanerThrottle();
   for (
     const [limit, seen] of [[Number.MAX_VALUE, 2 ** 32 - 1], [Infinity, 2 ** 32 - 1], [2 ** 40, 2 ** 32 - 1], [0.1, 1]]

@@ -4,7 +4,7 @@ import { LastRecords } from "../../../../lib/storage/compaction/last_records.ts"
 /** Offsets on both sides of where one piece of bits ends and the next begins. */
 const EDGE = 3 * 65_536;
 
-Deno.test("A batch of which no record, or each, is the last of its key need not be looked into", () => {
+Deno.test("A batch need not be decoded if all or none of its records are the last of their keys", () => {
   for (const first of [100, EDGE - 50, EDGE - 1, EDGE]) {
     for (const count of [1, 2, 31, 32, 33, 100]) {
       const records = new LastRecords(100, 1 << 20);
@@ -24,14 +24,14 @@ Deno.test("A batch of which no record, or each, is the last of its key need not 
   }
 });
 
-Deno.test("A batch that compaction has been over holds fewer records than offsets", () => {
+Deno.test("A compacted batch can have fewer records than offsets", () => {
   const records = new LastRecords(0, 1 << 20);
   for (const offset of [10, 17, 19]) records.add(offset);
   assert.equal(records.verdictOn(10, 19, 3), "all");
   assert.equal(records.verdictOn(10, 19, 4), "inspect");
 });
 
-Deno.test("What has to be looked into stays so, whatever becomes of its records", () => {
+Deno.test("A batch that is marked for decoding stays marked", () => {
   const records = new LastRecords(0, 1 << 20);
   records.add(5);
   records.markForInspection(5);
@@ -40,13 +40,13 @@ Deno.test("What has to be looked into stays so, whatever becomes of its records"
   assert.equal(records.verdictOn(6, 8, 3), "none");
 });
 
-Deno.test("In front of where they begin the bits know nothing, nor of a batch that spans very many offsets", () => {
+Deno.test("The bitmap does not cover offsets before its start, or batches with a very large offset range", () => {
   const records = new LastRecords(100, 1 << 20);
   assert.equal(records.verdictOn(99, 101, 3), "inspect");
   assert.equal(records.verdictOn(100, 2 ** 31, 1), "inspect");
 });
 
-Deno.test("Memory has a bound", () => {
+Deno.test("The bitmap's memory is bounded", () => {
   const records = new LastRecords(0, 1);
   assert.deepEqual([0, 70_000, 140_000, 5].map((offset) => records.add(offset)), [true, true, false, true]);
   assert.equal(records.markForInspection(140_000), false);

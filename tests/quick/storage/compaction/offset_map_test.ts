@@ -19,7 +19,7 @@ function get(keys: OffsetMap, key: string): number {
   return keys.get(bytes, 2, bytes.length - 4);
 }
 
-Deno.test("The table tells the newest offset of each key, whatever its length, and -1 of others", async () => {
+Deno.test("OffsetMap returns the latest offset for keys of any length, and -1 for unknown keys", async () => {
   const keys = table(1 << 20);
   const names = Array.from({ length: 5_000 }, (_, i) => "k".repeat(i % 40) + i);
   for (const [i, name] of names.entries()) assert.ok(await put(keys, name, i));
@@ -31,14 +31,14 @@ Deno.test("The table tells the newest offset of each key, whatever its length, a
   assert.equal(get(keys, ""), 7);
 });
 
-Deno.test("An offset is never lowered, and the one before is told", () => {
+Deno.test("OffsetMap never lowers an offset, and returns the previous one", () => {
   const keys = table(10_000);
   const a = encoder.encode("a");
   assert.deepEqual([9, 3, 12].map((offset) => keys.put(a, 0, 1, offset)), [-1, 9, 9]);
   assert.equal(get(keys, "a"), 12);
 });
 
-Deno.test("A full table takes no new key, knows those it has, and never grows past its bytes", async () => {
+Deno.test("A full OffsetMap rejects new keys, still finds existing ones, and stays within its size", async () => {
   for (const maxBytes of [1, 1_024, 100_000]) {
     const keys = table(maxBytes);
     let taken = 0;
@@ -57,7 +57,7 @@ Deno.test("A load factor of 1 still leaves a free slot, so that every search end
   assert.equal(get(keys, "not there"), -1);
 });
 
-Deno.test("Growing gives others a turn", async () => {
+Deno.test("OffsetMap yields to the event loop while it grows", async () => {
   const keys = table(10_000_000);
   let rests = 0;
   const pace = { moved: () => {}, isDue: () => true, pause: () => Promise.resolve(void rests++) };

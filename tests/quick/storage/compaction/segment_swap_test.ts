@@ -140,10 +140,9 @@ storageTest("A late swap cannot make a segment longer while a takeover reads it"
   };
   const cleaning = deposed.clean(options);
   await isSwapping.promise;
-  // The first open reads the size, and the second the records.
-  let opens = 0;
+  // The takeover has the size of the segment before it reads the records.
   bench.hooked.hook = async (operation, path) => {
-    if (operation !== "open-read" || !path.endsWith(`${segmentStem(1, 0)}.log`) || ++opens !== 2) return;
+    if (operation !== "read" || !path.endsWith(`${segmentStem(1, 0)}.log`)) return;
     maySwap.resolve();
     await cleaning;
   };

@@ -77,7 +77,7 @@ Deno.test("An inspection tells sealed, active and dead segments apart, and opens
   assert.deepEqual(touched.sort(), ["manifest.json", "recovery-checkpoint.json"]);
 });
 
-Deno.test("An inspection names what does not fit together", async () => {
+Deno.test("An inspection reports inconsistencies", async () => {
   const { disk } = folderDisk({
     [log(1, 4)]: new Uint8Array(0),
     [log(1, 6)]: batches(6),
@@ -108,7 +108,7 @@ Deno.test("An empty folder is a fault only if it has had a segment", async () =>
   assert.equal((await verifyPartition(folderDisk({}).disk, inspection)).batches, 0);
 });
 
-Deno.test("A verification counts what is valid and names the exact place of what is not", async () => {
+Deno.test("A verification counts valid batches and reports the exact position of damage", async () => {
   const size = batch(0).length;
   const first = batches(0, 2, 4);
   first[size + 61] ^= 1;
@@ -170,7 +170,7 @@ Deno.test("A sealed segment that is missing, shortened or known as damaged is a 
   ]);
 });
 
-Deno.test("A roll during an inspection is no finding", async () => {
+Deno.test("A roll during an inspection is not reported as a problem", async () => {
   const files: Record<string, Uint8Array> = { [log(1, 0)]: batches(0) };
   const { disk } = folderDisk(files);
   const { list } = disk;

@@ -37,7 +37,7 @@ Deno.test("A walk over whole batches visits each of them and finds no damage", a
   assert.equal(nextOffset, 6);
 });
 
-Deno.test("A batch with a wrong checksum is named with its exact place, and the walk goes on behind it", async () => {
+Deno.test("A walk reports the position of a batch with a wrong checksum, and continues after it", async () => {
   const size = batch(0).length;
   const bytes = concat(batch(0), batch(2), batch(4));
   bytes[size + 70] ^= 1;
@@ -57,7 +57,7 @@ Deno.test("A batch with a wrong checksum is named with its exact place, and the 
   );
 });
 
-Deno.test("Each kind of damage is told apart by its reason", async () => {
+Deno.test("Each kind of damage is reported with its own reason", async () => {
   const size = batch(0).length;
   const damaged = (at: number, value: number) => {
     const bytes = concat(batch(0), batch(2));
@@ -83,14 +83,14 @@ Deno.test("Each kind of damage is told apart by its reason", async () => {
   }
 });
 
-Deno.test("Batches at or past the end offset do not count", async () => {
+Deno.test("Batches at or past the end offset are ignored", async () => {
   const { offsets, position, damages } = await walk(concat(batch(0), batch(2), batch(4)), { endOffset: 4 });
   assert.deepEqual(offsets, [0, 2]);
   assert.equal(position, 2 * batch(0).length);
   assert.deepEqual(damages, []);
 });
 
-Deno.test("Batches and damages cover the file without a hole, wherever a byte is wrong", async () => {
+Deno.test("Valid and damaged ranges cover the whole file, whichever byte is corrupt", async () => {
   const whole = concat(batch(0, "first"), batch(2, "the second one"), batch(4, "x"));
   for (let at = 0; at < whole.length; at++) {
     const bytes = whole.slice();

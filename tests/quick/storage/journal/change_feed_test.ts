@@ -3,6 +3,7 @@ import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { JournalState } from "../../../../lib/storage/journal/journal_state.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
 
 async function opener(random: SeededRandom): Promise<() => Promise<Journal>> {
   let disk = new SimulatedDisk({ random });
@@ -12,6 +13,7 @@ async function opener(random: SeededRandom): Promise<() => Promise<Journal>> {
   return () => {
     disk = disk.restart();
     return Journal.open({
+      ...soleOwner,
       disk,
       folder: "data/j",
       epoch: ++epoch,
@@ -34,7 +36,7 @@ function follow({ feed }: Journal, offset: number, values = new Map<number, numb
   return values;
 }
 
-Deno.test("Old and new readers arrive at the live entries, through snapshots and crashes", async () => {
+Deno.test("Old and new readers converge on the live entries across snapshots and crashes", async () => {
   const random = new SeededRandom(1);
   const reopen = await opener(random);
   let journal = await reopen();
@@ -100,7 +102,7 @@ Deno.test("The state finds each key through compactions, and a snapshot ignores 
   assert.deepEqual([contentOf(state), state.size], [expected, expected.size]);
 });
 
-Deno.test("Keys that share their beginning or their end stay apart", () => {
+Deno.test("Keys with a common prefix or suffix stay distinct", () => {
   const random = new SeededRandom(1);
   const state = new JournalState(() => true);
   const expected = new Map<string, number>();

@@ -11,28 +11,18 @@ import { Witness } from "../../../../lib/volume/state/witness.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { soleOwner } from "../../../support/volumes/no_session.ts";
+import { newDisk, stateOf } from "./support.ts";
 
 const folder = "data/journal";
 const utf8 = new TextEncoder();
-const text = new TextDecoder();
 
 function entry(key: string, value: string | null): JournalEntry {
   return { key: utf8.encode(key), value: value === null ? null : utf8.encode(value) };
 }
 
-function stateOf(journal: Journal): Record<string, string> {
-  return Object.fromEntries(Array.from(journal.entries(), ({ key, value }) => [text.decode(key), text.decode(value!)]));
-}
-
-async function newDisk(seed = 1): Promise<SimulatedDisk> {
-  const disk = new SimulatedDisk({ random: new SeededRandom(seed) });
-  await disk.makeFolder("data");
-  await disk.syncFolder("");
-  return disk;
-}
-
 function open(disk: Disk, epoch: number, minDeadBytes?: number): Promise<Journal> {
-  return Journal.open({ disk, folder, epoch, minDeadBytes });
+  return Journal.open({ ...soleOwner, disk, folder, epoch, minDeadBytes });
 }
 
 Deno.test("The next owner finds the newest value of each key and none of a removed one", async () => {
@@ -72,7 +62,7 @@ Deno.test("The files stay small however often a key is changed", async () => {
   await next.close();
 });
 
-Deno.test("What a deposed owner still writes is never read", async () => {
+Deno.test("A deposed owner's late writes are never read", async () => {
   const disk = await newDisk();
   const deposed = await open(disk, 1, 200);
   await deposed.append([entry("a", "old")]);
@@ -89,7 +79,7 @@ Deno.test("What a deposed owner still writes is never read", async () => {
   );
 });
 
-Deno.test("After a failed sync every append is refused, for good", async () => {
+Deno.test("After a failed sync, all further appends are rejected", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1);
   disk.faults = { ...disk.faults, sync: 1 };
@@ -98,13 +88,13 @@ Deno.test("After a failed sync every append is refused, for good", async () => {
   await assert.rejects(journal.append([entry("a", "2")]), KafkaError);
 });
 
-Deno.test("Nothing is answered as durable by a process that may be deposed", async () => {
+Deno.test("An owner that may have been deposed acknowledges nothing", async () => {
   const disk = await newDisk();
-  const journal = await Journal.open({ disk, folder, epoch: 1, mayAcknowledge: () => false });
+  const journal = await Journal.open({ ...soleOwner, disk, folder, epoch: 1, mayAcknowledge: () => false });
   await assert.rejects(journal.append([entry("a", "1")]), KafkaError);
 });
 
-Deno.test("Whatever the moment of a crash, all that was answered is back and nothing that was never asked for", async () => {
+Deno.test("A crash at any point keeps all acknowledged entries and invents none", async () => {
   const keys = ["a", "b", "c"];
   for (let crashAt = 1; crashAt < 400; crashAt++) {
     const first = await newDisk(crashAt);
@@ -230,14 +220,14 @@ Deno.test("A repair keeps all writes behind a damaged first batch", async () => 
   assert.deepEqual(stateOf(await open(disk, 3)), { 0: "a", 1: "b" });
 });
 
-Deno.test("An unfinished write is no damage, though a value in it looks like a later write", async () => {
+Deno.test("A torn write is not damage, even if one of its values looks like a later write", async () => {
   const planted = buildBatch({ records: [{ key: "x", value: "y" }], baseOffset: 2, leaderEpoch: 1, producerId: 0 });
   const { disk, path, bytes } = await logOf([utf8.encode("a"), planted]);
   await replaceFile(disk, path, bytes.subarray(0, -1));
   assert.deepEqual(stateOf(await open(disk, 2)), { 0: "a" });
 });
 
-Deno.test("A write of several batches of which a crash kept only the later ones is no damage", async () => {
+Deno.test("A torn write of which only the later batches survive is not damage", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1);
   await journal.append([entry("a", "1".repeat(600_000)), entry("b", "1")]);
@@ -264,7 +254,7 @@ for (const [what, [lose, rest]] of Object.entries(losses)) {
     const clock = new SimulatedClock();
     const folder = "/data/__cluster/groups/0";
     const open = (epoch: number) =>
-      Journal.open({ disk, clock, folder, epoch, witness: new Witness(disk, "/data", "groups/0") });
+      Journal.open({ ...soleOwner, disk, clock, folder, epoch, witness: new Witness(disk, "/data", "groups/0") });
     const journal = await open(1);
     for (const key of ["a", "b"]) {
       await journal.append([entry(key, "1")]);

@@ -24,14 +24,14 @@ async function settledOf(promises: Promise<ErrorCode>[]): Promise<(ErrorCode | "
   return await Promise.all(promises.map((promise) => Promise.race([promise, Promise.resolve("waits" as const)])));
 }
 
-Deno.test("GroupCommit lets appends that come together share the first round", async () => {
+Deno.test("GroupCommit syncs concurrent appends in one round", async () => {
   const target = new Target();
   const commit = new GroupCommit(target, target.commit);
   await settledOf([appendTo(target, commit), appendTo(target, commit)]);
   assert.deepEqual(target.rounds.map((round) => round.endOffset), [2]);
 });
 
-Deno.test("GroupCommit lets everything that came during one round share the next", async () => {
+Deno.test("GroupCommit syncs all appends that arrive during a round in the next round", async () => {
   const target = new Target();
   const commit = new GroupCommit(target, target.commit);
   const waiting = [appendTo(target, commit)];
@@ -46,7 +46,7 @@ Deno.test("GroupCommit lets everything that came during one round share the next
   await commit.idle();
 });
 
-Deno.test("GroupCommit answers nobody from a round that began before the append", async () => {
+Deno.test("GroupCommit acknowledges no append with a round that began before it", async () => {
   const target = new Target();
   const commit = new GroupCommit(target, target.commit);
   target.append();
@@ -59,7 +59,7 @@ Deno.test("GroupCommit answers nobody from a round that began before the append"
   assert.deepEqual(await settledOf([late]), [0]);
 });
 
-Deno.test("GroupCommit answers at once what is durable already, and syncs nothing for it", async () => {
+Deno.test("GroupCommit acknowledges already durable data without a sync", async () => {
   const target = new Target();
   target.logEndOffset = 5;
   const commit = new GroupCommit(target, target.commit);
@@ -83,7 +83,7 @@ Deno.test("GroupCommit never syncs again after a failure, and fails all that was
   await commit.idle();
 });
 
-Deno.test("GroupCommit answers who waits when it is told that nothing more will be durable", async () => {
+Deno.test("GroupCommit fails pending waiters when it is stopped", async () => {
   const target = new Target();
   const commit = new GroupCommit(target, target.commit);
   const waiting = [appendTo(target, commit)];
@@ -97,7 +97,7 @@ Deno.test("GroupCommit answers who waits when it is told that nothing more will 
   assert.deepEqual(await settledOf([commit.durable(2)]), [gone]);
 });
 
-Deno.test("GroupCommit runs a round although everything is durable when it is asked to", async () => {
+Deno.test("GroupCommit runs a forced round even if everything is durable", async () => {
   const target = new Target();
   const commit = new GroupCommit(target, target.commit);
   const round = commit.round();

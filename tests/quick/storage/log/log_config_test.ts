@@ -3,7 +3,7 @@ import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { effectiveSettings } from "../../../../lib/config/topic_config.ts";
 import { defaultLogConfig, logConfigOf, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
 
-Deno.test("relaxedFlush relaxes nothing unless a setting says so", () => {
+Deno.test("relaxedFlush is off unless it is configured", () => {
   const relaxed = (flushMessages: number | null, flushMs: number | null) => {
     return relaxedFlush({ ...defaultLogConfig, flushMessages, flushMs });
   };
@@ -18,7 +18,7 @@ Deno.test("relaxedFlush relaxes nothing unless a setting says so", () => {
   assert.deepEqual(relaxed(100, 50), { messages: 100, ms: 50 });
 });
 
-Deno.test("Kafka's settings for flushes relax nothing without a setting of kaas", () => {
+Deno.test("Kafka's flush settings have no effect without unsynced.acks.enable", () => {
   const settings = { ...effectiveSettings(new Map(), BrokerConfig.of()), "flush.messages": 10_000, "flush.ms": 1000 };
   assert.equal(relaxedFlush(logConfigOf(settings, BrokerConfig.of())), null);
   const relaxing = BrokerConfig.of({ "unsynced.acks.enable": true });

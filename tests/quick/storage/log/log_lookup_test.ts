@@ -1,6 +1,8 @@
 import assert from "node:assert/strict";
 import { Compression } from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
+import { createResources } from "../../../../lib/storage/log/resources.ts";
+import { TimeIndex } from "../../../../lib/storage/segment/time_index.ts";
 import { append, batchOf, batchOfBytes, produce, storageTest } from "../support.ts";
 
 function timed(timestamps: number[], compression: Compression = Compression.none): Uint8Array {
@@ -8,7 +10,7 @@ function timed(timestamps: number[], compression: Compression = Compression.none
 }
 
 for (const [name, codec] of Object.entries(Compression)) {
-  storageTest(`A lookup by time goes inside a ${name} batch`, async (bench) => {
+  storageTest(`A lookup by time searches inside a ${name} batch`, async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, timed([100, 200, 300, 400], codec));
     assert.deepEqual(await log.offsetForTimestamp(250), { offset: 2, timestamp: 300, leaderEpoch: 1 });
@@ -28,7 +30,7 @@ storageTest("A lookup finds the first record in offset order at or after the tim
   await log.relinquish();
 });
 
-storageTest("A lookup copes with time stamps out of order, over segments and restarts", async (bench) => {
+storageTest("A lookup handles unordered timestamps across segments and restarts", async (bench) => {
   const config = { segmentBytes: 3_000, indexIntervalBytes: 500 };
   const timestamps = Array.from({ length: 100 }, (_, i) => 10_000 + ((i * 37) % 50) * 100 + i * 20);
   const expected = (from: number) => {
@@ -51,7 +53,7 @@ storageTest("A lookup copes with time stamps out of order, over segments and res
   await log.relinquish();
 });
 
-storageTest("Lookups see nothing that is not durable, nor below the log's start", async (bench) => {
+storageTest("Lookups ignore records that are not durable or are below the log start offset", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, timed([100, 200, 300]));
   append(log, timed([900]));
@@ -63,7 +65,7 @@ storageTest("Lookups see nothing that is not durable, nor below the log's start"
   await log.relinquish();
 });
 
-storageTest("A log without time stamps, or without records, has no newest record", async (bench) => {
+storageTest("A log without timestamps, or without records, has no newest record", async (bench) => {
   const log = await bench.takeOver(1);
   assert.equal(await log.maxTimestamp(), null);
   await produce(log, batchOf(2, { timestamp: -1 }));
@@ -72,10 +74,29 @@ storageTest("A log without time stamps, or without records, has no newest record
   await log.relinquish();
 });
 
-storageTest("With append time, lookups speak of that time", async (bench) => {
+storageTest("With LogAppendTime, lookups use the append time", async (bench) => {
   const log = await bench.takeOver(1, { messageTimestampType: "LogAppendTime" });
   await produce(log, timed([1, 2]), 5_000);
   await produce(log, timed([1, 2]), 6_000);
   assert.deepEqual(await log.offsetForTimestamp(5_500), { offset: 2, timestamp: 6_000, leaderEpoch: 1 });
+  await log.relinquish();
+});
+
+storageTest("A wrong time index of a small segment does not return after an eviction", async (bench) => {
+  const config = { indexIntervalBytes: 1 };
+  const former = await bench.takeOver(1, config);
+  for (let second = 0; second < 10; second++) await produce(former, timed([second * 1000]));
+  await former.roll();
+  await former.relinquish();
+  const wrong = new TimeIndex();
+  wrong.add(1, 8);
+  wrong.add(99_000, 9);
+  Deno.writeFileSync(bench.path(bench.names().find((name) => name.endsWith(".timeindex"))!), wrong.encode(0));
+
+  const resources = createResources();
+  const log = await bench.takeOver(2, config, { resources });
+  assert.equal((await log.offsetForTimestamp(3000))?.offset, 3);
+  resources.handles.shrinkTo(0);
+  assert.equal((await log.offsetForTimestamp(3000))?.offset, 3);
   await log.relinquish();
 });

@@ -36,7 +36,7 @@ for (const how of ["recent", "cold"] as const) {
     return log;
   };
 
-  storageTest(`A ${how} read is ${how === "recent" ? "there at once" : "a promise"}`, async (bench) => {
+  storageTest(`A ${how} read is ${how === "recent" ? "synchronous" : "asynchronous"}`, async (bench) => {
     const log = await filled(bench);
     const outcome = log.read({ offset: 20, maxBytes: 5_000, minOneBatch: true, limit: "highWatermark" });
     assert.equal(outcome instanceof Promise, how === "cold");
@@ -56,7 +56,7 @@ for (const how of ["recent", "cold"] as const) {
     await log.relinquish();
   });
 
-  storageTest(`A ${how} read keeps to its limit but for one first batch`, async (bench) => {
+  storageTest(`A ${how} read exceeds its size limit only for the first batch`, async (bench) => {
     const log = await filled(bench);
     const size = sizeInBytes((await read(log)).bytes);
     const lengthOf = async (maxBytes: number, minOneBatch: boolean) => {
@@ -71,7 +71,7 @@ for (const how of ["recent", "cold"] as const) {
     await log.relinquish();
   });
 
-  storageTest(`A ${how} first batch that is far larger than the limit comes whole`, async (bench) => {
+  storageTest(`A ${how} first batch is returned whole, even far above the size limit`, async (bench) => {
     const resources = createResources({ tailBytes: how === "cold" ? 0 : 1 << 30 });
     const log = await bench.takeOver(1, {}, { resources });
     await produce(log, batchOf(1));
@@ -84,7 +84,7 @@ for (const how of ["recent", "cold"] as const) {
   });
 }
 
-storageTest("An offset inside a batch is answered with that batch", async (bench) => {
+storageTest("A read at an offset inside a batch returns that batch", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(10));
   await produce(log, batchOf(10));
@@ -92,7 +92,7 @@ storageTest("An offset inside a batch is answered with that batch", async (bench
   await log.relinquish();
 });
 
-storageTest("Offsets outside of the log are refused, its end gives nothing", async (bench) => {
+storageTest("A read outside the log is rejected, and a read at its end is empty", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(5));
   await log.deleteRecords(2);
@@ -105,7 +105,7 @@ storageTest("Offsets outside of the log are refused, its end gives nothing", asy
   await log.relinquish();
 });
 
-storageTest("A read does not see what is not durable yet", async (bench) => {
+storageTest("A read returns only durable records", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(2));
   append(log, batchOf(3));
@@ -115,7 +115,7 @@ storageTest("A read does not see what is not durable yet", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A read seeks: at most an index interval is read besides what is returned", async (bench) => {
+storageTest("A read scans at most one index interval more than it returns", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 2_000; i++) append(log, batchOfBytes(1_000));
   await log.flush();
@@ -133,7 +133,7 @@ storageTest("A read seeks: at most an index interval is read besides what is ret
   await again.relinquish();
 });
 
-storageTest("A reader that goes on where it stopped needs no look into an index", async (bench) => {
+storageTest("A sequential read needs no index lookup", async (bench) => {
   const log = await bench.takeOver(1, { indexIntervalBytes: 1 << 30 });
   for (let i = 0; i < 500; i++) await produce(log, batchOf(1));
   const taken = readCounter(bench);
@@ -148,7 +148,7 @@ storageTest("A reader that goes on where it stopped needs no look into an index"
 });
 
 for (const harm of ["missing", "empty", "of another log", "full of junk", "cut"] as const) {
-  storageTest(`An index that is ${harm} is made good`, async (bench) => {
+  storageTest(`An index that is ${harm} is rebuilt`, async (bench) => {
     const config = { segmentBytes: 60_000, indexIntervalBytes: 1_000 };
     const log = await bench.takeOver(1, config);
     for (let i = 0; i < 200; i++) append(log, batchOfBytes(400 + (i % 7) * 100, { timestamp: 1_000 + i }));
@@ -178,7 +178,7 @@ for (const harm of ["missing", "empty", "of another log", "full of junk", "cut"]
   });
 }
 
-storageTest("A volume that fails a read refuses that read and nothing else", async (bench) => {
+storageTest("A disk read error fails only that read", async (bench) => {
   const log = await bench.takeOver(1, {}, { resources: createResources({ tailBytes: 0 }) });
   await produce(log, batchOf(3));
   bench.hooked.hook = failing("read", /\.log$/);
@@ -191,7 +191,7 @@ storageTest("A volume that fails a read refuses that read and nothing else", asy
   await log.relinquish();
 });
 
-storageTest("Read buffers come back, and are used again", async (bench) => {
+storageTest("Read buffers are released and reused", async (bench) => {
   const resources = createResources({ readBufferBytes: 1 << 20 });
   const log = await bench.takeOver(1, {}, { resources });
   for (let i = 0; i < 30; i++) await produce(log, batchOfBytes(1_000));
@@ -207,7 +207,7 @@ storageTest("Read buffers come back, and are used again", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("Handles are bounded over all segments, and what is evicted is read again all the same", async (bench) => {
+storageTest("Open handles are bounded across segments, and evicted segments stay readable", async (bench) => {
   const resources = createResources({ maxOpenHandles: 3, tailBytes: 0 });
   const log = await bench.takeOver(1, { segmentBytes: 1_000 }, { resources });
   for (let i = 0; i < 20; i++) await produce(log, batchOfBytes(700));
@@ -220,7 +220,7 @@ storageTest("Handles are bounded over all segments, and what is evicted is read 
   await log.relinquish();
 });
 
-storageTest("Many readers at once get each what they asked for", async (bench) => {
+storageTest("Concurrent readers each get the requested records", async (bench) => {
   const log = await bench.takeOver(1, { segmentBytes: 5_000 }, { resources: createResources({ tailBytes: 0 }) });
   for (let i = 0; i < 30; i++) await produce(log, batchOfBytes(700));
   const firsts = await Promise.all(
@@ -233,7 +233,7 @@ storageTest("Many readers at once get each what they asked for", async (bench) =
   await log.relinquish();
 });
 
-storageTest("Readers in the middle of a removal finish, or are told that the offset is gone", async (bench) => {
+storageTest("Reads during a segment removal finish or fail as out of range", async (bench) => {
   const log = await bench.takeOver(1, { segmentBytes: 1_000 }, { resources: createResources({ tailBytes: 0 }) });
   for (let i = 0; i < 30; i++) await produce(log, batchOfBytes(700));
   const reads = numbers(0, 30).map((offset) => {
@@ -282,7 +282,7 @@ async function backlog(bench: Bench) {
   return { log, buffers: resources.buffers, consume };
 }
 
-storageTest("A consumer that goes on where it stopped finds its bytes read ahead", async (bench) => {
+storageTest("A sequential consumer is served by read-ahead", async (bench) => {
   const { log, buffers, consume } = await backlog(bench);
   await consume(0);
   assert.equal(buffers.lentBytes, 0, "a single read is no reason");
@@ -296,7 +296,7 @@ storageTest("A consumer that goes on where it stopped finds its bytes read ahead
   await log.relinquish();
 });
 
-storageTest("Read-ahead that nobody takes is bounded, and makes way after a while", async (bench) => {
+storageTest("Unused read-ahead is bounded and expires", async (bench) => {
   const { log, buffers, consume } = await backlog(bench);
   for (const offset of [0, 1, 3, 4, 6, 7, 8]) await consume(offset);
   assert.equal(buffers.lentBytes, 256 * 1024);
@@ -369,7 +369,7 @@ storageTest("A read needs little memory however sparse the index is", async (ben
 storageTest("A resumed segment takes appends after its index was rebuilt and its handle evicted", async (bench) => {
   const config = { indexIntervalBytes: 1 };
   let log = await bench.takeOver(1, config);
-  for (let count = 0; count < 10; count++) await produce(log, batchOfBytes(400));
+  for (let count = 0; count < 10; count++) await produce(log, batchOfBytes(8000));
   await log.relinquish();
   const path = bench.path(bench.names().find((name) => name.endsWith(".index"))!);
   const index = Deno.readFileSync(path);
@@ -380,5 +380,33 @@ storageTest("A resumed segment takes appends after its index was rebuilt and its
   for (const offset of numbers(0, 10).reverse()) assert.equal(baseOffset((await read(log, { offset })).bytes), offset);
   resources.handles.shrinkTo(0);
   assert.equal((await produce(log, batchOfBytes(400))).baseOffset, 10);
+  await log.relinquish();
+});
+
+storageTest("Only a consumer opens a segment for the page cache, and only a sealed one", async (bench) => {
+  const takeOver = (epoch: number) => bench.takeOver(epoch, {}, { resources: createResources({ tailBytes: 0 }) });
+  const cached: boolean[] = [];
+  const open = bench.hooked.open.bind(bench.hooked);
+  bench.hooked.open = (path, mode, hints) => {
+    if (mode === "read" && path.endsWith(".log")) cached.push(hints?.isSealed ?? false);
+    return open(path, mode, hints);
+  };
+  const opensOf = async (work: () => Promise<unknown>) => {
+    cached.length = 0;
+    await work();
+    return cached;
+  };
+
+  let log = await takeOver(1);
+  await produce(log, batchOfBytes(700));
+  assert.deepEqual(await opensOf(() => offsetsOf(log)), [false]);
+  await log.relinquish();
+
+  log = await takeOver(2);
+  assert.deepEqual(await opensOf(() => offsetsOf(log)), [true]);
+  await log.relinquish();
+
+  log = await takeOver(3);
+  assert.deepEqual(await opensOf(() => log.enforceRetention()), [false]);
   await log.relinquish();
 });

@@ -4,20 +4,23 @@ import { batchOfBytes, failing, numbers, offsetsOf, produce, storageTest } from 
 
 const config = { segmentBytes: 1_000 };
 
-storageTest("Deleting records raises the log's start, frees whole segments and survives a restart", async (bench) => {
-  const log = await bench.takeOver(1, config);
-  for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(400));
-  assert.deepEqual(await log.deleteRecords(5), { errorCode: 0, lowWatermark: 5 });
-  assert.deepEqual(log.segmentBaseOffsets(), [5, 6, 8]);
-  assert.deepEqual(await offsetsOf(log), numbers(5, 5));
-  await bench.kill(log);
-  const again = await bench.takeOver(2, config);
-  assert.equal(again.logStartOffset, 5);
-  assert.deepEqual(await offsetsOf(again), numbers(5, 5));
-  await again.relinquish();
-});
+storageTest(
+  "Deleting records raises the log start offset, frees whole segments and survives a restart",
+  async (bench) => {
+    const log = await bench.takeOver(1, config);
+    for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(400));
+    assert.deepEqual(await log.deleteRecords(5), { errorCode: 0, lowWatermark: 5 });
+    assert.deepEqual(log.segmentBaseOffsets(), [5, 6, 8]);
+    assert.deepEqual(await offsetsOf(log), numbers(5, 5));
+    await bench.kill(log);
+    const again = await bench.takeOver(2, config);
+    assert.equal(again.logStartOffset, 5);
+    assert.deepEqual(await offsetsOf(again), numbers(5, 5));
+    await again.relinquish();
+  },
+);
 
-storageTest("Offsets at or below the log's start, or out of range, change nothing", async (bench) => {
+storageTest("Offsets at or below the log start offset, or out of range, change nothing", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 4; i++) await produce(log, batchOfBytes(400));
   await log.deleteRecords(2);
@@ -30,7 +33,7 @@ storageTest("Offsets at or below the log's start, or out of range, change nothin
   await log.relinquish();
 });
 
-storageTest("Deleting up to the high watermark frees the active segment too; offsets go on", async (bench) => {
+storageTest("Deleting up to the high watermark frees the active segment too; offsets continue", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 3; i++) await produce(log, batchOfBytes(400));
   for (let i = 0; i < 3; i++) assert.deepEqual(await log.deleteRecords(-1), { errorCode: 0, lowWatermark: 3 });
@@ -53,7 +56,7 @@ storageTest("A log that was emptied is empty at the same offset after a restart"
   await again.relinquish();
 });
 
-storageTest("The new start is durable before the first file goes", async (bench) => {
+storageTest("The new log start offset is durable before any file is removed", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(400));
   const before = bench.hooked.operations.length;
@@ -65,7 +68,7 @@ storageTest("The new start is durable before the first file goes", async (bench)
   await log.relinquish();
 });
 
-storageTest("A start that cannot be made durable deletes nothing", async (bench) => {
+storageTest("Nothing is deleted if the new log start offset cannot be made durable", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(400));
   bench.hooked.hook = failing("rename", /manifest/, "no-space");
@@ -76,7 +79,7 @@ storageTest("A start that cannot be made durable deletes nothing", async (bench)
   await log.relinquish();
 });
 
-storageTest("What a crash left below the log's start is removed by the next takeover", async (bench) => {
+storageTest("A takeover removes segments that a crash left below the log start offset", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(400));
   bench.hooked.hook = failing("remove", /\.log$/);
@@ -89,7 +92,7 @@ storageTest("What a crash left below the log's start is removed by the next take
   await again.relinquish();
 });
 
-storageTest("Producing goes on while records are deleted", async (bench) => {
+storageTest("Producing continues while records are deleted", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 5; i++) await produce(log, batchOfBytes(400));
   const deleted = log.deleteRecords(-1);
@@ -100,7 +103,7 @@ storageTest("Producing goes on while records are deleted", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("Segments stay until a producer snapshot stands for their records", async (bench) => {
+storageTest("Segments are kept until a producer snapshot covers their records", async (bench) => {
   const log = await bench.takeOver(1, config);
   const batch = (baseSequence: number) => batchOfBytes(400, { producerId: 7, producerEpoch: 0, baseSequence });
   bench.hooked.hook = failing("rename", /producer-state/);
@@ -121,7 +124,7 @@ storageTest("Segments stay until a producer snapshot stands for their records", 
 });
 
 storageTest(
-  "An open transaction that lost its first records does not hold offsets below the log's start",
+  "An open transaction that lost its first records does not hold offsets below the log start offset",
   async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOfBytes(10, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true }));
@@ -133,7 +136,7 @@ storageTest(
   },
 );
 
-storageTest("A deposed leader that wants to delete records learns so, and changes nothing", async (bench) => {
+storageTest("DeleteRecords on a deposed leader fails and changes nothing", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOfBytes(10));
   const successor = await bench.takeOver(2);
@@ -144,7 +147,7 @@ storageTest("A deposed leader that wants to delete records learns so, and change
   await successor.relinquish();
 });
 
-storageTest("A deletion that waits for its turn spares what is produced meanwhile", async (bench) => {
+storageTest("A queued deletion keeps the records that are produced meanwhile", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 4; i++) await produce(log, batchOfBytes(400));
   const removal = Promise.withResolvers<void>();

@@ -28,7 +28,7 @@ function lastWritten(bench: Bench, timeMs: number): void {
   for (const name of bench.names()) Deno.utimeSync(bench.path(name), timeMs / 1000, timeMs / 1000);
 }
 
-storageTest("Segments leave once their newest record is older than retention.ms", async (bench) => {
+storageTest("Segments are deleted once their newest record is older than retention.ms", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: 10_000 });
   await tenBatches(log, (i) => 100 * DAY + i * 1_000);
@@ -44,7 +44,7 @@ storageTest("Segments leave once their newest record is older than retention.ms"
   await log.relinquish();
 });
 
-storageTest("The active segment leaves too, and offsets go on behind it, also after a restart", async (bench) => {
+storageTest("Retention also deletes the active segment, and offsets continue, even after a restart", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
   await tenBatches(log, () => 100 * DAY - 1);
@@ -58,7 +58,7 @@ storageTest("The active segment leaves too, and offsets go on behind it, also af
   await again.relinquish();
 });
 
-storageTest("retention.ms of 0 spares what is no older than now", async (bench) => {
+storageTest("retention.ms=0 keeps records with the current timestamp", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
   await tenBatches(log, () => 100 * DAY);
@@ -68,7 +68,7 @@ storageTest("retention.ms of 0 spares what is no older than now", async (bench) 
   await log.relinquish();
 });
 
-storageTest("retention.ms and retention.bytes of -1 keep everything for ever", async (bench) => {
+storageTest("retention.ms and retention.bytes of -1 keep everything forever", async (bench) => {
   const log = await bench.takeOver(1, small);
   await tenBatches(log, () => 0);
   bench.clock.advance(1_000 * 365 * DAY);
@@ -76,7 +76,7 @@ storageTest("retention.ms and retention.bytes of -1 keep everything for ever", a
   await log.relinquish();
 });
 
-storageTest("By size the oldest segments leave while what remains is at least retention.bytes", async (bench) => {
+storageTest("The oldest segments are deleted while at least retention.bytes would remain", async (bench) => {
   const log = await bench.takeOver(1, { ...small, retentionBytes: 1_000 });
   await tenBatches(log, () => 0);
   const perSegment = log.sizeBytes / 5;
@@ -91,7 +91,7 @@ storageTest("By size the oldest segments leave while what remains is at least re
   await log.relinquish();
 });
 
-storageTest("A log whose policy does not delete keeps old data and frees what is below its start", async (bench) => {
+storageTest("Without the delete policy, only segments below the log start offset are removed", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, deletes: false, compacts: true, retentionMs: 0, retentionBytes: 0 });
   await tenBatches(log, () => 1);
@@ -103,7 +103,7 @@ storageTest("A log whose policy does not delete keeps old data and frees what is
   await log.relinquish();
 });
 
-storageTest("Records without time stamps are as old as their file", async (bench) => {
+storageTest("Records without timestamps are as old as their file", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: DAY });
   await tenBatches(log, () => -1);
@@ -114,7 +114,7 @@ storageTest("Records without time stamps are as old as their file", async (bench
   await log.relinquish();
 });
 
-storageTest("A segment with times in the future is judged by when it was written, and that is told", async (bench) => {
+storageTest("A segment with future timestamps expires by its modification time, which is logged", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: DAY });
   await tenBatches(log, (i) => i < 2 ? 5_000 * DAY : 1);
@@ -152,7 +152,7 @@ storageTest("Records that were appended while the broker's clock was far ahead e
   await log.relinquish();
 });
 
-storageTest("A young segment in front keeps old ones behind it", async (bench) => {
+storageTest("An unexpired segment protects the expired segments after it", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: DAY });
   await tenBatches(log, (i) => i < 2 ? 100 * DAY : 1);
@@ -160,7 +160,7 @@ storageTest("A young segment in front keeps old ones behind it", async (bench) =
   await log.relinquish();
 });
 
-storageTest("A segment that grows while it is judged stays", async (bench) => {
+storageTest("A segment that grows during a retention check is kept", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, segmentBytes: 1 << 20, retentionMs: DAY });
   await produce(log, batchOfBytes(400, { timestamp: -1 }));
@@ -175,7 +175,7 @@ storageTest("A segment that grows while it is judged stays", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("What is not durable yet does not leave", async (bench) => {
+storageTest("Retention does not delete records that are not durable yet", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
   const outcome = append(log, batchOfBytes(400, { timestamp: 1 }));
@@ -185,20 +185,23 @@ storageTest("What is not durable yet does not leave", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A start that cannot be made durable removes nothing; the next look does", async (bench) => {
-  bench.clock.nowMs = 100 * DAY;
-  const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
-  await tenBatches(log, () => 1);
-  bench.hooked.hook = failing("rename", /manifest/, "no-space");
-  const failed = await log.enforceRetention();
-  assert.deepEqual([failed.errorCode, failed.removedSegments], [ErrorCode.KAFKA_STORAGE_ERROR, 0]);
-  assert.deepEqual(await offsetsOf(log), numbers(0, 10));
-  bench.hooked.hook = () => {};
-  assert.equal((await log.enforceRetention()).logStartOffset, 10);
-  await log.relinquish();
-});
+storageTest(
+  "Retention removes nothing if the log start offset cannot be saved, and retries at the next check",
+  async (bench) => {
+    bench.clock.nowMs = 100 * DAY;
+    const log = await bench.takeOver(1, { ...small, retentionMs: 0 });
+    await tenBatches(log, () => 1);
+    bench.hooked.hook = failing("rename", /manifest/, "no-space");
+    const failed = await log.enforceRetention();
+    assert.deepEqual([failed.errorCode, failed.removedSegments], [ErrorCode.KAFKA_STORAGE_ERROR, 0]);
+    assert.deepEqual(await offsetsOf(log), numbers(0, 10));
+    bench.hooked.hook = () => {};
+    assert.equal((await log.enforceRetention()).logStartOffset, 10);
+    await log.relinquish();
+  },
+);
 
-storageTest("A reader in the middle of a segment that leaves finishes or is told it is out of range", async (bench) => {
+storageTest("A read of a segment that retention deletes finishes or fails as out of range", async (bench) => {
   bench.clock.nowMs = 100 * DAY;
   const log = await bench.takeOver(1, { ...small, retentionMs: -1 });
   await tenBatches(log, () => 1);
@@ -254,7 +257,7 @@ storageTest("A read that loses the list of aborted transactions to a deletion re
   await log.relinquish();
 });
 
-storageTest("A retention check forgets expired producers, also in a log that is kept for ever", async (bench) => {
+storageTest("A retention check forgets expired producers, also in a log that is kept forever", async (bench) => {
   const log = await bench.takeOver(1, small);
   await produce(log, batchOfBytes(1, { producerId: 7, producerEpoch: 0, baseSequence: 0 }), bench.clock.wallMs());
   await log.enforceRetention();

@@ -4,7 +4,7 @@ import { fileStore } from "../../../../lib/storage/remote/file_store.ts";
 import { folderOf } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
-import { temporaryFolder } from "../../../support/backup/support.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 /** An NFS client that has cached that `missing` does not exist, until the parent folder is refreshed. */
 function withCachedAbsence(missing: string): Disk {

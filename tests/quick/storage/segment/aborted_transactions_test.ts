@@ -18,7 +18,7 @@ function sample(): AbortedTransactions {
   return index;
 }
 
-Deno.test("AbortedTransactions gives those that overlap a range, and says when later ones cannot", () => {
+Deno.test("AbortedTransactions returns the transactions that overlap a range, and whether the search is complete", () => {
   assert.deepEqual(collect(sample(), 0, 3), [[], true]);
   assert.deepEqual(collect(sample(), 0, 4), [[3], true]);
   assert.deepEqual(collect(sample(), 6, 9), [[5, 3], true]);
@@ -27,20 +27,20 @@ Deno.test("AbortedTransactions gives those that overlap a range, and says when l
   assert.deepEqual(collect(sample(), 25, 30), [[20], false]);
 });
 
-Deno.test("AbortedTransactions takes a marker that it knows only once", () => {
+Deno.test("AbortedTransactions ignores a duplicate marker", () => {
   const index = sample();
   index.add(transaction(20, 25));
   assert.equal(index.count, 3);
 });
 
-Deno.test("AbortedTransactions comes back from its file's bytes", () => {
+Deno.test("AbortedTransactions round-trips through its file format", () => {
   const bytes = sample().encode();
   assert.equal(bytes.byteLength, 3 * 34 + 4);
   assert.deepEqual(AbortedTransactions.decode(bytes)?.entries(), sample().entries());
   assert.equal(AbortedTransactions.decode(new AbortedTransactions().encode())?.count, 0);
 });
 
-Deno.test("AbortedTransactions notices a file that is changed, cut or emptied", () => {
+Deno.test("AbortedTransactions detects a corrupt, truncated or empty file", () => {
   const bytes = sample().encode();
   const flipped = Array.from(bytes, (byte, at) => bytes.with(at, byte ^ 1));
   const cut = Array.from(bytes, (_, length) => bytes.subarray(0, length));

@@ -50,7 +50,7 @@ async function scan(bytes: Uint8Array, changes: Partial<ScanRange> = {}) {
   return { ...result, found, reads: source.reads };
 }
 
-Deno.test("scanBatches meets every batch, over many chunks, whatever their sizes", async () => {
+Deno.test("scanBatches visits every batch across chunks, whatever its size", async () => {
   const sizes = [10, 300_000, 70_000, 900_000, 1, 600_000, 5_000];
   const parts = sizes.flatMap((size, i) => batches(i, 1, () => batchOfBytes(size)));
   const bytes = concat(...parts);
@@ -61,13 +61,13 @@ Deno.test("scanBatches meets every batch, over many chunks, whatever their sizes
   }
 });
 
-Deno.test("scanBatches reads little where only headers matter", async () => {
+Deno.test("scanBatches skips record data if only headers are needed", async () => {
   const bytes = concat(...batches(0, 20, () => batchOfBytes(500_000)));
   const { reads } = await scan(bytes, { verify: "headers" });
   assert.ok(reads.reduce((sum, size) => sum + size, 0) <= 20 * 64 * 1024);
 });
 
-Deno.test("scanBatches stops in front of a torn batch, a wrong checksum, an offset that falls", async () => {
+Deno.test("scanBatches stops before a torn batch, a wrong checksum or a decreasing offset", async () => {
   const good = concat(...batches(0, 3));
   const next = batches(3, 1)[0];
   const wrong = new Uint8Array(next);
@@ -85,7 +85,7 @@ Deno.test("scanBatches stops in front of a torn batch, a wrong checksum, an offs
   }
 });
 
-Deno.test("scanBatches takes no memory for a length that the file does not have", async () => {
+Deno.test("scanBatches allocates nothing for a batch length that exceeds the file", async () => {
   const bytes = concat(batchOf(1), new Uint8Array(61));
   new DataView(bytes.buffer).setInt32(batchOf(1).byteLength + 8, 100_000_000);
   bytes[batchOf(1).byteLength + 16] = 2;
@@ -95,12 +95,12 @@ Deno.test("scanBatches takes no memory for a length that the file does not have"
   assert.ok(Math.max(...reads) <= bytes.byteLength);
 });
 
-Deno.test("scanBatches ends in front of batches that do not count", async () => {
+Deno.test("scanBatches stops before batches past the end offset", async () => {
   const { stop, found, nextOffset } = await scan(concat(...batches(0, 5)), { endOffset: 3 });
   assert.deepEqual([stop, found, nextOffset], ["past-end-offset", [0, 1, 2], 3]);
 });
 
-Deno.test("scanBatches stops where the visitor says so", async () => {
+Deno.test("scanBatches stops when the visitor requests it", async () => {
   const bytes = concat(...batches(0, 5));
   const range = {
     position: 0,
@@ -130,20 +130,20 @@ Deno.test("findBatchBehind finds the next valid batch at any distance", async ()
   }
 });
 
-Deno.test("findBatchBehind passes over zeros and damaged batches", async () => {
+Deno.test("findBatchBehind skips zeros and damaged batches", async () => {
   const damaged = batches(5, 1)[0];
   damaged[damaged.byteLength - 1] ^= 1;
   const bytes = concat(damaged, new Uint8Array(5_000), ...batches(8, 1));
   assert.deepEqual(await behind(bytes), { kind: "batch", position: damaged.byteLength + 5_000, baseOffset: 8 });
 });
 
-Deno.test("findBatchBehind takes no batch outside of the offsets that may come", async () => {
+Deno.test("findBatchBehind ignores batches outside the expected offset range", async () => {
   const bytes = concat(new Uint8Array(9).fill(1), ...batches(3, 1), ...batches(9, 1));
   assert.equal((await behind(bytes, 0, 4) as { baseOffset: number }).baseOffset, 9);
   assert.deepEqual(await behind(bytes, 0, 4, 9), { kind: "junk" });
 });
 
-Deno.test("findBatchBehind tells zeros from junk", async () => {
+Deno.test("findBatchBehind distinguishes zeros from garbage", async () => {
   assert.deepEqual(await behind(new Uint8Array(2_000_000)), { kind: "zeros" });
   const junk = new Uint8Array(2_000_000);
   junk[1_999_999] = 1;

@@ -27,7 +27,7 @@ function find(changes: Partial<WindowRequest>, length = bytes.byteLength, of = b
   return findWindow(of, length, { ...all, ...segment, ...changes });
 }
 
-Deno.test("findWindow gives the batch that holds the offset and those behind it", () => {
+Deno.test("findWindow returns the batch that contains the offset, and the following batches", () => {
   assert.deepEqual(find({}), { kind: "batches", start: 0, end: starts[4], keptEnd: starts[4], nextOffset: 8 });
   for (const [offset, first] of [[1, 0], [2, 1], [3, 2], [5, 2], [6, 3], [7, 3]]) {
     assert.deepEqual(find({ offset }), {
@@ -41,7 +41,7 @@ Deno.test("findWindow gives the batch that holds the offset and those behind it"
   assert.deepEqual(find({ offset: 8 }), { kind: "end", previousEnd: 8 });
 });
 
-Deno.test("findWindow leaves out batches without records, unless a consumer needs one to reach the end", () => {
+Deno.test("findWindow omits batches without records, unless a consumer needs one to reach the end", () => {
   const batches = starts.slice(0, -1).map((start, at) => bytes.subarray(start, starts[at + 1]));
   for (let emptied = 0; emptied < 16; emptied++) {
     const isEmptied = (at: number) => (emptied >> at & 1) === 1;
@@ -69,7 +69,7 @@ Deno.test("findWindow does not take a batch with a damaged count for an empty ba
   assert.deepEqual(find({ offset: 2 }, bytes.length, damaged), { kind: "corrupt", start: starts[1] });
 });
 
-Deno.test("findWindow ends in front of the first batch that does not fit, or does not count", () => {
+Deno.test("findWindow stops before the first batch past the size limit or end offset", () => {
   const second = { kind: "batches", start: 0, end: starts[2], keptEnd: starts[2], nextOffset: 3 };
   assert.deepEqual(find({ maxBytes: starts[3] - 1 }), second);
   assert.deepEqual(find({}, starts[3] - 1), second);
@@ -84,7 +84,7 @@ Deno.test("findWindow ends in front of the first batch that does not fit, or doe
   assert.deepEqual(find({ offset: 3, limitOffset: 3 }), { kind: "limit" });
 });
 
-Deno.test("findWindow says how much is missing of a first batch that is cut", () => {
+Deno.test("findWindow reports how many bytes of an incomplete first batch are missing", () => {
   const size = starts[1];
   assert.deepEqual(find({}, size - 1), { kind: "partial", previousEnd: 0, start: 0, bytes: size });
   assert.deepEqual(find({}, 60), { kind: "partial", previousEnd: 0, start: 0, bytes: 61 });
@@ -92,7 +92,7 @@ Deno.test("findWindow says how much is missing of a first batch that is cut", ()
   assert.deepEqual(find({ offset: 2 }, size + 3), { kind: "partial", previousEnd: 2, start: size, bytes: 61 });
 });
 
-Deno.test("findWindow stops at bytes that are no batch", () => {
+Deno.test("findWindow stops at bytes that are not a batch", () => {
   const damaged = new Uint8Array(bytes);
   damaged[starts[2] + 16] = 7;
   assert.deepEqual(find({}, damaged.byteLength, damaged), {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { BufferPool } from "../../../../lib/storage/segment/buffer_pool.ts";
 
-Deno.test("BufferPool lends what was given back again", () => {
+Deno.test("BufferPool reuses released buffers", () => {
   const pool = new BufferPool(1 << 20);
   const first = pool.lend(5_000);
   assert.equal(first.bytes.byteLength, 8_192);
@@ -11,7 +11,7 @@ Deno.test("BufferPool lends what was given back again", () => {
   assert.notEqual(pool.lend(5_000).bytes, second.bytes);
 });
 
-Deno.test("BufferPool takes a buffer back once only", () => {
+Deno.test("BufferPool ignores a second release of a buffer", () => {
   const pool = new BufferPool(1 << 20);
   const loan = pool.lend(10);
   loan.release();
@@ -20,7 +20,7 @@ Deno.test("BufferPool takes a buffer back once only", () => {
   assert.notEqual(pool.lend(10).bytes, pool.lend(10).bytes);
 });
 
-Deno.test("BufferPool keeps no more than its bound, and no giants", () => {
+Deno.test("BufferPool stays within its limit and keeps no oversized buffers", () => {
   const pool = new BufferPool(10_000);
   const loans = Array.from({ length: 5 }, () => pool.lend(4_096));
   for (const loan of loans) loan.release();
@@ -32,7 +32,7 @@ Deno.test("BufferPool keeps no more than its bound, and no giants", () => {
   assert.equal(large.freeBytes, 0);
 });
 
-Deno.test("BufferPool grants small reads when much is lent, never none", () => {
+Deno.test("BufferPool shrinks reads under memory pressure, but never to zero", () => {
   const pool = new BufferPool(1 << 20);
   assert.equal(pool.grant(900_000), 900_000);
   const loan = pool.lend(1 << 20);

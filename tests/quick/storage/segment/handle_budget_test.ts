@@ -12,7 +12,7 @@ class Owner implements HandleOwner {
   }
 }
 
-Deno.test("HandleBudget closes those not used for longest when there are too many", () => {
+Deno.test("HandleBudget closes the least recently used handles above its limit", () => {
   const budget = new HandleBudget(3);
   const owners = Array.from({ length: 5 }, () => new Owner());
   for (const owner of owners.slice(0, 3)) budget.opened(owner);
@@ -25,7 +25,7 @@ Deno.test("HandleBudget closes those not used for longest when there are too man
   assert.equal(budget.open, 3);
 });
 
-Deno.test("HandleBudget keeps what is busy, and the newest, and ends its search", () => {
+Deno.test("HandleBudget keeps busy handles and the newest one, and its eviction terminates", () => {
   const budget = new HandleBudget(2);
   const owners = Array.from({ length: 6 }, () => new Owner());
   for (const owner of owners) owner.busy = true;
@@ -37,7 +37,7 @@ Deno.test("HandleBudget keeps what is busy, and the newest, and ends its search"
   assert.deepEqual([budget.open, newest.evictions], [2, 0]);
 });
 
-Deno.test("HandleBudget forgets what its owner closed", () => {
+Deno.test("HandleBudget stops tracking handles that their owner closed", () => {
   const budget = new HandleBudget(1);
   const owner = new Owner();
   budget.opened(owner);

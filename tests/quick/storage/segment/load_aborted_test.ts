@@ -1,19 +1,14 @@
 /** Transaction indexes that are damaged, or very long. */
 
 import assert from "node:assert/strict";
-import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { clean, compacting, options } from "../compaction/support.ts";
-import { append, type Bench, produce, read, storageTest } from "../support.ts";
+import { append, type Bench, endMarker, produce, read, storageTest } from "../support.ts";
 
 function data(producerId: number, baseSequence: number): Uint8Array {
   const producer = { producerId, producerEpoch: 0, baseSequence, isTransactional: true };
   return buildBatch({ timestamp: 1_000, records: [{ key: "k", value: "v" }], ...producer });
-}
-
-function end(producerId: number, result: "commit" | "abort"): Uint8Array {
-  return buildEndTransactionMarker({ result, producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 1_000);
 }
 
 /** Writes a log with these segments, and returns a function that lists its files with a suffix. */
@@ -41,9 +36,9 @@ const damages: Record<string, (bytes: Uint8Array) => Uint8Array> = {
 for (const [damage, damaged] of Object.entries(damages)) {
   storageTest(`A transaction index that was ${damage} is rebuilt from the log, and replaced`, async (bench) => {
     const files = await write(bench, [
-      [data(7, 0), end(7, "commit"), data(7, 1)],
-      [data(8, 0), data(7, 2), end(7, "abort"), end(7, "abort")],
-      [data(7, 3), end(8, "abort"), data(8, 1), end(7, "abort"), end(8, "commit")],
+      [data(7, 0), endMarker(7, "commit"), data(7, 1)],
+      [data(8, 0), data(7, 2), endMarker(7, "abort"), endMarker(7, "abort")],
+      [data(7, 3), endMarker(8, "abort"), data(8, 1), endMarker(7, "abort"), endMarker(8, "commit")],
     ]);
     const paths = files(".txnindex");
     const written = paths.map((path) => Deno.readFileSync(path));
@@ -57,8 +52,10 @@ for (const [damage, damaged] of Object.entries(damages)) {
   });
 }
 
-storageTest("A rebuild does not take a transaction whose commit marker is damaged for aborted", async (bench) => {
-  const files = await write(bench, [[data(7, 0)], [end(7, "commit")], [data(7, 1), end(7, "abort")], [data(8, 0)]]);
+storageTest("A rebuild does not treat a transaction with a damaged commit marker as aborted", async (bench) => {
+  const files = await write(bench, [[data(7, 0)], [endMarker(7, "commit")], [data(7, 1), endMarker(7, "abort")], [
+    data(8, 0),
+  ]]);
   const marker = Deno.readFileSync(files(".log")[1]);
   Deno.writeFileSync(files(".log")[1], marker.with(-1, marker.at(-1)! ^ 1));
   Deno.writeFileSync(files(".txnindex")[0], new Uint8Array(0));
@@ -68,7 +65,7 @@ storageTest("A rebuild does not take a transaction whose commit marker is damage
 });
 
 storageTest("A handover does not wait for a rebuild", async (bench) => {
-  const files = await write(bench, [0, 1, 2, 3, 4, 5].map((sequence) => [data(7, sequence), end(7, "abort")]));
+  const files = await write(bench, [0, 1, 2, 3, 4, 5].map((sequence) => [data(7, sequence), endMarker(7, "abort")]));
   const damaged = files(".txnindex")[4];
   Deno.writeFileSync(damaged, new Uint8Array(0));
   const log = await bench.takeOver(2, compacting);
@@ -83,16 +80,19 @@ storageTest("A handover does not wait for a rebuild", async (bench) => {
   assert.equal(reads, 1);
 });
 
-storageTest("A segment with more aborted transactions than a call has arguments is compacted", async (bench) => {
-  const log = await bench.takeOver(1, { ...compacting, segmentBytes: 1 << 30 });
-  await produce(log, data(8, 0));
-  await produce(log, end(8, "commit"));
-  await log.roll();
-  for (let sequence = 0; sequence < 150_000; sequence++) {
-    append(log, data(7, sequence));
-    append(log, end(7, "abort"));
-  }
-  await produce(log, data(8, 1));
-  await clean(log);
-  await log.relinquish();
-});
+storageTest(
+  "A segment with more aborted transactions than the limit of function arguments is compacted",
+  async (bench) => {
+    const log = await bench.takeOver(1, { ...compacting, segmentBytes: 1 << 30 });
+    await produce(log, data(8, 0));
+    await produce(log, endMarker(8, "commit"));
+    await log.roll();
+    for (let sequence = 0; sequence < 150_000; sequence++) {
+      append(log, data(7, sequence));
+      append(log, endMarker(7, "abort"));
+    }
+    await produce(log, data(8, 1));
+    await clean(log);
+    await log.relinquish();
+  },
+);

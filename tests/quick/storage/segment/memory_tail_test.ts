@@ -10,7 +10,7 @@ function readAt(tail: MemoryTail, position: number, length: number): Uint8Array 
   return tail.read(position, into) ? into : null;
 }
 
-Deno.test("MemoryTail writes out all that was appended, once, in order, and still gives it to readers", async () => {
+Deno.test("MemoryTail writes appended bytes once and in order, and keeps them readable", async () => {
   const tail = new MemoryTail(new TailMemory(1 << 30, 1 << 30), 100);
   const file = new Uint8Array(400_100);
   const random = new SeededRandom(3);
@@ -38,7 +38,7 @@ Deno.test("MemoryTail writes out all that was appended, once, in order, and stil
   assert.equal(readAt(tail, end - 1, 2), null, "past the end");
 });
 
-Deno.test("MemoryTail leaves what is appended during a write to the next one", async () => {
+Deno.test("MemoryTail defers bytes appended during a write to the next write", async () => {
   const tail = new MemoryTail(new TailMemory(1 << 20, 1 << 20), 0);
   tail.append(bytesFrom(0, 10));
   await tail.writeOut((_, bytes) => {
@@ -53,14 +53,14 @@ Deno.test("MemoryTail leaves what is appended during a write to the next one", a
   });
 });
 
-Deno.test("MemoryTail keeps what a failed write did not take", async () => {
+Deno.test("MemoryTail keeps the bytes of a failed write", async () => {
   const tail = new MemoryTail(new TailMemory(0, 1 << 20), 0);
   tail.append(bytesFrom(0, 10));
   await assert.rejects(tail.writeOut(() => Promise.reject(new Error("no"))), /no/);
   assert.deepEqual([tail.writtenPosition, readAt(tail, 0, 10)], [0, bytesFrom(0, 10)]);
 });
 
-Deno.test("TailMemory drops the oldest bytes that are written, and none that are not", async () => {
+Deno.test("TailMemory evicts the oldest written bytes, and never unwritten ones", async () => {
   const memory = new TailMemory(8_192, 1 << 20);
   const written = new MemoryTail(memory, 0);
   const waiting = new MemoryTail(memory, 0);
@@ -77,7 +77,7 @@ Deno.test("TailMemory drops the oldest bytes that are written, and none that are
   assert.deepEqual(readAt(waiting, 8_000, 10), bytesFrom(8_000, 10), "it goes on behind what was dropped");
 });
 
-Deno.test("TailMemory has callers wait while too much waits to be written", async () => {
+Deno.test("TailMemory applies backpressure while too many bytes are unwritten", async () => {
   const memory = new TailMemory(1 << 20, 1_000);
   const tail = new MemoryTail(memory, 0);
   tail.append(new Uint8Array(999));
@@ -94,7 +94,7 @@ Deno.test("TailMemory has callers wait while too much waits to be written", asyn
   assert.equal(memory.whenRoom(), null);
 });
 
-Deno.test("MemoryTail that is closed during a write takes nothing away twice", async () => {
+Deno.test("MemoryTail releases its memory only once if it is closed during a write", async () => {
   const memory = new TailMemory(1 << 20, 1_000);
   const tail = new MemoryTail(memory, 0);
   tail.append(new Uint8Array(600));

@@ -21,11 +21,11 @@ Deno.test("OffsetIndex finds the last entry at or before an offset", () => {
   assert.equal(new OffsetIndex().floorByOffset(5), -1);
 });
 
-Deno.test("OffsetIndex leaves out entries that do not rise", () => {
+Deno.test("OffsetIndex ignores non-increasing entries", () => {
   assert.deepEqual(entriesOf(indexOf([[5, 10], [5, 20], [6, 10], [4, 30], [7, 40]])), [[5, 10], [7, 40]]);
 });
 
-Deno.test("OffsetIndex grows, and comes back from its file's bytes", () => {
+Deno.test("OffsetIndex grows, and round-trips through its file format", () => {
   const entries = Array.from({ length: 1_000 }, (_, i): [number, number] => [i * 7, i * 4096 + 1]);
   const index = indexOf(entries);
   assert.equal(index.fileBytes, 8_000);
@@ -39,7 +39,7 @@ Deno.test("OffsetIndex is big-endian, relative offset first, as in Apache Kafka"
   assert.deepEqual(entriesOf(indexOf([[0xffff_fffe, 0x7fff_ffff]])), [[0xffff_fffe, 0x7fff_ffff]]);
 });
 
-Deno.test("OffsetIndex believes a file up to its first implausible entry", () => {
+Deno.test("OffsetIndex loads a file up to its first implausible entry", () => {
   const good: [number, number][] = [[1, 10], [2, 20], [3, 30]];
   const bytes = new Uint8Array([...indexOf(good).encode(), ...new Uint8Array(16)]);
   assert.deepEqual(entriesOf(OffsetIndex.decode(bytes, wide)), good);
@@ -48,7 +48,7 @@ Deno.test("OffsetIndex believes a file up to its first implausible entry", () =>
   assert.deepEqual(entriesOf(OffsetIndex.decode(bytes, { ...wide, endRelativeOffset: 2 })), good.slice(0, 1));
 });
 
-Deno.test("OffsetIndex forgets what lies past a truncation", () => {
+Deno.test("OffsetIndex drops entries past a truncation", () => {
   const index = indexOf([[1, 10], [2, 20], [3, 30]]);
   index.truncate({ endRelativeOffset: 3, endPosition: 1000 });
   assert.deepEqual(entriesOf(index), [[1, 10], [2, 20]]);

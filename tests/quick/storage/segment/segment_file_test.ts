@@ -20,7 +20,7 @@ storageTest("SegmentFile opens on first use and again after it was evicted", asy
   assert.equal(await file.read(0, into), 3);
   assert.deepEqual([file.isOpen, budget.open, [...into]], [true, 1, [1, 2, 3]]);
   let evicted = 0;
-  file.onEvicted = () => evicted++;
+  file.onEvicted(() => evicted++);
   file.closeIfIdle();
   assert.deepEqual([file.isOpen, budget.open, evicted], [false, 0, 1]);
   assert.equal(await file.read(1, into), 2);
@@ -51,7 +51,7 @@ storageTest("SegmentFile stays unsynced after a failed sync", async (bench) => {
 });
 
 storageTest(
-  "SegmentFile runs asynchronous reads one after the other, and goes on after one that failed",
+  "SegmentFile serializes asynchronous reads, and continues after a failed one",
   async (bench) => {
     const file = create(bench, budgetOf(10), "a");
     await file.write(0, Uint8Array.from({ length: 100 }, (_, i) => i));
@@ -70,7 +70,7 @@ storageTest(
   },
 );
 
-storageTest("SegmentFile drains: reads that were asked for finish, later ones are refused", async (bench) => {
+storageTest("A draining SegmentFile finishes pending reads and rejects new ones", async (bench) => {
   Deno.writeFileSync(bench.path("a"), new Uint8Array([7, 8, 9]));
   const file = new SegmentFile(bench.disk, budgetOf(10), bench.path("a"), "read");
   const buffers = [new Uint8Array(1), new Uint8Array(1)];
@@ -83,7 +83,7 @@ storageTest("SegmentFile drains: reads that were asked for finish, later ones ar
   await assert.rejects(file.read(0, new Uint8Array(1)), { name: "DiskError", kind: "closed" });
 });
 
-storageTest("SegmentFile opens nothing after it was closed, not even what was being opened", async (bench) => {
+storageTest("A closed SegmentFile keeps no handle, even from an open in progress", async (bench) => {
   Deno.writeFileSync(bench.path("a"), new Uint8Array(3));
   const budget = budgetOf(10);
   const file = new SegmentFile(bench.disk, budget, bench.path("a"), "read");
@@ -93,7 +93,7 @@ storageTest("SegmentFile opens nothing after it was closed, not even what was be
   assert.equal(budget.open, 0);
 });
 
-storageTest("Files over the budget give their handles back, the written one last", async (bench) => {
+storageTest("Files over the handle budget are closed, the file being written last", async (bench) => {
   const budget = budgetOf(2);
   const files = ["a", "b", "c", "d"].map((name) => create(bench, budget, name));
   for (const file of files) await file.sync();

@@ -18,7 +18,7 @@ function picture(indexes: SegmentIndexes): unknown {
   return [[...offsets.encode()], [...times.encode()], maxTimestamp];
 }
 
-storageTest("Indexes get an entry at the first batch that is an interval behind the last one", async (bench) => {
+storageTest("Indexes get an entry at the first batch that is one interval after the previous entry", async (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   fill(indexes);
   assert.deepEqual([0, 1, 2].map((i) => indexes.offsets.positionAt(i)), [3_000, 6_000, 9_000]);
@@ -32,7 +32,7 @@ storageTest("Indexes get an entry at the first batch that is an interval behind 
   assert.deepEqual(picture(await SegmentIndexes.load(bench.disk, segmentOf(bench), end)), picture(indexes));
 });
 
-storageTest("Sealing adds the newest time stamp", (bench) => {
+storageTest("Sealing adds the newest timestamp", (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   indexes.add(0, 100, 5_000, 2_500);
   assert.equal(indexes.times.count, 0);
@@ -42,22 +42,25 @@ storageTest("Sealing adds the newest time stamp", (bench) => {
   return Promise.resolve();
 });
 
-storageTest("Saving leaves the former file unchanged; loading goes on where it ended", async (bench) => {
-  const whole = SegmentIndexes.empty(segmentOf(bench));
-  fill(whole, 0, 20);
-  const first = SegmentIndexes.empty(segmentOf(bench));
-  fill(first, 0, 10);
-  await first.save(await bench.fence());
-  const loaded = await SegmentIndexes.load(bench.disk, segmentOf(bench), end);
-  // The batches behind the last entry are met again, as a scan does.
-  fill(loaded, 9, 11);
-  Deno.linkSync(bench.path("s.index"), bench.path("link"));
-  await loaded.save(await bench.fence());
-  assert.deepEqual(Deno.readFileSync(bench.path("link")), first.encode().offsets);
-  assert.deepEqual(picture(await SegmentIndexes.load(bench.disk, segmentOf(bench), end)), picture(whole));
-});
+storageTest(
+  "Saving indexes leaves the previous file unchanged, and loading resumes at the last entry",
+  async (bench) => {
+    const whole = SegmentIndexes.empty(segmentOf(bench));
+    fill(whole, 0, 20);
+    const first = SegmentIndexes.empty(segmentOf(bench));
+    fill(first, 0, 10);
+    await first.save(await bench.fence());
+    const loaded = await SegmentIndexes.load(bench.disk, segmentOf(bench), end);
+    // The batches behind the last entry are met again, as a scan does.
+    fill(loaded, 9, 11);
+    Deno.linkSync(bench.path("s.index"), bench.path("link"));
+    await loaded.save(await bench.fence());
+    assert.deepEqual(Deno.readFileSync(bench.path("link")), first.encode().offsets);
+    assert.deepEqual(picture(await SegmentIndexes.load(bench.disk, segmentOf(bench), end)), picture(whole));
+  },
+);
 
-storageTest("What a file holds beyond a segment's end is replaced with the next save", async (bench) => {
+storageTest("The next save replaces index entries past the segment's end", async (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   fill(indexes, 0, 20);
   await indexes.save(await bench.fence());
@@ -70,7 +73,7 @@ storageTest("What a file holds beyond a segment's end is replaced with the next 
   assert.equal(Deno.statSync(bench.path("s.index")).size, 16);
 });
 
-storageTest("A save that failed is made good by the next one", async (bench) => {
+storageTest("The next save recovers from a failed save", async (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   fill(indexes);
   bench.hooked.hook = failing("write", /timeindex/, "no-space");
@@ -81,7 +84,7 @@ storageTest("A save that failed is made good by the next one", async (bench) => 
   for (const name of ["index", "timeindex"]) assert.ok(bench.hooked.operations.join().includes(`sync .s.${name}.`));
 });
 
-storageTest("Missing index files are empty ones", async (bench) => {
+storageTest("Missing index files are treated as empty", async (bench) => {
   const loaded = await SegmentIndexes.load(bench.disk, segmentOf(bench), end);
   assert.deepEqual([loaded.offsets.count, loaded.times.count, loaded.maxTimestamp], [0, 0, -1]);
 });

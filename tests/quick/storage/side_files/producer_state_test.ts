@@ -1,10 +1,9 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
-import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
 import { type Marker, type ProducedBatch, ProducerState } from "../../../../lib/storage/side_files/producer_state.ts";
-import { append, batchOf, failing, produce, read, storageTest } from "../support.ts";
+import { append, batchOf, endMarker, failing, produce, read, storageTest } from "../support.ts";
 
 const DAY_MS = 86_400_000;
 
@@ -32,7 +31,7 @@ Deno.test("ProducerState remembers the last five batches of a producer and no mo
   assert.equal(classify(state, batch(0)), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
 });
 
-Deno.test("ProducerState takes the next sequence, refuses a gap and an older epoch", () => {
+Deno.test("ProducerState accepts the next sequence, and rejects a gap or an older epoch", () => {
   const state = new ProducerState();
   state.record(batch(0, { lastOffsetDelta: 2, producerEpoch: 4 }), 0, 0);
   assert.equal(classify(state, batch(3, { producerEpoch: 4 })), "next");
@@ -63,13 +62,13 @@ Deno.test("ProducerState lets sequences wrap from 2³¹−1 to 0", () => {
   assert.equal(classify(state, batch(0)), "next");
 });
 
-Deno.test("ProducerState changes nothing when it classifies", () => {
+Deno.test("Classifying a batch does not change ProducerState", () => {
   const state = new ProducerState();
   for (let i = 0; i < 3; i++) assert.equal(classify(state, batch(i)), "next");
   assert.equal(state.size, 0);
 });
 
-Deno.test("ProducerState forgets a producer after its expiration time of silence, not before", () => {
+Deno.test("ProducerState expires an idle producer after the expiration time, not before", () => {
   const state = new ProducerState();
   state.record(batch(0), 0, 1_000);
   assert.equal(classify(state, batch(9), 1_000 + DAY_MS - 1), ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER);
@@ -107,7 +106,7 @@ Deno.test("ProducerState holds the last stable offset at the oldest open transac
   assert.equal(state.lastStableOffset(14), 14);
 });
 
-Deno.test("ProducerState refuses a batch outside of the producer's open transaction", () => {
+Deno.test("ProducerState refuses a batch outside the producer's open transaction", () => {
   const state = new ProducerState();
   state.record(batch(0, { isTransactional: true }), 0, 0);
   assert.equal(classify(state, batch(1)), ErrorCode.INVALID_TXN_STATE);
@@ -125,7 +124,7 @@ Deno.test("ProducerState refuses markers of an older producer epoch or coordinat
   assert.equal(codeOf(state.classifyMarker(marker(true, { producerEpoch: 3, coordinatorEpoch: 5 }))), "next");
 });
 
-Deno.test("ProducerState fences the old epoch from a marker of a higher one on", () => {
+Deno.test("ProducerState fences the old epoch after a marker with a higher epoch", () => {
   const state = new ProducerState();
   state.record(batch(0, { isTransactional: true }), 0, 0);
   state.recordMarker(marker(false, { producerEpoch: 1 }), 1, 0);
@@ -137,7 +136,7 @@ function idempotent(baseSequence: number, count = 1, changes: Parameters<typeof 
   return batchOf(count, { producerId: 7, producerEpoch: 0, baseSequence, ...changes });
 }
 
-storageTest("An exact resend gets its first offsets and appends nothing", async (bench) => {
+storageTest("A duplicate batch gets its original offsets and is not appended", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 7; i++) await produce(log, idempotent(2 * i, 2));
   const outcome = log.append(idempotent(6, 2), 5_000);
@@ -192,7 +191,7 @@ for (const ending of ["kill", "relinquish", "kill without snapshot"] as const) {
   });
 }
 
-storageTest("A snapshot past the log's end is not believed: sequences go on where the log does", async (bench) => {
+storageTest("A producer snapshot past the log's end is ignored, and sequences follow the log", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 5; i++) await produce(log, idempotent(i));
   await log.relinquish();
@@ -204,7 +203,7 @@ storageTest("A snapshot past the log's end is not believed: sequences go on wher
   await again.relinquish();
 });
 
-storageTest("A snapshot of a deposed leader is not believed", async (bench) => {
+storageTest("A snapshot of a deposed leader is ignored", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 3; i++) await produce(log, idempotent(i));
   const successor = await bench.takeOver(2);
@@ -223,7 +222,7 @@ storageTest("A snapshot of a deposed leader is not believed", async (bench) => {
   await third.relinquish();
 });
 
-Deno.test("What a snapshot knows of batches before those in the log is added, up to the window's size", () => {
+Deno.test("Earlier batches from a snapshot fill the duplicate window up to its size", () => {
   const batch = (baseSequence: number, producerEpoch = 0) => {
     return { producerId: 7, producerEpoch, baseSequence, lastOffsetDelta: 0, isTransactional: false };
   };
@@ -261,10 +260,6 @@ storageTest("Deleting all records does not forget their producer", async (bench)
 
 const transactional = { isTransactional: true } as const;
 
-function end(producerId: number, result: "commit" | "abort"): Uint8Array {
-  return buildEndTransactionMarker({ result, producerId, producerEpoch: 0, coordinatorEpoch: 0 }, 1_000);
-}
-
 async function readCommitted(log: PartitionLog, offset = 0, maxBytes = 1 << 20) {
   const request = { offset, maxBytes, limit: "lastStableOffset" } as const;
   const { bytes, abortedTransactions, lastStableOffset } = await read(log, request);
@@ -282,7 +277,7 @@ storageTest(
     assert.equal(log.lastStableOffset, 1);
     assert.ok((await readCommitted(log)).bytes > 0);
     assert.equal((await readCommitted(log, 1)).bytes, 0);
-    await produce(log, end(7, "abort"));
+    await produce(log, endMarker(7, "abort"));
     await produce(log, batchOf(1));
     assert.equal(log.lastStableOffset, 3);
     assert.deepEqual((await readCommitted(log, 1)).abortedTransactions, [{ producerId: 7, firstOffset: 1 }]);
@@ -291,7 +286,7 @@ storageTest(
     const second = await bench.takeOver(2, config);
     assert.equal(second.lastStableOffset, 3);
     assert.deepEqual((await readCommitted(second, 1)).abortedTransactions, [{ producerId: 7, firstOffset: 1 }]);
-    await produce(second, end(8, "commit"));
+    await produce(second, endMarker(8, "commit"));
     assert.equal(second.lastStableOffset, second.highWatermark);
     await second.relinquish();
 
@@ -304,10 +299,10 @@ storageTest(
   },
 );
 
-storageTest("An open transaction is known again without any side file", async (bench) => {
+storageTest("An open transaction is recovered without side files", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, idempotent(0, 2, transactional));
-  await produce(log, end(7, "abort"));
+  await produce(log, endMarker(7, "abort"));
   await produce(log, idempotent(2, 2, transactional));
   await log.relinquish();
   for (const name of bench.names()) if (!name.endsWith(".log")) Deno.removeSync(bench.path(name));
@@ -324,7 +319,7 @@ storageTest(
     const config = { segmentBytes: 300 };
     const log = await bench.takeOver(1, config);
     await produce(log, idempotent(0, 1, transactional));
-    await produce(log, end(7, "abort"));
+    await produce(log, endMarker(7, "abort"));
     bench.hooked.hook = failing("open-create", /txnindex/);
     for (let i = 0; i < 3; i++) await produce(log, batchOf(1));
     assert.ok(bench.hooked.operations.some((operation) => /open-create .*txnindex/.test(operation)));
@@ -337,7 +332,7 @@ storageTest(
   },
 );
 
-storageTest("An aborted transaction whose marker a crash took is not aborted any more", async (bench) => {
+storageTest("A transaction whose abort marker was lost in a crash is no longer listed as aborted", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, idempotent(0, 1, transactional));
   await bench.kill(log);
@@ -347,7 +342,7 @@ storageTest("An aborted transaction whose marker a crash took is not aborted any
   Deno.writeFileSync(bench.path(name.replace(".log", ".txnindex")), lost.encode());
   const second = await bench.takeOver(2);
   assert.equal(second.lastStableOffset, 0);
-  await produce(second, end(7, "commit"));
+  await produce(second, endMarker(7, "commit"));
   await second.relinquish();
   const third = await bench.takeOver(3);
   assert.deepEqual((await readCommitted(third)).abortedTransactions, []);
@@ -355,7 +350,7 @@ storageTest("An aborted transaction whose marker a crash took is not aborted any
 });
 
 for (const [when, timeOf] of [["live", (offset: number) => offset], ["in a replay", () => 0]] as const) {
-  Deno.test(`ProducerState forgets the idlest of too many producers, but no open transaction (${when})`, () => {
+  Deno.test(`ProducerState evicts the longest idle producers above its limit, except open transactions (${when})`, () => {
     const state = new ProducerState();
     let offset = 0;
     const record = (one: ProducedBatch) => state.record(one, offset, timeOf(offset++));

@@ -6,13 +6,13 @@ import { checkpointFile, readCheckpoint } from "../../../../lib/storage/side_fil
 import { replaceFiles } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { failing, storageTest } from "../support.ts";
 
-storageTest("A manifest comes back with the keys that are not known here", async (bench) => {
+storageTest("A manifest round-trips with its unknown keys", async (bench) => {
   const manifest = { epoch: 3, highWatermark: 9, logStartOffset: 4, others: { later: { x: [1, null] } } };
   await replaceFiles(bench.disk, [manifestFile(bench.folder, manifest)]);
   assert.deepEqual(await readManifest(bench.disk, bench.folder), { kind: "present", value: manifest });
 });
 
-storageTest("A checkpoint comes back; one of another writer has no epoch", async (bench) => {
+storageTest("A checkpoint round-trips; one from another implementation has no epoch", async (bench) => {
   const checkpoint = { segmentBase: 3, position: 9, highWatermark: 4, leaderEpoch: 2 };
   await replaceFiles(bench.disk, [checkpointFile(bench.folder, checkpoint)]);
   assert.deepEqual(await readCheckpoint(bench.disk, bench.folder), { kind: "present", value: checkpoint });
@@ -23,7 +23,7 @@ storageTest("A checkpoint comes back; one of another writer has no epoch", async
   });
 });
 
-storageTest("A producer snapshot comes back; one of another writer has no offset", async (bench) => {
+storageTest("A producer snapshot round-trips; one from another implementation has no offset", async (bench) => {
   const state = new ProducerState();
   const batch = { producerId: 1099511627776, producerEpoch: 2, lastOffsetDelta: 1, isTransactional: true };
   state.record({ ...batch, baseSequence: 0 }, 10, 77);
@@ -60,7 +60,7 @@ const shapes = {
   ],
 };
 for (const [name, texts] of Object.entries(shapes)) {
-  storageTest(`A ${name} of any other shape is damaged, not believed and no failure`, async (bench) => {
+  storageTest(`A malformed ${name} is reported as damaged, without throwing`, async (bench) => {
     const read = name === "manifest.json" ? readManifest : name.endsWith("snapshot") ? readSnapshot : readCheckpoint;
     for (const text of texts) {
       Deno.writeTextFileSync(bench.path(name), text);
@@ -71,7 +71,7 @@ for (const [name, texts] of Object.entries(shapes)) {
   });
 }
 
-storageTest("A side file that may be there but cannot be read is a failure", async (bench) => {
+storageTest("An I/O error while reading a side file is thrown", async (bench) => {
   bench.hooked.hook = failing("readFile", /./);
   await assert.rejects(readManifest(bench.disk, bench.folder), { name: "DiskError", kind: "io" });
 });

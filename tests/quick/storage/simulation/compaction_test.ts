@@ -13,6 +13,7 @@ import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import { consumeCommitted, ModelHistory } from "./compaction_model.ts";
 
 const SEEDS = 25;
@@ -38,7 +39,15 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
   const resources = createResources({ random, maxOpenHandles: 8 });
   let epoch = 0;
   const takeOver = () =>
-    PartitionLog.takeOver(disk, FOLDER, { leaderEpoch: ++epoch, config, clock, logger, resources });
+    PartitionLog.takeOver(disk, FOLDER, {
+      barrier: noSession,
+      leaderEpoch: ++epoch,
+      defersCheckpoint: epoch % 3 > 0,
+      config,
+      clock,
+      logger,
+      resources,
+    });
   let log = await takeOver();
   const history = new ModelHistory(random);
   let cleanedUpTo = 0;
@@ -99,7 +108,7 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
   return { passes, removed };
 }
 
-Deno.test("A compacted log shows each key's last value and nothing it should not, whatever its history", async () => {
+Deno.test("After any history, a compacted log has each key's last value and no unexpected record", async () => {
   let removed = 0;
   await forEachSeed(SEEDS, async (seed) => {
     removed += (await runHistory(seed)).removed;

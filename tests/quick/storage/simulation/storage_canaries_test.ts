@@ -8,7 +8,7 @@ import type { Flaws } from "./storage_world.ts";
 /** A flaw that so many schedules do not show would stay unnoticed. */
 const CANARY_SEEDS = 300;
 
-Deno.test("A schedule is the same each time its seed is run", async () => {
+Deno.test("The storage simulation is deterministic for a seed", async () => {
   for (const seed of [3, 14, 15]) assert.deepEqual(await runSchedule(seed), await runSchedule(seed));
 });
 

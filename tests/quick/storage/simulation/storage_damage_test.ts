@@ -14,6 +14,7 @@ import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import { produce } from "../support.ts";
 
 const FOLDER = "/data";
@@ -45,7 +46,9 @@ class DamagedLog {
   takeOver(changes: Partial<LogConfig> = {}): Promise<PartitionLog> {
     if (this.random.chance(0.8)) this.#epoch++;
     return PartitionLog.takeOver(this.disk, FOLDER, {
+      barrier: noSession,
       leaderEpoch: this.#epoch,
+      defersCheckpoint: this.random.chance(0.5),
       config: { ...this.#config, ...changes },
       clock: this.clock,
     });

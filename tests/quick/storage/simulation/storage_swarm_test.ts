@@ -6,7 +6,7 @@ import { runSchedule } from "./storage_schedule.ts";
 
 const SEEDS = 200;
 
-Deno.test("Acknowledged batches survive whatever a seed does to a partition", async () => {
+Deno.test("Acknowledged batches survive random fault schedules", async () => {
   let total = 0;
   await forEachSeed(SEEDS, async (seed) => {
     total += (await runSchedule(seed, { failed: console.error })).acknowledgedBatches;

@@ -11,12 +11,11 @@ import { partitionStateOf, pendingWalPointers } from "../../../../lib/partition_
 import { nextOffset } from "../../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, relaxedFlush } from "../../../../lib/storage/log/log_config.ts";
 import { createResources, type StorageResources } from "../../../../lib/storage/log/resources.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
+import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
 import type { StepObserver } from "../../../../lib/storage/takeover/handover_steps.ts";
-import type { Handover } from "../../../../lib/storage/takeover/takeover.ts";
 import type { EntriesNeeded } from "../../../../lib/storage/wal/wal_folder.ts";
 import { WriteAheadLog } from "../../../../lib/storage/wal/write_ahead_log.ts";
 import { type Disk, DiskError, ignoreDiskError } from "../../../../lib/volume/disk/disk.ts";
@@ -24,6 +23,7 @@ import type { SeededRandom } from "../../../support/simulation/seeded_random.ts"
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import { demand, History, type Produced, type Sent } from "./storage_history.ts";
 import { checkTransactions, type Leader, offsetsOf, readLog } from "./storage_leader.ts";
 
@@ -130,6 +130,7 @@ export class World {
     const wal = this.#newWal(disk);
     try {
       log = await PartitionLog.takeOver(disk, PARTITION_FOLDER, {
+        barrier: noSession,
         leaderEpoch: this.#epoch,
         config: this.#config,
         clock: this.clock,
@@ -352,7 +353,7 @@ export class World {
       dataFolder: "/data",
       nodeId: this.#random.below(2),
       brokerEpoch,
-      barrier: new CommitBarrier(this.clock),
+      barrier: noSession,
       handles: this.#resources.handles,
       limits: { fewLogs: 0, minSetBytes: fileBytes, maxSetBytes: fileBytes },
     });

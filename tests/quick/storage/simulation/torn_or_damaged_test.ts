@@ -13,6 +13,7 @@ import { replaceFiles } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import { append, batchOf, batchOfBytes, numbers, offsetsOf, produce, rangesOf, read } from "../support.ts";
 
 const PATH = `/p/${segmentStem(1, 0)}.log`;
@@ -25,7 +26,12 @@ async function recovered(
 ): Promise<PartitionLog> {
   const disk = new SimulatedDisk({ random: new SeededRandom(1), syncTurns: 1 });
   const takeOver = (leaderEpoch: number) =>
-    PartitionLog.takeOver(disk, "/p", { leaderEpoch, config: defaultLogConfig, clock: new SimulatedClock() });
+    PartitionLog.takeOver(disk, "/p", {
+      barrier: noSession,
+      leaderEpoch,
+      config: defaultLogConfig,
+      clock: new SimulatedClock(),
+    });
   await disk.makeFolder("/p");
   const log = await takeOver(1);
   for (const batches of commits) {
@@ -40,7 +46,7 @@ async function recovered(
   return await takeOver(3);
 }
 
-Deno.test("Whichever byte of a synced batch changes, the records behind keep their offsets", async () => {
+Deno.test("Whichever byte of a synced batch changes, later records keep their offsets", async () => {
   const { length } = batchOf(1);
   for (const perCommit of [1, 4]) {
     const commits = numbers(0, 12 / perCommit).map(() => numbers(0, perCommit).map(() => batchOf(1)));
@@ -51,7 +57,7 @@ Deno.test("Whichever byte of a synced batch changes, the records behind keep the
   }
 });
 
-Deno.test("A batch that recovery has found damaged is not served, nor by a later leader", async () => {
+Deno.test("A batch that recovery found damaged is not served, even by a later leader", async () => {
   const { length } = batchOf(1);
   const at = 3 * length - 2;
   const log = await recovered(numbers(0, 5).map(() => [batchOf(1)]), (file) => file.with(at, file[at] ^ 0x10));
@@ -62,7 +68,7 @@ Deno.test("A batch that recovery has found damaged is not served, nor by a later
   );
 });
 
-Deno.test("A zeroed sector in front of a later commit is damage", async () => {
+Deno.test("A zeroed sector before a later commit is damage", async () => {
   const commits = numbers(0, 4).map(() => [batchOfBytes(600)]);
   const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES));
   assert.deepEqual(await offsetsOf(log, 2), [2, 3]);
@@ -82,7 +88,7 @@ Deno.test("Whichever sectors of the last write are missing, the log ends before 
   }
 });
 
-Deno.test("A batch inside a record of a torn write proves nothing", async () => {
+Deno.test("A batch embedded in a record of a torn write is not evidence of a sync", async () => {
   const forged = batchOf(1);
   setBaseOffset(forged, 0, 2);
   setLeaderEpoch(forged, 0, 1);
@@ -96,7 +102,7 @@ Deno.test("Consumers get the leader epoch without the continuation bit", async (
   assert.deepEqual([leaderEpoch(bytes), leaderEpoch(bytes, bytes.length / 2)], [1, 1]);
 });
 
-Deno.test("A transaction whose marker is damaged does not end as its producer's next one", async () => {
+Deno.test("A transaction with a damaged marker does not get the outcome of its producer's next transaction", async () => {
   const producer = { producerId: 7, producerEpoch: 0, coordinatorEpoch: 0 };
   const transaction = (baseSequence: number, result: "abort" | "commit") => [
     buildBatch({ ...producer, baseSequence, isTransactional: true, records: [{ value: result }] }),
@@ -121,7 +127,13 @@ Deno.test("The loss of a dead leader's segment is reported, and its offsets are 
     const errors: string[] = [];
     const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
     const takeOver = (leaderEpoch: number) =>
-      PartitionLog.takeOver(disk, "/p", { leaderEpoch, logger, config: defaultLogConfig, clock: new SimulatedClock() });
+      PartitionLog.takeOver(disk, "/p", {
+        barrier: noSession,
+        leaderEpoch,
+        logger,
+        config: defaultLogConfig,
+        clock: new SimulatedClock(),
+      });
     await disk.makeFolder("/p");
     for (const epoch of numbers(0, leaders)) {
       const log = await takeOver(epoch);

@@ -116,7 +116,7 @@ const manifestWriters: Record<string, (bench: Bench, begin: () => void) => Promi
 };
 
 for (const [what, write] of Object.entries(manifestWriters)) {
-  storageTest(`Records that a successor has deleted stay so, wherever ${what} was paused`, async (bench) => {
+  storageTest(`Records that a successor has deleted stay deleted, wherever ${what} was paused`, async (bench) => {
     for (let call = 0, isPaused = true; isPaused; call++) {
       bench.clear();
       const first = await bench.takeOver(1);

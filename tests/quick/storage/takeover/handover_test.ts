@@ -8,8 +8,10 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";
-import type { Handover } from "../../../../lib/storage/takeover/takeover.ts";
+import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
+import { intercept } from "../../../support/volumes/intercept.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import {
   append,
   batchOf,
@@ -50,31 +52,30 @@ class SyncCounter {
   }
 
   #watched<T extends object>(target: T): T {
-    return new Proxy(target, {
-      get: (_, name) => {
-        const member: unknown = Reflect.get(target, name, target);
-        if (typeof member !== "function") return member;
-        return (...args: unknown[]) => {
-          if (name === "sync" || name === "syncFolder") {
-            return new Promise<void>((resolve) => this.#syncing.push(resolve)).then(() => member.apply(target, args));
-          }
-          const result = member.apply(target, args);
-          if (!(result instanceof Promise)) return name === "openSync" ? this.#watched(result) : result;
-          this.#others++;
-          return result.then((value) => name === "open" ? this.#watched(value) : value)
-            .finally(() => this.#others--);
-        };
-      },
+    return intercept(target, ({ name, proceed }) => {
+      if (name === "sync" || name === "syncFolder") {
+        return new Promise<void>((resolve) => this.#syncing.push(resolve)).then(() => proceed());
+      }
+      this.#others++;
+      return proceed().then((value) => name === "open" ? this.#watched(value as object) : value).finally(() =>
+        this.#others--
+      );
     });
   }
 }
 
 function takeOver(bench: Bench, disk: Disk, leaderEpoch: number, handover?: Handover): Promise<PartitionLog> {
   const { folder, clock } = bench;
-  return PartitionLog.takeOver(disk, folder, { leaderEpoch, config: defaultLogConfig, clock, handover });
+  return PartitionLog.takeOver(disk, folder, {
+    barrier: noSession,
+    leaderEpoch,
+    config: defaultLogConfig,
+    clock,
+    handover,
+  });
 }
 
-storageTest("A partition that is closed and opened waits twice for the volume at either end", async (bench) => {
+storageTest("Closing and opening a partition each take two rounds of syncs", async (bench) => {
   const counter = new SyncCounter(bench.disk);
   const first = await takeOver(bench, bench.disk, 0);
   for (let i = 0; i < 5; i++) await produce(first, batchOf(3));
@@ -101,6 +102,7 @@ storageTest("A partition that nobody wrote to is closed without a sync", async (
 async function prepared(bench: Bench): Promise<PartitionLog> {
   const log = await bench.takeOver(0);
   await produce(log, batchOf(3));
+  await log.checkpoint();
   await log.prepareHandover();
   await produce(log, lastBatch());
   return log;
@@ -110,22 +112,25 @@ function lastBatch(): Uint8Array {
   return batchOf(2, { producerId: 7, producerEpoch: 0, baseSequence: 0 });
 }
 
-storageTest("After a prepared handover, the old leader writes nothing and the new one waits twice", async (bench) => {
-  const first = await prepared(bench);
-  bench.hooked.operations.length = 0;
-  await first.relinquish();
-  assert.match(bench.hooked.operations.join(), /^remove \.owner\.[^,]*$/);
-  assert.equal(first.ending, "clean");
-  const counter = new SyncCounter(bench.disk);
-  const handover = { syncedOffset: first.durableOffset };
-  const opening = takeOver(bench, counter.disk, 1, handover);
-  assert.equal(await counter.roundsOf(opening), 2);
-  const second = await opening;
-  assert.equal(second.append(lastBatch(), 5000).kind, "duplicate");
-  assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 3);
-  await counter.roundsOf(second.relinquish());
-  assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 5, "the next clean end catches up");
-});
+storageTest(
+  "After a prepared handover, the old leader writes nothing and the new one needs two rounds of syncs",
+  async (bench) => {
+    const first = await prepared(bench);
+    bench.hooked.operations.length = 0;
+    await first.relinquish();
+    assert.match(bench.hooked.operations.join(), /^remove \.owner\.[^,]*$/);
+    assert.equal(first.ending, "clean");
+    const counter = new SyncCounter(bench.disk);
+    const handover = { syncedOffset: first.durableOffset };
+    const opening = takeOver(bench, counter.disk, 1, handover);
+    assert.equal(await counter.roundsOf(opening), 2);
+    const second = await opening;
+    assert.equal(second.append(lastBatch(), 5000).kind, "duplicate");
+    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 3);
+    await counter.roundsOf(second.relinquish());
+    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 5, "the next clean end catches up");
+  },
+);
 
 storageTest("Records that the old leader could not sync are synced by the new one", async (bench) => {
   const first = await prepared(bench);
@@ -140,7 +145,7 @@ storageTest("Records that the old leader could not sync are synced by the new on
   await second.relinquish();
 });
 
-storageTest("A stalled log does not call an offset past its end out of range", async (bench) => {
+storageTest("A stalled log does not report an offset past its end as out of range", async (bench) => {
   const log = await bench.takeOver(0);
   bench.hooked.hook = failing("sync", /\.log$/);
   await log.durable(append(log, batchOf(1)).ticket);
@@ -151,16 +156,21 @@ storageTest("A stalled log does not call an offset past its end out of range", a
   await log.abandon();
 });
 
-storageTest("An old leader that took much since it prepared writes another checkpoint", async (bench) => {
-  const log = await prepared(bench);
-  for (let i = 0; i < 2; i++) await produce(log, batchOfBytes(SHORT_SCAN_BYTES / 2));
-  await log.relinquish();
-  assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 7);
-});
+storageTest(
+  "An old leader writes another checkpoint if it appended much data after preparing the handover",
+  async (bench) => {
+    const log = await prepared(bench);
+    for (let i = 0; i < 2; i++) await produce(log, batchOfBytes(SHORT_SCAN_BYTES / 2));
+    await log.relinquish();
+    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 7);
+  },
+);
 
 storageTest("A checkpoint that cannot be written does not stop a handover", async (bench) => {
   bench.hooked.hook = failing("rename", /snapshot/, "no-space");
-  const first = await prepared(bench);
+  const first = await bench.takeOver(0);
+  for (let i = 0; i < 5; i++) await produce(first, batchOfBytes(SHORT_SCAN_BYTES / 4));
+  await first.prepareHandover();
   await first.relinquish();
   bench.hooked.hook = () => {};
   const second = await bench.takeOver(1, {}, { handover: { syncedOffset: first.durableOffset } });
@@ -194,7 +204,7 @@ storageTest("A takeover opens only the segments that were not sealed at the hand
   await first.prepareHandover();
   for (let i = 0; i < 2; i++) await produce(first, batchOfBytes(200));
   const [second, opened] = await succeed(bench, first);
-  assert.deepEqual(opened, [segmentStem(0, 8), segmentStem(1, 9)]);
+  assert.deepEqual(opened, [segmentStem(0, 8)]);
   assert.equal(second.sizeBytes, first.sizeBytes);
   assert.deepEqual(await offsetsOf(second), numbers(0, 9));
   await second.relinquish();
@@ -209,7 +219,7 @@ storageTest(
     const idle = await bench.takeOver(1);
     await idle.prepareHandover();
     const [third, opened] = await succeed(bench, idle);
-    assert.deepEqual([opened, third.sizeBytes], [[segmentStem(1, 20), segmentStem(2, 20)], first.sizeBytes]);
+    assert.deepEqual([opened, third.sizeBytes], [[segmentStem(0, 19), segmentStem(1, 20)], first.sizeBytes]);
     await third.relinquish();
   },
 );
@@ -244,12 +254,12 @@ storageTest("Damage past the checkpoint of a handover does not cost the records 
 });
 
 storageTest("A roll during the preparation keeps its later snapshot", async (bench) => {
-  const log = await bench.takeOver(0, { segmentBytes: 700 });
-  append(log, batchOfBytes(200));
+  const log = await bench.takeOver(0, { segmentBytes: 3 * SHORT_SCAN_BYTES });
+  append(log, batchOfBytes(SHORT_SCAN_BYTES));
   const preparing = log.prepareHandover();
-  for (let i = 0; i < 2; i++) append(log, batchOfBytes(200));
+  for (let i = 0; i < 2; i++) append(log, batchOfBytes(SHORT_SCAN_BYTES));
   await preparing;
-  await log.relinquish();
+  await bench.kill(log);
   assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 2);
 });
 
@@ -264,7 +274,7 @@ storageTest("A takeover that removes records past the snapshot writes a new one 
 
 storageTest("A deposed leader that prepares a handover stalls, and writes no checkpoint", async (bench) => {
   const deposed = await bench.takeOver(0);
-  await produce(deposed, batchOf(1));
+  await produce(deposed, batchOfBytes(SHORT_SCAN_BYTES));
   await (await bench.takeOver(1)).abandon();
   const checkpoint = bench.json("recovery-checkpoint.json");
   await deposed.prepareHandover();

@@ -7,7 +7,7 @@ import {
   repairOf,
 } from "../../../../lib/storage/takeover/recovery.ts";
 
-Deno.test("repairOf answers every combination of what is known of a damage", () => {
+Deno.test("repairOf chooses a repair forevery combination of evidence", () => {
   const answers: Record<Repair, number> = { cut: 0, "cut-aside": 0, leave: 0 };
   for (const durable of [true, false]) {
     for (const behind of ["batch", "zeros", "junk", "nothing"] as const) {
@@ -29,13 +29,13 @@ Deno.test("repairOf answers every combination of what is known of a damage", () 
 
 const manifest = { logStartOffset: 0, highWatermark: 1500 };
 
-Deno.test("extentOf believes batches over a manifest", () => {
+Deno.test("extentOf trusts batches over the manifest", () => {
   const data = { startOffset: 0, endOffset: 10 };
   const evidence = { data, lastBaseOffset: 0, manifest, checkpointHighWatermark: 700 };
   assert.deepEqual(extentOf(evidence), { logStartOffset: 0, logEndOffset: 10, because: "data" });
 });
 
-Deno.test("extentOf continues at the largest promised offset where there are no batches", () => {
+Deno.test("Without batches, extentOf continues at the highest recorded offset", () => {
   const none = { data: null, lastBaseOffset: 700, manifest: null, checkpointHighWatermark: null };
   assert.equal(extentOf(none).logEndOffset, 700);
   assert.equal(extentOf({ ...none, manifest }).logEndOffset, 1500);
@@ -59,7 +59,7 @@ Deno.test("extentOf empties a log whose start is past all batches", () => {
   });
 });
 
-Deno.test("describeDamage says where, how much and what was done", () => {
+Deno.test("describeDamage reports the position, the size and the repair", () => {
   const damage = {
     durable: true,
     behind: "batch",

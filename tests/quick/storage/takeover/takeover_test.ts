@@ -6,6 +6,7 @@ import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { FencedError } from "../../../../lib/volume/fence.ts";
 import { CachingDisk } from "../../../support/simulation/caching_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 import {
   append,
   batchOf,
@@ -57,7 +58,7 @@ function positionOf(path: string, index: number): number {
   return at;
 }
 
-storageTest("A last batch that was cut short is cut off, and offsets go on without a gap", async (bench) => {
+storageTest("A torn last batch is discarded, and offsets continue without a gap", async (bench) => {
   const name = await killedLog(bench, 10);
   truncateBy(bench.path(name), 7);
   const log = await bench.takeOver(2);
@@ -70,19 +71,22 @@ storageTest("A last batch that was cut short is cut off, and offsets go on witho
   await again.relinquish();
 });
 
-storageTest("Junk behind the last batch is cut off, and the next append survives one more restart", async (bench) => {
-  const name = await killedLog(bench, 10);
-  const size = Deno.statSync(bench.path(name)).size;
-  addTo(bench.path(name), new Uint8Array(30).fill(0x5a));
-  const log = await bench.takeOver(2);
-  assert.equal(log.logEndOffset, 10);
-  assert.deepEqual([log.sizeBytes, Deno.statSync(bench.path(name)).size], [size, size + 30], "the file is unchanged");
-  await produce(log, batchOf(1));
-  await bench.kill(log);
-  const again = await bench.takeOver(3);
-  assert.deepEqual(await offsetsOf(again), numbers(0, 11));
-  await again.relinquish();
-});
+storageTest(
+  "Garbage after the last batch is discarded, and the next append survives another restart",
+  async (bench) => {
+    const name = await killedLog(bench, 10);
+    const size = Deno.statSync(bench.path(name)).size;
+    addTo(bench.path(name), new Uint8Array(30).fill(0x5a));
+    const log = await bench.takeOver(2);
+    assert.equal(log.logEndOffset, 10);
+    assert.deepEqual([log.sizeBytes, Deno.statSync(bench.path(name)).size], [size, size + 30], "the file is unchanged");
+    await produce(log, batchOf(1));
+    await bench.kill(log);
+    const again = await bench.takeOver(3);
+    assert.deepEqual(await offsetsOf(again), numbers(0, 11));
+    await again.relinquish();
+  },
+);
 
 storageTest("A zero-filled tail is cut off", async (bench) => {
   const name = await killedLog(bench, 4);
@@ -93,7 +97,7 @@ storageTest("A zero-filled tail is cut off", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A leader that comes back under its own epoch begins a segment at the cut", async (bench) => {
+storageTest("A leader that restarts with the same epoch begins a new segment at the torn tail", async (bench) => {
   const name = await killedLog(bench, 5);
   truncateBy(bench.path(name), 3);
   const log = await bench.takeOver(1);
@@ -117,7 +121,7 @@ storageTest("A restart rebuilds the high watermark, cleanly closed or killed, ep
   await log.relinquish();
 });
 
-storageTest("Everything that was acknowledged is there once after a kill", async (bench) => {
+storageTest("Every acknowledged record is present exactly once after a kill", async (bench) => {
   let log = await bench.takeOver(1, { segmentBytes: 3_000 });
   let acknowledged = 0;
   for (let epoch = 2; epoch < 6; epoch++) {
@@ -133,7 +137,7 @@ storageTest("Everything that was acknowledged is there once after a kill", async
 });
 
 storageTest(
-  "Side files never promise records: with empty segments the log goes on at the promised offset",
+  "With empty segments, the log is empty and continues at the offset in the side files",
   async (bench) => {
     for (const base of [0, 700]) Deno.writeFileSync(bench.path(segmentName(0, base)), new Uint8Array(0));
     bench.writeJson("manifest.json", { epoch: 0, highWatermark: 1500, logStartOffset: 0 });
@@ -148,7 +152,7 @@ storageTest(
   },
 );
 
-storageTest("A manifest's high watermark is not believed over batches", async (bench) => {
+storageTest("Batches take precedence over the manifest's high watermark", async (bench) => {
   await killedLog(bench, 10);
   bench.writeJson("manifest.json", { epoch: 1, highWatermark: 1500, logStartOffset: 0 });
   const log = await bench.takeOver(2);
@@ -165,7 +169,7 @@ storageTest("A manifest that is older than the segments does not shorten the log
   await log.relinquish();
 });
 
-storageTest("Keys of the manifest that are not known are kept", async (bench) => {
+storageTest("Unknown keys of the manifest are preserved", async (bench) => {
   bench.writeJson("manifest.json", { epoch: 0, highWatermark: 0, logStartOffset: 0, note: { a: [1] } });
   const log = await bench.takeOver(2);
   await produce(log, batchOf(1));
@@ -216,7 +220,7 @@ storageTest("Missing side files are rebuilt from the segments", async (bench) =>
   await again.relinquish();
 });
 
-storageTest("Side files full of junk are done without", async (bench) => {
+storageTest("Corrupt side files are ignored", async (bench) => {
   await killedLog(bench, 10);
   for (const name of ["manifest.json", "recovery-checkpoint.json", "producer-state.snapshot"]) {
     Deno.writeFileSync(bench.path(name), new Uint8Array([0, 0xff, 0x7b]));
@@ -228,7 +232,7 @@ storageTest("Side files full of junk are done without", async (bench) => {
 });
 
 storageTest(
-  "A damage in front of valid batches, all unsynced as far as is known, is cut and kept aside",
+  "Damage followed by valid but unsynced batches is cut off and set aside",
   async (bench) => {
     const name = await killedInOneWrite(bench, 10);
     const path = bench.path(name);
@@ -251,28 +255,31 @@ storageTest(
   },
 );
 
-storageTest("A damage below the checkpoint stays: its offsets are refused, the rest is served", async (bench) => {
-  const log = await bench.takeOver(1);
-  for (let i = 0; i < 10; i++) await produce(log, batchOf(1));
-  await log.relinquish();
-  const path = bench.path(segmentName(1, 0));
-  // The magic byte: a reader of headers meets it too.
-  damage(path, positionOf(path, 6) + 16);
-  const again = await bench.takeOver(2);
-  assert.equal(again.logEndOffset, 10);
-  await produce(again, batchOf(1));
-  const outcome = await again.read({ offset: 6, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
-  assert.equal(outcome.kind === "refused" && outcome.errorCode, ErrorCode.CORRUPT_MESSAGE);
-  assert.deepEqual(await offsetsOf(again, 7), [7, 8, 9, 10]);
-  const { bytes } = await again.read({ offset: 0, maxBytes: 10000, minOneBatch: true, limit: "highWatermark" }) as {
-    bytes: Uint8Array;
-  };
-  assert.equal(bytes.byteLength, positionOf(path, 6));
-  await again.relinquish();
-});
+storageTest(
+  "Damage below the checkpoint is left in place: its offsets are rejected, and the rest is served",
+  async (bench) => {
+    const log = await bench.takeOver(1);
+    for (let i = 0; i < 10; i++) await produce(log, batchOf(1));
+    await log.relinquish();
+    const path = bench.path(segmentName(1, 0));
+    // The magic byte: a reader of headers meets it too.
+    damage(path, positionOf(path, 6) + 16);
+    const again = await bench.takeOver(2);
+    assert.equal(again.logEndOffset, 10);
+    await produce(again, batchOf(1));
+    const outcome = await again.read({ offset: 6, maxBytes: 1000, minOneBatch: true, limit: "highWatermark" });
+    assert.equal(outcome.kind === "refused" && outcome.errorCode, ErrorCode.CORRUPT_MESSAGE);
+    assert.deepEqual(await offsetsOf(again, 7), [7, 8, 9, 10]);
+    const { bytes } = await again.read({ offset: 0, maxBytes: 10000, minOneBatch: true, limit: "highWatermark" }) as {
+      bytes: Uint8Array;
+    };
+    assert.equal(bytes.byteLength, positionOf(path, 6));
+    await again.relinquish();
+  },
+);
 
 storageTest(
-  "A damage below the manifest's high watermark is left in place: acknowledged records lie behind",
+  "Damage below the manifest's high watermark is left in place, because acknowledged records follow it",
   async (bench) => {
     const name = await killedLog(bench, 10);
     const path = bench.path(name);
@@ -288,7 +295,7 @@ storageTest(
   },
 );
 
-storageTest("An empty active segment of a lower epoch is replaced, not stacked", async (bench) => {
+storageTest("An empty active segment of a lower epoch is replaced", async (bench) => {
   await (await bench.takeOver(1)).relinquish();
   const log = await bench.takeOver(2);
   assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(2, 0)]);
@@ -330,7 +337,7 @@ storageTest("A takeover under an epoch below the volume's is refused and leaves 
   bench.assertClosed();
 });
 
-storageTest("A takeover that the volume fails leaves no handle, and trying again is safe", async (bench) => {
+storageTest("A takeover that fails on a disk error leaks no handle and can be retried", async (bench) => {
   await killedLog(bench, 5);
   bench.writeJson("manifest.json", { epoch: 1, highWatermark: 0, logStartOffset: 0 });
   for (const operation of ["makeFolder", "list", "readFile", "read", "sync", "open-create", "rename", "syncFolder"]) {
@@ -344,18 +351,21 @@ storageTest("A takeover that the volume fails leaves no handle, and trying again
   await log.relinquish();
 });
 
-storageTest("Before its own segment is named, a takeover syncs what it found, names included", async (bench) => {
-  await killedLog(bench, 5);
-  const before = bench.hooked.operations.length;
-  const log = await bench.takeOver(2);
-  const operations = bench.hooked.operations.slice(before);
-  const folder = bench.folder.slice(bench.folder.lastIndexOf("/") + 1);
-  const order = [`sync ${segmentName(1, 0)}`, `syncFolder ${folder}`, `rename ${segmentName(2, 5)}`];
-  const places = order.map((operation) => operations.indexOf(operation));
-  assert.ok(!places.includes(-1));
-  assert.deepEqual(places, [...places].sort((a, b) => a - b));
-  await log.relinquish();
-});
+storageTest(
+  "A takeover syncs the existing segments and their folder before it creates its own segment",
+  async (bench) => {
+    await killedLog(bench, 5);
+    const before = bench.hooked.operations.length;
+    const log = await bench.takeOver(2);
+    const operations = bench.hooked.operations.slice(before);
+    const folder = bench.folder.slice(bench.folder.lastIndexOf("/") + 1);
+    const order = [`sync ${segmentName(1, 0)}`, `syncFolder ${folder}`, `rename ${segmentName(2, 5)}`];
+    const places = order.map((operation) => operations.indexOf(operation));
+    assert.ok(!places.includes(-1));
+    assert.deepEqual(places, [...places].sort((a, b) => a - b));
+    await log.relinquish();
+  },
+);
 
 storageTest("A takeover rewrites data that a failed sync may have lost, before it syncs", async (bench) => {
   const log = await bench.takeOver(1);
@@ -432,7 +442,7 @@ storageTest("A later segment proves that the one before was synced, also without
   await again.relinquish();
 });
 
-storageTest("A takeover that a crash ends at any operation is completed by the next one", async (bench) => {
+storageTest("A takeover that crashes at any operation is completed by the next one", async (bench) => {
   const name = await killedInOneWrite(bench, 6);
   const path = bench.path(name);
   damage(path, positionOf(path, 4) + 70);
@@ -469,7 +479,7 @@ storageTest("The epochs of a log are those of its segments", async (bench) => {
 });
 
 storageTest(
-  "A takeover after a clean end scans nothing, after a kill only what lies behind the checkpoint",
+  "A takeover scans nothing after a clean close, and only data past the checkpoint after a kill",
   async (bench) => {
     const log = await bench.takeOver(1, { checkpointIntervalBytes: 20_000 });
     for (let i = 0; i < 50; i++) {
@@ -488,7 +498,7 @@ storageTest(
   },
 );
 
-storageTest("While a takeover scans a long log, everything else gets its turns", async (bench) => {
+storageTest("A takeover yields to the event loop while it scans a long log", async (bench) => {
   const log = await bench.takeOver(1);
   for (let i = 0; i < 24; i++) append(log, batchOfBytes(1 << 20));
   await log.flush();
@@ -534,7 +544,7 @@ for (const [first, next, logStartOffset] of [[0, 0, 0], [0, 0, 1], [0, 1, 0], [0
     await produce(log, batchOf(1));
     await bench.kill(log);
     const options = { leaderEpoch: next, config: defaultLogConfig, clock: bench.clock };
-    const taking = PartitionLog.takeOver(caching, bench.folder, options);
+    const taking = PartitionLog.takeOver(caching, bench.folder, { ...options, barrier: noSession });
     if (next < first) await assert.rejects(taking, /already has epoch 1/);
     const found = await (next < first ? bench.takeOver(2) : taking);
     assert.deepEqual([found.logStartOffset, found.logEndOffset, found.report.damages], [logStartOffset, 2, []]);

@@ -11,6 +11,7 @@ import { DamagedFileError, JsonFile } from "../../../../lib/volume/disk/json_fil
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { NO_FAULTS } from "../../../support/simulation/simulated_handle.ts";
+import { withOverrides } from "../../../support/volumes/intercept.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 const encoder = new TextEncoder();
@@ -32,7 +33,7 @@ async function contentOf(disk: SimulatedDisk): Promise<string | null> {
   }
 }
 
-Deno.test("Temporary names are hidden, known as such, at most 255 bytes long and never the same", () => {
+Deno.test("Temporary names are hidden, recognizable, unique and at most 255 bytes long", () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   const seen = new Set<string>();
   for (const name of ["a", "manifest.json", "x".repeat(255), "ä".repeat(127), `${"a".repeat(230)}€€€€€€€€`]) {
@@ -87,7 +88,7 @@ Deno.test("A replacement that fails leaves old or new content, no handle and, wh
   assert.ok(failures > 20, "the faults did not strike");
 });
 
-Deno.test("JsonFile gives null for no file, and what parse makes of one that is there", async () => {
+Deno.test("JsonFile returns null for a missing file, and the parsed value otherwise", async () => {
   const disk = await diskWith(null, 1);
   assert.equal(await readJson(disk, "/data/state", (json) => json), null);
   await replaceJson(disk, "/data/state", { epoch: 3 });
@@ -112,27 +113,22 @@ Deno.test("JsonFile names the file that is damaged", async () => {
   await assert.rejects(readJson(disk, "/data/state", refuse), DamagedFileError);
 });
 
-Deno.test("JsonFile passes on what the volume says", async () => {
+Deno.test("JsonFile propagates disk errors", async () => {
   const disk = await diskWith("{}", 1);
   disk.faults = { ...NO_FAULTS, read: 1 };
   await assert.rejects(readJson(disk, "/data/state", (json) => json), DiskError);
 });
 
-Deno.test("JsonFile finds a file that is out of sight while it is replaced, and believes that one is gone that leaves no sign", async () => {
+Deno.test("JsonFile retries a missing file only if the listing shows a replacement in progress", async () => {
   for (const sign of ["state", ".nfs00000000004", ".fuse_hidden0001", null]) {
     const disk = await diskWith('{"epoch": 3}', 5);
     let hiddenReads = 3;
-    const hiding: Disk = new Proxy(disk, {
-      get(target, key) {
-        if (key === "readFile") {
-          return (path: string) =>
-            hiddenReads-- > 0 ? Promise.reject(new DiskError("not-found", "read", path)) : target.readFile(path);
-        }
-        if (key === "list" && sign !== "state") {
-          return () => Promise.resolve(sign === null ? [] : [{ name: sign, isFolder: false }]);
-        }
-        const value = Reflect.get(target, key);
-        return typeof value === "function" ? value.bind(target) : value;
+    const hiding: Disk = withOverrides(disk, {
+      readFile: (path) =>
+        hiddenReads-- > 0 ? Promise.reject(new DiskError("not-found", "read", path)) : disk.readFile(path),
+      list(path) {
+        if (sign === "state") return disk.list(path);
+        return Promise.resolve(sign === null ? [] : [{ name: sign, isFile: true, isFolder: false }]);
       },
     });
     const read = await readJson(hiding, "/data/state", (json) => (json as { epoch: number }).epoch);
@@ -140,7 +136,7 @@ Deno.test("JsonFile finds a file that is out of sight while it is replaced, and 
   }
 });
 
-Deno.test("JsonFile gives up on a file that only a crash's leftover speaks of", async () => {
+Deno.test("JsonFile reports a file as missing if only a stale temporary file exists", async () => {
   const disk = await diskWith(null, 6);
   (await disk.open(`/data/${temporaryName(disk, "state")}`, "create")).close();
   assert.equal(await readJson(disk, "/data/state", (json) => json), null);
@@ -169,7 +165,7 @@ Deno.test("A crash after any call of a replacement of several files leaves each 
   assert.ok(seen.has("old,new,old") && seen.has("new,old,new"), [...seen].join(" "));
 });
 
-Deno.test("Nothing is replaced when what goes on meanwhile fails", async () => {
+Deno.test("No file is replaced if the concurrent step fails", async () => {
   const disk = await diskWith("old", 1);
   const fail = () => Promise.reject(new Error("no"));
   await assert.rejects(replaceFiles(disk, [{ path: "/data/state", bytes: encoder.encode("new") }], fail), /no/);
@@ -191,7 +187,7 @@ Deno.test("A JSON file that is read again is parsed again only when its text has
   assert.equal(await file.readOrThrow(), null);
 });
 
-Deno.test("A JSON file shows its checksum, is read without one, and no flipped bit changes its value unnoticed", async () => {
+Deno.test("A JSON file is written with a checksum, is readable without one, and no flipped bit changes its value undetected", async () => {
   for (const value of [{}, { retentionMs: -1, é: [12345], nested: {} }]) {
     const disk = await diskWith(JSON.stringify(value), 1);
     const read = () => new JsonFile(disk, "/data/state", (json) => json).read();

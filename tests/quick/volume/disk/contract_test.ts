@@ -12,7 +12,7 @@ import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
-import { type DiskUnderTest, testDisk } from "./disk_suite.ts";
+import { type DiskUnderTest, openEmpty, testDisk } from "./disk_suite.ts";
 
 async function real(): Promise<DiskUnderTest> {
   const folder = await Deno.makeTempDir({ prefix: "kaas-disk-" });
@@ -60,7 +60,7 @@ Deno.test("A disk thread moves more bytes than its shared buffer holds", async (
   const { disk, folder, dispose } = await guardedThread();
   const bytes = fillRandom(new Uint8Array(2_500_000));
   const into = new Uint8Array(4_000_000);
-  const file = await disk.open(`${folder}/large.log`, "create");
+  const file = await openEmpty(disk, `${folder}/large.log`);
   await file.write(7, bytes);
   const count = await file.read(7, into);
   await file.close();

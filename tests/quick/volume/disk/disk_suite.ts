@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
-import { type Disk, DiskError, type DiskErrorKind } from "../../../../lib/volume/disk/disk.ts";
+import { type Disk, DiskError, type DiskErrorKind, type FileHandle } from "../../../../lib/volume/disk/disk.ts";
 import { readJson, replaceJson } from "../../../support/volumes/json_files.ts";
 
 /** A disk, and an empty folder on it that is the test's own. */
@@ -15,6 +15,12 @@ export interface DiskUnderTest {
   /** Handles open on the disk now. */
   openHandles(): number;
   dispose(): Promise<void>;
+}
+
+/** Returns a handle of a new file that can also read, unlike the handle that creates a file. */
+export async function openEmpty(disk: Disk, path: string): Promise<FileHandle> {
+  await (await disk.open(path, "create")).close();
+  return await disk.open(path, "write");
 }
 
 const text = (bytes: Uint8Array) => new TextDecoder().decode(bytes);
@@ -38,7 +44,7 @@ type Case = (under: DiskUnderTest) => Promise<void>;
 
 const cases: Readonly<Record<string, Case>> = {
   "a new file is empty, and reads back what is written at any position": async ({ disk, folder }) => {
-    const handle = await disk.open(`${folder}/a`, "create");
+    const handle = await openEmpty(disk, `${folder}/a`);
     assert.equal(await handle.size(), 0);
     await handle.write(0, bytesOf("hello"));
     await handle.write(8, bytesOf("world"));
@@ -79,7 +85,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
 
   "what is asked of one handle is done in the order asked, and closing comes last": async ({ disk, folder }) => {
-    const handle = await disk.open(`${folder}/a`, "create");
+    const handle = await openEmpty(disk, `${folder}/a`);
     const into = new Uint8Array(8);
     const asked = [
       handle.write(0, bytesOf("one")),
@@ -216,8 +222,17 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual(await disk.list(folder), []);
   },
 
+  "a new file is written through its first handle after a rename, but not read": async ({ disk, folder }) => {
+    const handle = await disk.open(`${folder}/a`, "create", { finalPath: `${folder}/b` });
+    await disk.rename(`${folder}/a`, `${folder}/b`);
+    await handle.write(0, bytesOf("kept"));
+    await assert.rejects(handle.read(0, new Uint8Array(1)), { path: `${folder}/b` });
+    await handle.close();
+    assert.equal(text(await disk.readFile(`${folder}/b`)), "kept");
+  },
+
   "an open file whose name went still serves its handle": async ({ disk, folder }) => {
-    const handle = await disk.open(`${folder}/a`, "create");
+    const handle = await openEmpty(disk, `${folder}/a`);
     await handle.write(0, bytesOf("kept"));
     await disk.rename(`${folder}/a`, `${folder}/b`);
     const into = new Uint8Array(4);

@@ -10,7 +10,7 @@ async function registry(onOpenAtUnlink?: (found: OpenAtUnlink) => void): Promise
   return registry;
 }
 
-Deno.test("HandleRegistry knows what is open, also below a folder", async () => {
+Deno.test("HandleRegistry lists the open files under a folder", async () => {
   const disk = await registry();
   const a = await disk.open("/t/0/a", "create");
   const again = await disk.open("/t/0/a", "read");
@@ -25,7 +25,7 @@ Deno.test("HandleRegistry knows what is open, also below a folder", async () => 
   assert.equal(disk.openCount, 0);
 });
 
-Deno.test("HandleRegistry refuses to take the name of an open file", async () => {
+Deno.test("HandleRegistry rejects removing or replacing an open file", async () => {
   const disk = await registry();
   const handle = await disk.open("/t/0/a", "create");
   (await disk.open("/t/0/b", "create")).close();
@@ -67,7 +67,7 @@ Deno.test("HandleRegistry follows a folder that is renamed", async () => {
   await disk.remove("/u/0/a");
 });
 
-Deno.test("HandleRegistry tells a listener of its own, and goes on", async () => {
+Deno.test("HandleRegistry reports violations to a custom listener, and continues", async () => {
   const found: OpenAtUnlink[] = [];
   const disk = await registry((open) => found.push(open));
   const handle = await disk.open("/t/0/a", "create");

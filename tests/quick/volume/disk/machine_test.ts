@@ -1,14 +1,21 @@
 import assert from "node:assert/strict";
-import { isLockFree, lockForLife, machineIdentity, sameBoot } from "../../../../lib/volume/disk/machine.ts";
+import {
+  isLockFree,
+  lockForLife,
+  machineIdentity,
+  machineLocks,
+  sameBoot,
+} from "../../../../lib/volume/disk/machine.ts";
 import { until } from "../../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 async function withFile(test: (path: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir();
-  try {
-    await test(`${folder}/lock`);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
+  using folder = temporaryFolder();
+  const path = `${folder.path}/lock`;
+  await test(path);
+  await machineLocks.unlock!(path);
+  // A probe that has timed out keeps its file open until it gets the lock.
+  await until(() => isLockFree(path), "pending probes to end");
 }
 
 /** A process that has taken the lock, and keeps it until it is killed. */
@@ -32,7 +39,7 @@ async function holder(path: string): Promise<Deno.ChildProcess> {
   return child;
 }
 
-Deno.test("A machine is the same between two of its starts, and no other", () => {
+Deno.test("A machine's identity matches only the same host and boot", () => {
   const machine = machineIdentity();
   assert.ok(sameBoot(machine, machineIdentity()));
   assert.ok(sameBoot(machine, { ...machine, bootMs: machine.bootMs + 2_000 }), "the uptime is good to some seconds");
@@ -40,7 +47,7 @@ Deno.test("A machine is the same between two of its starts, and no other", () =>
   assert.ok(!sameBoot(machine, { ...machine, host: `${machine.host}-other` }));
 });
 
-Deno.test("A process keeps its lock until it is killed, and the next one has it at once then", async () => {
+Deno.test("A file lock is held until its process is killed, and is then free at once", async () => {
   await withFile(async (path) => {
     const child = await holder(path);
     assert.equal(await lockForLife(path, 50), "held");
@@ -52,7 +59,7 @@ Deno.test("A process keeps its lock until it is killed, and the next one has it 
   });
 });
 
-Deno.test("A lock that comes after it was given up is given back", async () => {
+Deno.test("A lock that is granted after its timeout is released", async () => {
   await withFile(async (path) => {
     const child = await holder(path);
     assert.equal(await lockForLife(path, 20), "held");
@@ -63,7 +70,7 @@ Deno.test("A lock that comes after it was given up is given back", async () => {
   });
 });
 
-Deno.test("Whether a lock is free can be asked without making its file, and the asking keeps nothing", async () => {
+Deno.test("Probing a lock neither creates its file nor holds the lock", async () => {
   await withFile(async (path) => {
     assert.equal(await isLockFree(path), false, "nothing is known without a file");
     await assert.rejects(Deno.stat(path), Deno.errors.NotFound);

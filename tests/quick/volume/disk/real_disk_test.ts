@@ -3,17 +3,10 @@ import { fileURLToPath } from "node:url";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { openBelow } from "../../../support/processes/open_descriptors.ts";
+import { withFolder } from "../../../support/volumes/temporary_folder.ts";
+import { openEmpty } from "./disk_suite.ts";
 
-async function inFolder(run: (folder: string) => Promise<void>): Promise<void> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-disk-" });
-  try {
-    await run(folder);
-  } finally {
-    await Deno.remove(folder, { recursive: true });
-  }
-}
-
-Deno.test("A full device is no-space, and the handle can be closed after it", () => {
+Deno.test("A full device fails with no-space, and the handle can still be closed", () => {
   // Deno lets a process touch devices with all rights only; the test itself runs with fewer.
   const script = fileURLToPath(new URL("../../../support/volumes/full_device.ts", import.meta.url));
   const { stdout } = new Deno.Command(Deno.execPath(), { args: ["run", "--allow-all", "--no-check", script] })
@@ -22,7 +15,7 @@ Deno.test("A full device is no-space, and the handle can be closed after it", ()
 });
 
 Deno.test("Opens that fail leave no descriptor and no handle behind", () =>
-  inFolder(async (folder) => {
+  withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/a`, "x");
     for (let i = 0; i < 10; i++) {
       await assert.rejects(realDisk.open(`${folder}/a`, "create"), DiskError);
@@ -33,8 +26,8 @@ Deno.test("Opens that fail leave no descriptor and no handle behind", () =>
     assert.deepEqual(openBelow(folder), []);
   }));
 
-Deno.test("Closing gives the descriptor back to the system", () =>
-  inFolder(async (folder) => {
+Deno.test("Closing a handle releases its file descriptor", () =>
+  withFolder(async (folder) => {
     const handle = await realDisk.open(`${folder}/a`, "create");
     assert.deepEqual(openBelow(folder), [`${folder}/a`]);
     await handle.close();
@@ -43,8 +36,8 @@ Deno.test("Closing gives the descriptor back to the system", () =>
     assert.deepEqual(openBelow(folder), []);
   }));
 
-Deno.test("A sync under way ends well though the handle is closed meanwhile", () =>
-  inFolder(async (folder) => {
+Deno.test("A sync in progress succeeds although its handle is closed meanwhile", () =>
+  withFolder(async (folder) => {
     const handle = await realDisk.open(`${folder}/a`, "create");
     await handle.write(0, new Uint8Array(100_000));
     const sync = handle.sync();
@@ -54,8 +47,8 @@ Deno.test("A sync under way ends well though the handle is closed meanwhile", ()
   }));
 
 Deno.test("Sequential and random access may alternate", () =>
-  inFolder(async (folder) => {
-    const handle = await realDisk.open(`${folder}/a`, "create");
+  withFolder(async (folder) => {
+    const handle = await openEmpty(realDisk, `${folder}/a`);
     const content = Uint8Array.from({ length: 1000 }, (_, i) => i % 256);
     await handle.write(0, content.subarray(0, 400));
     const into = new Uint8Array(10);
@@ -67,8 +60,8 @@ Deno.test("Sequential and random access may alternate", () =>
     assert.deepEqual(await realDisk.readFile(`${folder}/a`), content);
   }));
 
-Deno.test("A failed operation does not move later ones", () =>
-  inFolder(async (folder) => {
+Deno.test("A failed operation does not shift the file position of later ones", () =>
+  withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/a`, "0123456789");
     const handle = await realDisk.open(`${folder}/a`, "read");
     const into = new Uint8Array(5);
@@ -79,8 +72,8 @@ Deno.test("A failed operation does not move later ones", () =>
     await handle.close();
   }));
 
-Deno.test("Links are listed as what they lead to", () =>
-  inFolder(async (folder) => {
+Deno.test("Symbolic links are listed with the type of their target", () =>
+  withFolder(async (folder) => {
     await Deno.mkdir(`${folder}/real`);
     await Deno.symlink(`${folder}/real`, `${folder}/link`);
     await Deno.symlink(`${folder}/none`, `${folder}/nowhere`);
@@ -91,12 +84,12 @@ Deno.test("Links are listed as what they lead to", () =>
     ]);
   }));
 
-Deno.test("writerId is fit for file names", () => {
+Deno.test("writerId is valid in file names", () => {
   assert.match(realDisk.writerId, /^[0-9a-z]{8,}$/);
 });
 
 Deno.test("An entry that is listed without its type is looked up", () =>
-  inFolder(async (folder) => {
+  withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/a.log`, "");
     const { readDir } = Deno;
     Deno.readDir = async function* () {

@@ -29,7 +29,7 @@ async function create(disk: SimulatedDisk, path: string, content: string, sync: 
   await handle.close();
 }
 
-Deno.test("What is synced, name and content, survives every crash", async () => {
+Deno.test("A file whose content and folder are synced survives every crash", async () => {
   const seen = await outcomes(async (disk) => {
     await create(disk, "/a", "content", true);
     await disk.syncFolder("/");
@@ -38,7 +38,7 @@ Deno.test("What is synced, name and content, survives every crash", async () => 
   assert.deepEqual([...seen], ["content"]);
 });
 
-Deno.test("A synced file whose folder is not synced may be gone, and is whole if it is not", async () => {
+Deno.test("A synced file in an unsynced folder is either lost or intact after a crash", async () => {
   const seen = await outcomes(async (disk) => {
     await create(disk, "/a", "content", true);
     return await textOf(disk.restart(), "/a");
@@ -82,7 +82,7 @@ Deno.test("A sync covers what was written before it began, and only that", async
   assert.deepEqual([...seen], ["aabb"]);
 });
 
-Deno.test("Overlapping syncs never take along what was written after they began", async () => {
+Deno.test("Overlapping syncs do not cover writes made after they began", async () => {
   const seen = await outcomes(async (disk) => {
     const handle = await disk.open("/a", "create");
     await disk.syncFolder("/");
@@ -96,7 +96,7 @@ Deno.test("Overlapping syncs never take along what was written after they began"
   for (const left of seen) assert.ok(left.startsWith("aa"), left);
 });
 
-Deno.test("A rename is whole or not at all, and waits for a sync of its folder", async () => {
+Deno.test("A rename is atomic, and durable only after a sync of its folder", async () => {
   const run = (sync: boolean) =>
     outcomes(async (disk) => {
       await create(disk, "/a", "new", true);
@@ -111,7 +111,7 @@ Deno.test("A rename is whole or not at all, and waits for a sync of its folder",
   assert.deepEqual([...await run(true)], ["not-found new"]);
 });
 
-Deno.test("An unlink waits for a sync of its folder", async () => {
+Deno.test("An unlink is durable only after a sync of its folder", async () => {
   const seen = await outcomes(async (disk) => {
     await create(disk, "/a", "content", true);
     await disk.syncFolder("/");
@@ -121,7 +121,7 @@ Deno.test("An unlink waits for a sync of its folder", async () => {
   assert.deepEqual([...seen].sort(), ["content", "not-found"]);
 });
 
-Deno.test("What is in a folder goes with it when its name is lost", async () => {
+Deno.test("A folder that is lost in a crash loses its content too", async () => {
   const seen = await outcomes(async (disk) => {
     await disk.makeFolder("/f");
     await create(disk, "/f/a", "content", true);
@@ -146,7 +146,7 @@ Deno.test("After a failed sync a later one succeeds without the lost bytes", asy
   for (const part of ["cached content", "cached ", "forgotten "]) assert.ok(seen.has(part), `never ${part}`);
 });
 
-Deno.test("A write that finds no room may have written a part", async () => {
+Deno.test("A write to a full disk may be partial", async () => {
   const seen = await outcomes(async (disk) => {
     const handle = await disk.open("/a", "create");
     disk.capacityBytes = 4;
@@ -161,7 +161,7 @@ Deno.test("A write that finds no room may have written a part", async () => {
   assert.deepEqual([...seen].sort(), ["", "c", "co", "con", "cont"]);
 });
 
-Deno.test("A change of names that fails may have happened", async () => {
+Deno.test("A failed directory operation may still have taken effect", async () => {
   const seen = await outcomes(async (disk) => {
     await create(disk, "/a", "content", true);
     disk.faults = { ...NO_FAULTS, names: 1 };
@@ -172,7 +172,7 @@ Deno.test("A change of names that fails may have happened", async () => {
   assert.deepEqual([...seen].sort(), ["content", "not-found"]);
 });
 
-Deno.test("After its crash a disk does nothing more, and the counted call has done its work", async () => {
+Deno.test("A crashed disk rejects all calls, and the call that triggered the crash has taken effect", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   const handle = await disk.open("/a", "create");
   await disk.syncFolder("/");
@@ -187,7 +187,7 @@ Deno.test("After its crash a disk does nothing more, and the counted call has do
   assert.equal(await textOf(disk.restart(), "/a"), "a");
 });
 
-Deno.test("One seed gives one history", async () => {
+Deno.test("The simulated disk is deterministic for a seed", async () => {
   const run = async () => {
     const disk = new SimulatedDisk({ random: new SeededRandom(42) });
     disk.faults = { ...NO_FAULTS, write: 0.3, sync: 0.3 };

@@ -6,7 +6,7 @@ function systemError(message: string, code?: string): Error {
   return Object.assign(new Error(message), code === undefined ? {} : { code });
 }
 
-Deno.test("asDiskError sorts the system's errors by their number's name", () => {
+Deno.test("asDiskError classifies system errors by their code", () => {
   const kinds = {
     ENOENT: "not-found",
     ENOTDIR: "not-found",
@@ -31,7 +31,7 @@ Deno.test("asDiskError sorts the system's errors by their number's name", () => 
   }
 });
 
-Deno.test("asDiskError reads the number where the error has no code", () => {
+Deno.test("asDiskError uses the errno if the error has no code", () => {
   assert.equal(asDiskError("read", "/x", systemError("Stale file handle (os error 116)")).kind, "stale");
   assert.equal(asDiskError("write", "/x", systemError("Disk quota exceeded (os error 122)")).kind, "no-space");
   assert.equal(asDiskError("write", "/x", systemError("No space left on device (os error 28)")).kind, "no-space");
@@ -39,7 +39,7 @@ Deno.test("asDiskError reads the number where the error has no code", () => {
   assert.equal(systemCodeOf(systemError("strange (os error 4000)")), "os error 4000");
 });
 
-Deno.test("asDiskError keeps a DiskError as it is, and takes anything else for io", () => {
+Deno.test("asDiskError returns a DiskError unchanged, and classifies unknown errors as io", () => {
   const error = new DiskError("stale", "read", "/x");
   assert.equal(asDiskError("write", "/y", error), error);
   assert.equal(asDiskError("write", "/y", "a string").kind, "io");

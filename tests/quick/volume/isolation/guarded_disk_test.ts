@@ -98,7 +98,7 @@ Deno.test("A file does not move to a spare pool if its path names another file b
   assert.deepEqual([await volume.readFile(file.path), volume.openHandles], [Uint8Array.of(1), 0]);
 });
 
-Deno.test("Of operations that find no space, a sync or a write after unsynced ones is never repeated", async () => {
+Deno.test("After ENOSPC, neither a sync nor a write that follows unsynced writes is retried", async () => {
   const state = await world();
   const file = await state.disk.open("/data/__cluster/file", "create");
   const failingOnce = async (run: () => Promise<void>) => {
@@ -113,7 +113,7 @@ Deno.test("Of operations that find no space, a sync or a write after unsynced on
   await assert.rejects(failingOnce(() => file.sync()), { kind: "no-space" });
 });
 
-Deno.test("An open outlasts a first estimate of the descriptor limit that was too high", async () => {
+Deno.test("An open succeeds although the descriptor limit was overestimated at first", async () => {
   const state = await world();
   const { descriptors } = state.disk;
   let clients = 1000;

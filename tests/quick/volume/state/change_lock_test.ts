@@ -5,9 +5,11 @@ import { runAsClient } from "../../../../lib/base/client.ts";
 import { systemClock } from "../../../../lib/base/clock.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
-Deno.test("A flood of changes, such as token renewals, does not hold up an administrator", async () => {
-  const dataFolder = await Deno.makeTempDir();
+Deno.test("A flood of changes, such as token renewals, does not block an administrator", async () => {
+  using temporary = temporaryFolder();
+  const dataFolder = temporary.path;
   const { lock } = stateOptions({ disk: realDisk, clock: systemClock, dataFolder });
   for (const keyOf of [() => "tokens", (at: number) => `topic ${at}`]) {
     let done = 0;
@@ -18,5 +20,4 @@ Deno.test("A flood of changes, such as token renewals, does not hold up an admin
     await Promise.all(flood);
   }
   await lock.stop();
-  await Deno.remove(dataFolder, { recursive: true });
 });

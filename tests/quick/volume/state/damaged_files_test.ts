@@ -170,7 +170,7 @@ Deno.test("Assigned partitions whose folders are gone at the start are neither d
   assert.deepEqual((await disk.list("data/t")).filter(({ isFolder }) => isFolder).map(({ name }) => name), ["0", "2"]);
 });
 
-Deno.test("A topic that has lost its id files is not taken for deleted if its records are in other data folders", async () => {
+Deno.test("A topic that has lost its id files is not treated as deleted if its records are in other data folders", async () => {
   const { disk, write, running: { topics } } = await volume();
   const before = topics.get("t")!;
   await assign(disk, before, 1);
@@ -194,7 +194,7 @@ Deno.test("Settings that are gone with their copies delete no records, before an
   assert.deepEqual([valuesOf(await start()), errors], [[-1, -1, undefined], []]);
 });
 
-Deno.test("A topic whose folder is away for a while does not count as deleted", async () => {
+Deno.test("A topic whose folder is temporarily unavailable is not treated as deleted", async () => {
   const { disk, start, running: { topics } } = await volume();
   const deleted: string[] = [];
   topics.subscribe({ topicDeleted: ({ name }) => void deleted.push(name) });

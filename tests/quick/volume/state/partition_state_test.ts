@@ -38,7 +38,7 @@ Deno.test("segmentStem and parseSegmentFileName are each other's inverse", () =>
   assert.equal(segmentStem(255, 42), "000000ff-00000000000000000042");
 });
 
-Deno.test("parseSegmentFileName takes nothing that is not exactly a segment's file", () => {
+Deno.test("parseSegmentFileName accepts only exact segment file names", () => {
   const names = [
     "",
     "00000000000000000000.log",
@@ -69,7 +69,7 @@ Deno.test("Segments of one leader are live and end where the next begins", () =>
   });
 });
 
-Deno.test("A later leader's segment cuts the one in front of it short", () => {
+Deno.test("A later leader's segment ends the preceding segment", () => {
   const { live } = partitionStateOf(logs([1, 0], [3, 70], [3, 90]));
   assert.deepEqual(live.map(({ endOffset, endedBy }) => ({ endOffset, endedBy })), [
     { endOffset: 70, endedBy: "takeover" },
@@ -78,7 +78,7 @@ Deno.test("A later leader's segment cuts the one in front of it short", () => {
   ]);
 });
 
-Deno.test("What a deposed leader rolls at or past its successor's first offset is dead", () => {
+Deno.test("A deposed leader's segments at or past its successor's first offset are dead", () => {
   assert.deepEqual(verdict(logs([1, 0], [1, 100], [2, 70], [1, 70])), {
     live: ["1@0..70", "2@70.."],
     dead: ["1@70", "1@100"],
@@ -92,14 +92,14 @@ Deno.test("An empty active segment that was replaced at its base offset is dead"
   });
 });
 
-Deno.test("A dead segment in between hides none of those behind it", () => {
+Deno.test("A dead segment does not hide later segments", () => {
   assert.deepEqual(verdict(logs([1, 0], [5, 50], [2, 60], [5, 80], [4, 90], [6, 100])), {
     live: ["1@0..50", "5@50..80", "5@80..100", "6@100.."],
     dead: ["2@60", "4@90"],
   });
 });
 
-Deno.test("Live segments rise in offset and never fall in epoch, and a segment is dead by the rule alone", () => {
+Deno.test("Live segments have increasing offsets and non-decreasing epochs, and only the fencing rule makes a segment dead", () => {
   // Every set of up to four segments with three epochs and three base offsets.
   const all = [1, 2, 3].flatMap((epoch) => [0, 10, 20].map((base) => [epoch, base] as const));
   for (let chosen = 0; chosen < 1 << all.length; chosen++) {
@@ -119,7 +119,7 @@ Deno.test("Live segments rise in offset and never fall in epoch, and a segment i
   }
 });
 
-Deno.test("Every other name is sorted into what it is, and unknown ones are reported", () => {
+Deno.test("Other file names are classified, and unknown ones are reported", () => {
   const stem = segmentStem(2, 40);
   const orphan = segmentStem(1, 7);
   const state = partitionStateOf([
@@ -177,12 +177,12 @@ Deno.test("An empty folder is a partition without segments", () => {
   });
 });
 
-Deno.test("cutAsideName gives a name that is known again", () => {
+Deno.test("The name that cutAsideName returns is recognized in a listing", () => {
   const name = cutAsideName(`${segmentStem(1, 2)}.log`, 12);
   assert.equal(partitionStateOf([{ name, size: 0 }]).cutAside.length, 1);
 });
 
-Deno.test("isTemporaryName does not take state files or hidden files for temporary ones", () => {
+Deno.test("isTemporaryName rejects state files and other hidden files", () => {
   assert.ok(isTemporaryName(".manifest.json.abc123-7.tmp"));
   for (const name of ["manifest.json", ".topic-id.json", ".config.json", "a.b-1.tmp", ".a.tmp", ".a.b-1.tmp.x"]) {
     assert.equal(isTemporaryName(name), false, name);

@@ -37,7 +37,7 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
   }
 });
 
-Deno.test("A change keeps another broker's first one, though its machine remembers that the file was missing", async () => {
+Deno.test("A change preserves another broker's first change, despite a cached lookup of the missing file", async () => {
   const clock = new SimulatedClock();
   const random = new SeededRandom(1);
   const volume = new SimulatedDisk({ random });

@@ -8,11 +8,13 @@ import { cpSync, statSync } from "node:fs";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import type { StaticSettings } from "../../../../lib/config/broker_config.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
-import { admin, archived, pathsIn, temporaryFolder, tryAdmin } from "../../../support/backup/support.ts";
+import { archived, pathsIn } from "../../../support/backup/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
+import { admin, tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { Site } from "./site.ts";
 import { assertHolds, type TopicModel } from "./topic_model.ts";
 

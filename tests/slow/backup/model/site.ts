@@ -10,6 +10,7 @@ import { fastClock } from "../../../support/backup/sites.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
 import { WireBroker } from "../../../support/brokers/wire_broker.ts";
 import { isReplay } from "../../../support/seeds.ts";
+import { intercept } from "../../../support/volumes/intercept.ts";
 
 const SPEED = 5;
 
@@ -62,17 +63,11 @@ export class Site implements AsyncDisposable {
 
   /** Wraps a disk or a handle. A dead process loses no page cache, so syncs would only cost time. */
   #mortal<T extends object>(target: T): T {
-    return new Proxy(target, {
-      get: (_, name: string) => {
-        const member = Reflect.get(target, name);
-        if (typeof member !== "function") return member;
-        return async (...args: unknown[]) => {
-          if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
-          if (name === "sync" || name === "syncFolder") return;
-          const result = await Reflect.apply(member, target, args);
-          return name === "open" ? this.#mortal(result) : result;
-        };
-      },
+    return intercept(target, async ({ name, proceed }) => {
+      if (name !== "close" && this.callsUntilCrash-- <= 0) throw new DiskError("io", name, "after the crash");
+      if (name === "sync" || name === "syncFolder") return;
+      const result = await proceed();
+      return name === "open" ? this.#mortal(result as object) : result;
     });
   }
 }

@@ -18,6 +18,7 @@ import {
 } from "../../../quick/coordinator/simulation/transactions/transaction_rules.ts";
 import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 
 const SEEDS = 15;
 const NODES = 3;
@@ -34,6 +35,7 @@ function check(cluster: TransactionCluster, { id, topics: [topic] }: Snapshot, a
       partitions: topic.partitionCount,
       logOf: (index) =>
         PartitionLog.takeOver(disk, `data/${id}/${index}`, {
+          barrier: noSession,
           clock,
           config: defaultLogConfig,
           leaderEpoch: 2 ** 31 - 1,

@@ -9,7 +9,7 @@ import type { Broker } from "../../../../lib/broker/handlers/shared/served_broke
 import { getOrCreateTopic } from "../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { SimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import { openSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
 import { batchOf, fetchedValues } from "../../../support/brokers/wire_broker.ts";
 import { forEachSeed } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
@@ -60,7 +60,7 @@ class World {
     this.disk = this.disk.restart();
     this.#clock.jumpWall(1000);
     const { disk, random } = this;
-    return (await SimulatedBroker.open({ disk, random, clock: this.#clock, epoch: this.#epoch += 10_000 })).broker;
+    return (await openSimulatedBroker({ disk, random, clock: this.#clock, epoch: this.#epoch += 10_000 })).broker;
   }
 }
 

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { ClusterClient } from "../../../../lib/network/client/cluster_client.ts";
-import { admin } from "../../../support/backup/support.ts";
 import { clusterTest } from "../../../support/brokers/cluster_case.ts";
+import { admin } from "../../../support/processes/admin.ts";
 
 clusterTest("An undelete waits for the next controller", { brokerCount: 2 }, async (cluster) => {
   await cluster.createTopic("t", 2);

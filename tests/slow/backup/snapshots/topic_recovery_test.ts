@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
-import { SNAPSHOTS_FOLDER } from "../../../../lib/backup/snapshots/snapshot_store.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { groupShardOf } from "../../../../lib/cluster/membership/shard_layout.ts";
 import { Compression } from "../../../../lib/protocol/records/batch.ts";
@@ -10,18 +9,20 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
+import { SNAPSHOTS_FOLDER } from "../../../../lib/volume/layout.ts";
 import { loggedLines } from "../../../quick/network/server/toy_broker.ts";
 import { HookedDisk } from "../../../quick/storage/support.ts";
 import { steadyClock } from "../../../support/brokers/steady_clock.ts";
-import { admin } from "../../../support/brokers/wire_admin.ts";
 import { batchOf, WireBroker } from "../../../support/brokers/wire_broker.ts";
 import { committedValues } from "../../../support/clients/committed_values.ts";
 import { type Loose, LooseClient, plainUsers } from "../../../support/clients/loose_client.ts";
 import { TransactionalClient } from "../../../support/clients/transactional_client.ts";
+import { tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
 async function ok(wire: WireBroker, command: string): Promise<string> {
-  const { code, out, err } = await admin(wire, command);
+  const { code, out, err } = await tryAdmin(command, wire);
   assert.equal(code, 0, err);
   return out + err;
 }
@@ -29,7 +30,7 @@ async function ok(wire: WireBroker, command: string): Promise<string> {
 const json = async (wire: WireBroker, command: string) => JSON.parse(await ok(wire, `${command} --json`));
 
 async function fails(wire: WireBroker, command: string, message: RegExp): Promise<void> {
-  const { code, err } = await admin(wire, command);
+  const { code, err } = await tryAdmin(command, wire);
   assert.notEqual(code, 0);
   assert.match(err, message);
 }
@@ -94,7 +95,8 @@ Deno.test("A deleted topic comes back with more offsets than one file or one tur
 });
 
 Deno.test("A deleted topic comes back with its records, settings and offsets, from all data folders", async () => {
-  const root = await Deno.makeTempDir();
+  using temporary = temporaryFolder();
+  const root = temporary.path;
   {
     await using wire = await WireBroker.start({ "log.dirs": [`${root}/a`, `${root}/b`] });
     await wire.createTopic("t", { "retention.bytes": "9223372036854775807" }, 3);
@@ -117,7 +119,6 @@ Deno.test("A deleted topic comes back with its records, settings and offsets, fr
     await ok(wire, "topics delete t c --purge --yes");
     assert.deepEqual(logsIn(root), []);
   }
-  await Deno.remove(root, { recursive: true });
 });
 
 Deno.test("A name that was used again is given back only when asked, also without hard links", async () => {

@@ -83,7 +83,7 @@ async function freshDisk(seed: number): Promise<{ disk: SimulatedDisk; random: S
   return { disk, random };
 }
 
-Deno.test("A crash after any disk call of a history loses no answered change and leaves none half done", async () => {
+Deno.test("A crash after any disk call loses no acknowledged admin change, and leaves none partly applied", async () => {
   const pictures: string[] = [];
   const { disk: whole, random } = await freshDisk(1);
   const world = await start(whole, random);

@@ -5,6 +5,7 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { withCluster } from "../../../support/brokers/cluster_case.ts";
 import type { TestCluster } from "../../../support/brokers/cluster_load.ts";
 import { batchOf } from "../../../support/brokers/wire_broker.ts";
+import { tryAdmin } from "../../../support/processes/admin.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import { run } from "../../../support/processes/command_line.ts";
 import { succeeds } from "../../../support/processes/programs.ts";
@@ -66,9 +67,9 @@ for (const isQuota of [false, true]) {
         optionsOf: () => faults,
       }, async (cluster) => {
         const [broker] = cluster.brokers;
-        const admin = (command: string) =>
+        const retryAdmin = (command: string) =>
           until(
-            async () => (await run(["admin", ...command.split(" "), "--bootstrap", broker.bootstrap])).code === 0,
+            async () => (await tryAdmin(command, broker)).code === 0,
             command,
           );
         await cluster.createTopic("kept", 1);
@@ -84,7 +85,7 @@ for (const isQuota of [false, true]) {
         await broker.restart();
         assert.deepEqual(await read(cluster, "kept"), ["before"]);
         assert.deepEqual(await read(cluster, "kept", "group"), [], "the offset was committed");
-        await admin("topics delete first --yes");
+        await retryAdmin("topics delete first --yes");
         await write(cluster, "kept", "after DeleteTopics");
 
         await fill(cluster, "second");
@@ -95,7 +96,7 @@ for (const isQuota of [false, true]) {
         await write(cluster, "kept", "after DeleteRecords");
 
         await fill(cluster, "third");
-        await admin("configs alter --topic third --set retention.ms=1");
+        await retryAdmin("configs alter --topic third --set retention.ms=1");
         await untilHealth(broker, null);
         await write(cluster, "kept", "after retention");
         assert.equal((await read(cluster, "kept")).length, 4);
@@ -106,32 +107,36 @@ for (const isQuota of [false, true]) {
   );
 }
 
-troubleTest("Brokers live on their ballast when another program takes the last byte", canMount, async () => {
-  using volume = (await mountImage(64 * MIB))!;
-  const other = `${volume.folder}/other`;
-  await withCluster({ brokerCount: 2, dataFolder: `${volume.folder}/data`, settings }, async (cluster) => {
-    const [first, second] = cluster.brokers;
-    await cluster.createTopic("orders", 1);
-    await write(cluster, "orders", "before");
-    for (const broker of cluster.brokers) await broker.kill();
-    fillByOthers(other);
-    for (const broker of cluster.brokers) await broker.restart();
-    assert.deepEqual(await read(cluster, "orders"), ["before"]);
+troubleTest(
+  "Brokers keep running by releasing their ballast when another program fills the volume",
+  canMount,
+  async () => {
+    using volume = (await mountImage(64 * MIB))!;
+    const other = `${volume.folder}/other`;
+    await withCluster({ brokerCount: 2, dataFolder: `${volume.folder}/data`, settings }, async (cluster) => {
+      const [first, second] = cluster.brokers;
+      await cluster.createTopic("orders", 1);
+      await write(cluster, "orders", "before");
+      for (const broker of cluster.brokers) await broker.kill();
+      fillByOthers(other);
+      for (const broker of cluster.brokers) await broker.restart();
+      assert.deepEqual(await read(cluster, "orders"), ["before"]);
 
-    await Deno.remove(other);
-    for (const broker of cluster.brokers) await untilHealth(broker, null);
-    fillByOthers(other);
-    await outlastSession();
-    assert.equal(await first.terminate(), 0);
-    assert.deepEqual(await read(cluster, "orders", "group"), ["before"]);
-    await untilHealth(second, /is full/);
-    await Deno.remove(other);
-    await write(cluster, "orders", "after");
-    assertSessionsKept(cluster);
-  });
-});
+      await Deno.remove(other);
+      for (const broker of cluster.brokers) await untilHealth(broker, null);
+      fillByOthers(other);
+      await outlastSession();
+      assert.equal(await first.terminate(), 0);
+      assert.deepEqual(await read(cluster, "orders", "group"), ["before"]);
+      await untilHealth(second, /is full/);
+      await Deno.remove(other);
+      await write(cluster, "orders", "after");
+      assertSessionsKept(cluster);
+    });
+  },
+);
 
-troubleTest("A broker that finds no room for its session names a way out that works", canMount, async () => {
+troubleTest("A broker without space for its session gives advice that works", canMount, async () => {
   using volume = (await mountImage(48 * MIB))!;
   const dataFolder = `${volume.folder}/data`;
   await withCluster({ brokerCount: 1, dataFolder, settings }, async (cluster) => {

@@ -23,7 +23,7 @@ import {
 const SICK = 48;
 
 troubleTest(
-  "Hung partitions hold up no others, lose nothing, and do not keep a broker from stopping",
+  "Hung partitions block no others, lose nothing, and do not keep a broker from stopping",
   canInjectFaults,
   async () => {
     using faults = new InjectedFaults();
@@ -63,7 +63,7 @@ troubleTest(
 );
 
 troubleTest(
-  "A second data folder on a file server that is away does not take the first one down",
+  "An unreachable file server for the second data folder does not affect the first",
   hasSillyVolumes,
   async () => {
     const volume = await sillyVolume();
@@ -76,8 +76,8 @@ troubleTest(
         volume.hang();
         const hung = writeEach(broker, "spread", 2 * SICK);
         try {
-          // The write-ahead log hangs too.
-          await untilHealth(broker, /does not respond.*and (4[89]|5\d) more/);
+          // Each partition hangs in up to three operations, and the write-ahead log hangs too.
+          await untilHealth(broker, /does not respond.*and (4[89]|[5-9]\d|\d{3}) more/);
           await cluster.createTopic("new", 2);
           await write(cluster, "new", "meanwhile");
           assert.deepEqual(await read(cluster, "new", "group"), ["meanwhile"]);
@@ -140,7 +140,7 @@ troubleTest(
   },
 );
 
-troubleTest("A further worker gets around hung files too", canInjectFaults, async () => {
+troubleTest("Hung files do not block an additional worker either", canInjectFaults, async () => {
   using faults = new InjectedFaults();
   const optionsOf = () => ({ environment: faults.environment, workers: 2 });
   const own = { "node.id": "0", "broker.session.timeout.ms": "20000" };

@@ -100,5 +100,5 @@ export function outlastSession(): Promise<void> {
 }
 
 export function assertSessionsKept({ brokers }: TestCluster): void {
-  for (const broker of brokers) assert.doesNotMatch(broker.logs(), /session expired|unexpected failure/);
+  for (const broker of brokers) assert.doesNotMatch(broker.logs(), /session (expired|revoked)|unexpected failure/);
 }

@@ -15,6 +15,7 @@ import { forEachSeed, isReplay, seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 
 const FOLDER = "/data/topic/0";
 const SEEDS = 2;
@@ -70,6 +71,7 @@ class CompactedWorld {
     for (let tries = 0;; tries++) {
       try {
         this.log = await PartitionLog.takeOver(this.disk, FOLDER, {
+          barrier: noSession,
           leaderEpoch: ++this.epoch,
           config: this.config,
           clock: this.clock,

@@ -20,6 +20,8 @@ import { failing, HookedDisk } from "../../../quick/storage/support.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
+import { beforeEachCall } from "../../../support/volumes/intercept.ts";
+import { noSession } from "../../../support/volumes/no_session.ts";
 
 const PATHS = ["/base", "/one", "/two"];
 const PLACE = "/base/t/0";
@@ -38,6 +40,7 @@ async function takeOver(disk: Disk, leaderEpoch: number): Promise<PartitionLog> 
   const topicId = await exists(disk, NEXT_TOPIC) ? "next" : TOPIC_ID;
   const fence = await (await open(disk)).acquire(PLACE, { role: LEADER_ROLE, epoch: leaderEpoch, topicId });
   return await PartitionLog.open(fence, {
+    barrier: noSession,
     leaderEpoch,
     clock,
     config: { ...defaultLogConfig, segmentBytes: 600 },
@@ -101,7 +104,7 @@ async function move(disk: Disk, log: PartitionLog, target: string, mayLead = () 
 
 const range = (count: number) => Array.from({ length: count }, (_, value) => value);
 
-Deno.test("A partition moves from folder to folder and home again, with all that it has, and leaves nothing behind", async () => {
+Deno.test("A partition moves between data folders and back with all its data, and leaves no files behind", async () => {
   const disk = await prepare(1);
   let log = await takeOver(disk, 1);
   let count = 0;
@@ -125,7 +128,7 @@ Deno.test("A partition moves from folder to folder and home again, with all that
   );
 });
 
-Deno.test("Wherever the machine stops during a move, one place counts, and everything acknowledged is there", async () => {
+Deno.test("After a crash at any step of a move, one location is valid and has all acknowledged records", async () => {
   for (const [first, second] of [["/one", null], ["/one", "/base"], ["/one", "/two"], ["/two", "/base"]] as const) {
     for (let calls = 1;; calls += STRIDE) {
       const disk = await prepare(calls);
@@ -170,7 +173,7 @@ Deno.test("Records in a new place survive a power loss, though the sync of the l
   }
 });
 
-Deno.test("Move after move stopped somewhere, what was acknowledged is where the last record says", async () => {
+Deno.test("After repeated interrupted moves, the recorded location has all acknowledged records", async () => {
   for (let seed = 0; seed < 400; seed += STRIDE) {
     const random = new SeededRandom(seed);
     let disk = await prepare(seed);
@@ -290,15 +293,5 @@ Deno.test("A move whose broker has not heard that its topic was created again le
 /** The disk as a process sees it that stops before some of its asynchronous calls. */
 function pausing(disk: Disk, pause: () => Promise<void>): Disk {
   const paused = new Set(["open", "list", "stat", "readFile", "makeFolder", "rename", "remove", "syncFolder"]);
-  return new Proxy(disk, {
-    get(target, key) {
-      const value = Reflect.get(target, key);
-      if (typeof value !== "function") return value;
-      if (!paused.has(String(key))) return value.bind(target);
-      return async (...args: unknown[]) => {
-        await pause();
-        return await value.apply(target, args);
-      };
-    },
-  });
+  return beforeEachCall(disk, (operation) => paused.has(operation) && pause());
 }

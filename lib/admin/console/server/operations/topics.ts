@@ -7,6 +7,7 @@ import { topicSetting } from "../../../../config/topic_settings.ts";
 import { BrokerRefusal } from "../../../../network/client/broker_refusal.ts";
 import type { ClusterClient } from "../../../../network/client/cluster_client.ts";
 import { EARLIEST, LATEST, offsetsAt } from "../../../../network/client/offsets.ts";
+import { partitionKey } from "../../../../partition_state.ts";
 import { createPartitionsRequest, createPartitionsResponse } from "../../../../protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../protocol/messages/delete_topics.ts";
@@ -58,12 +59,12 @@ async function describe(name: string | null, client: ClusterClient, consoleUser:
     retentionsOf(client, topics.filter(({ rights }) => rights.includes("DescribeConfigs")).map(({ name }) => name)),
   ]);
   const sizes = new Map(
-    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [`${one.topic}/${one.partition}`, one]),
+    statuses.values().flatMap(({ sizes }) => sizes).map((one) => [partitionKey(one), one]),
   );
   const traffic = Map.groupBy(statuses.values().flatMap(({ topics }) => topics), ({ topic }) => topic);
   return topics.sort(byName).map(({ name, isInternal, rights, ...topic }) => {
     const sizeOf = (partition: number, unit: "bytes" | "offsets") =>
-      nullIfUnknown(sizes.get(`${name}/${partition}`)?.[unit] ?? -1);
+      nullIfUnknown(sizes.get(partitionKey({ topic: name, partition }))?.[unit] ?? -1);
     const partitions = topic.partitions.map((
       { partitionIndex: partition, leaderId: leader, leaderEpoch: epoch, replicaNodes: replicas },
     ) => (

@@ -5,7 +5,8 @@ import {
   describeClusterRequest,
   describeClusterResponse,
 } from "../../../../../lib/protocol/messages/describe_cluster.ts";
-import { ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: describeClusterRequest, response: describeClusterResponse };
 

@@ -1,25 +1,27 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeLogDirsHandler } from "../../../../../lib/broker/handlers/cluster/describe_log_dirs.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import {
   describeLogDirsRequest,
   describeLogDirsResponse,
 } from "../../../../../lib/protocol/messages/describe_log_dirs.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: describeLogDirsRequest, response: describeLogDirsResponse };
 
 function describe(
-  broker: AdminBroker,
+  broker: Broker,
   topics: InputOf<typeof describeLogDirsRequest>["topics"],
   version = describeLogDirsRequest.maxVersion,
 ) {
   return ask(describeLogDirsHandler(broker), messages, version, { topics });
 }
 
-async function withTopic(test: (broker: AdminBroker, restart: () => Promise<AdminBroker>) => Promise<void>) {
+async function withTopic(test: (broker: Broker, restart: () => Promise<Broker>) => Promise<void>) {
   await withAdminBroker(async (broker, restart) => {
     await createTopic(broker, { name: "t", numPartitions: 3, replicationFactor: 1, assignments: [], configs: [] });
     await test(broker, restart);

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { alterClientQuotasHandler } from "../../../../../lib/broker/handlers/configs/alter_client_quotas.ts";
 import { describeClientQuotasHandler } from "../../../../../lib/broker/handlers/configs/describe_client_quotas.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import {
   alterClientQuotasRequest,
   alterClientQuotasResponse,
@@ -11,7 +12,8 @@ import {
   describeClientQuotasResponse,
 } from "../../../../../lib/protocol/messages/describe_client_quotas.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const altering = { request: alterClientQuotasRequest, response: alterClientQuotasResponse };
 const describing = { request: describeClientQuotasRequest, response: describeClientQuotasResponse };
@@ -21,16 +23,16 @@ type Component = InputOf<typeof describeClientQuotasRequest>["components"][numbe
 const named = (entityType: string, entityName: string | null) => ({ entityType, entityName });
 const set = (key: string, value: number) => ({ key, value, remove: false });
 
-function alter(broker: AdminBroker, entries: Entry[], { validateOnly = false, version = 1 } = {}) {
+function alter(broker: Broker, entries: Entry[], { validateOnly = false, version = 1 } = {}) {
   return ask(alterClientQuotasHandler(broker), altering, version, { entries, validateOnly });
 }
 
-function describe(broker: AdminBroker, components: Component[], { strict = false, version = 1 } = {}) {
+function describe(broker: Broker, components: Component[], { strict = false, version = 1 } = {}) {
   return ask(describeClientQuotasHandler(broker), describing, version, { components, strict });
 }
 
 /** Entities that are found, as text. */
-async function found(broker: AdminBroker, components: Component[], strict = false): Promise<string[]> {
+async function found(broker: Broker, components: Component[], strict = false): Promise<string[]> {
   const { errorCode, entries } = await describe(broker, components, { strict });
   assert.equal(errorCode, ErrorCode.NONE);
   return entries!.map(({ entity }) => entity.map((part) => `${part.entityType}=${part.entityName}`).join()).sort();

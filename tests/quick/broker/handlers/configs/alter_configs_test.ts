@@ -1,26 +1,19 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { alterConfigsHandler } from "../../../../../lib/broker/handlers/configs/alter_configs.ts";
-import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { alterConfigsRequest, alterConfigsResponse } from "../../../../../lib/protocol/messages/alter_configs.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
+import { withTopic } from "./support.ts";
 
 const messages = { request: alterConfigsRequest, response: alterConfigsResponse };
 const TOPIC = 2;
 
-async function alter(broker: AdminBroker, version: number, texts: Record<string, string | null>, validateOnly = false) {
+async function alter(broker: Broker, version: number, texts: Record<string, string | null>, validateOnly = false) {
   const configs = Object.entries(texts).map(([name, value]) => ({ name, value }));
   const resources = [{ resourceType: TOPIC, resourceName: "t", configs }];
   const { responses } = await ask(alterConfigsHandler(broker), messages, version, { resources, validateOnly });
   return responses[0].errorCode;
-}
-
-async function withTopic(test: (broker: AdminBroker) => Promise<void>): Promise<void> {
-  await withAdminBroker(async (broker) => {
-    const configs = [{ name: "retention.ms", value: "1000" }];
-    await createTopic(broker, { name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs });
-    await test(broker);
-  });
 }
 
 Deno.test("AlterConfigs replaces: what it does not name falls back to the default, in every version", async () => {

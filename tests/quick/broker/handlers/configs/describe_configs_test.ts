@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { describeConfigsHandler } from "../../../../../lib/broker/handlers/configs/describe_configs.ts";
-import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { isKafkaTopicSetting, topicSettings } from "../../../../../lib/config/topic_settings.ts";
 import {
   describeConfigsRequest,
   describeConfigsResponse,
 } from "../../../../../lib/protocol/messages/describe_configs.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
+import { withTopic } from "./support.ts";
 
 const messages = { request: describeConfigsRequest, response: describeConfigsResponse };
 const TOPIC = 2;
@@ -19,21 +20,13 @@ interface Wish {
   readonly keys?: string[] | null;
 }
 
-async function describe(broker: AdminBroker, version: number, { type, name, keys = null }: Wish) {
+async function describe(broker: Broker, version: number, { type, name, keys = null }: Wish) {
   const { results: [result] } = await ask(describeConfigsHandler(broker), messages, version, {
     resources: [{ resourceType: type, resourceName: name, configurationKeys: keys }],
     includeSynonyms: true,
     includeDocumentation: true,
   });
   return result;
-}
-
-async function withTopic(test: (broker: AdminBroker) => Promise<void>, settings = {}): Promise<void> {
-  await withAdminBroker(async (broker) => {
-    const configs = [{ name: "retention.ms", value: "1000" }];
-    await createTopic(broker, { name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs });
-    await test(broker);
-  }, { settings });
 }
 
 Deno.test("DescribeConfigs of a topic shows all its settings in every version", async () => {

@@ -1,12 +1,14 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { incrementalAlterConfigsHandler } from "../../../../../lib/broker/handlers/configs/incremental_alter_configs.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import {
   incrementalAlterConfigsRequest,
   incrementalAlterConfigsResponse,
 } from "../../../../../lib/protocol/messages/incremental_alter_configs.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: incrementalAlterConfigsRequest, response: incrementalAlterConfigsResponse };
 const TOPIC = 2;
@@ -19,7 +21,7 @@ const SUBTRACT = 3;
 type Change = readonly [name: string, operation: number, value: string | null];
 
 async function alter(
-  broker: AdminBroker,
+  broker: Broker,
   [resourceType, resourceName]: readonly [type: number, name: string],
   changes: readonly Change[],
   { version = 1, validateOnly = false } = {},

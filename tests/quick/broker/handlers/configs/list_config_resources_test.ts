@@ -6,7 +6,8 @@ import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
 } from "../../../../../lib/protocol/messages/list_config_resources.ts";
-import { ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: listConfigResourcesRequest, response: listConfigResourcesResponse };
 

@@ -7,6 +7,7 @@ import { ResourceType } from "../../../../../lib/broker/handlers/configs/config_
 import { describeConfigsHandler } from "../../../../../lib/broker/handlers/configs/describe_configs.ts";
 import { listConfigResourcesHandler } from "../../../../../lib/broker/handlers/configs/list_config_resources.ts";
 import { consumerGroupHeartbeatHandler } from "../../../../../lib/broker/handlers/groups/consumer_group_heartbeat.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { alterConfigsRequest, alterConfigsResponse } from "../../../../../lib/protocol/messages/alter_configs.ts";
 import {
   consumerGroupHeartbeatRequest,
@@ -20,7 +21,8 @@ import {
   listConfigResourcesRequest,
   listConfigResourcesResponse,
 } from "../../../../../lib/protocol/messages/list_config_resources.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 
@@ -29,7 +31,7 @@ const SESSION = "consumer.session.timeout.ms";
 const HEARTBEAT = "consumer.heartbeat.interval.ms";
 
 async function replace(
-  broker: AdminBroker,
+  broker: Broker,
   resourceType: number,
   resourceName: string,
   values: Record<string, string>,
@@ -43,7 +45,7 @@ async function replace(
   return responses[0].errorCode;
 }
 
-async function valueAndSource(broker: AdminBroker, resourceType: number, resourceName: string, name: string) {
+async function valueAndSource(broker: Broker, resourceType: number, resourceName: string, name: string) {
   const messages = { request: describeConfigsRequest, response: describeConfigsResponse };
   const { results } = await ask(describeConfigsHandler(broker), messages, 4, {
     resources: [{ resourceType, resourceName, configurationKeys: [name] }],

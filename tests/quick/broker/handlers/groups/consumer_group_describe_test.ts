@@ -5,6 +5,7 @@ import { consumerGroupHeartbeatHandler } from "../../../../../lib/broker/handler
 import { describeGroupsHandler } from "../../../../../lib/broker/handlers/groups/describe_groups.ts";
 import { listGroupsHandler } from "../../../../../lib/broker/handlers/groups/list_groups.ts";
 import { AUTHORIZED_OPERATIONS_OMITTED } from "../../../../../lib/broker/handlers/shared/authorized_operations.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import {
   consumerGroupDescribeRequest,
   consumerGroupDescribeResponse,
@@ -15,13 +16,13 @@ import {
 } from "../../../../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { describeGroupsRequest, describeGroupsResponse } from "../../../../../lib/protocol/messages/describe_groups.ts";
 import { listGroupsRequest, listGroupsResponse } from "../../../../../lib/protocol/messages/list_groups.ts";
-import { ask } from "../../../../support/brokers/admin_broker.ts";
-import { type GroupBroker, withGroupBroker } from "../../../../support/groups/group_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
+import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 const messages = { request: consumerGroupDescribeRequest, response: consumerGroupDescribeResponse };
 
 /** Group "g" with one member; group "old" of the classic protocol, with an offset and nothing else. */
-async function twoGroups(broker: GroupBroker): Promise<void> {
+async function twoGroups(broker: Broker): Promise<void> {
   const both = { request: consumerGroupHeartbeatRequest, response: consumerGroupHeartbeatResponse };
   await ask(consumerGroupHeartbeatHandler(broker), both, 1, {
     groupId: "g",

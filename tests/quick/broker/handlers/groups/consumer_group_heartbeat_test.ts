@@ -9,7 +9,7 @@ import {
 } from "../../../../../lib/protocol/messages/consumer_group_heartbeat.ts";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../../../lib/protocol/messages/offset_commit.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
-import { ask } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 const messages = { request: consumerGroupHeartbeatRequest, response: consumerGroupHeartbeatResponse };

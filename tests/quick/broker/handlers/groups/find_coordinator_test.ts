@@ -5,7 +5,8 @@ import {
   findCoordinatorRequest,
   findCoordinatorResponse,
 } from "../../../../../lib/protocol/messages/find_coordinator.ts";
-import { ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: findCoordinatorRequest, response: findCoordinatorResponse };
 

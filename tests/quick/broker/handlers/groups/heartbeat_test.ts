@@ -3,7 +3,7 @@ import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { heartbeatHandler } from "../../../../../lib/broker/handlers/groups/heartbeat.ts";
 import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { heartbeatRequest, heartbeatResponse } from "../../../../../lib/protocol/messages/heartbeat.ts";
-import { ask } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 

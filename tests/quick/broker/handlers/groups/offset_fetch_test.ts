@@ -1,8 +1,9 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { offsetFetchHandler } from "../../../../../lib/broker/handlers/groups/offset_fetch.ts";
+import { handlersOf } from "../../../../../lib/broker/handlers/table.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
-import { ask } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 const messages = { request: offsetFetchRequest, response: offsetFetchResponse };
@@ -40,6 +41,7 @@ Deno.test("A coordinator that has not yet noticed its revocation returns no offs
       return false;
     };
     const request = { groups: [{ groupId: "g", topics: null }] };
-    const { groups } = await ask(offsetFetchHandler(broker), messages, 8, request);
+    const handler = handlersOf(broker).find((one) => one.request === messages.request)!;
+    const { groups } = await ask(handler, messages, 8, request);
     assert.equal(groups[0].errorCode, ErrorCode.NOT_COORDINATOR);
   }));

@@ -3,7 +3,7 @@ import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { syncGroupHandler } from "../../../../../lib/broker/handlers/groups/sync_group.ts";
 import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { syncGroupRequest, syncGroupResponse } from "../../../../../lib/protocol/messages/sync_group.ts";
-import { ask } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 Deno.test("A member that syncs while its coordinator is loading is told to join again", () =>

@@ -2,15 +2,17 @@ import assert from "node:assert/strict";
 import { afterMicrotasks } from "../../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { deleteRecordsHandler } from "../../../../../lib/broker/handlers/partitions/delete_records.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic, getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { deleteRecordsRequest, deleteRecordsResponse } from "../../../../../lib/protocol/messages/delete_records.ts";
-import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 
 const messages = { request: deleteRecordsRequest, response: deleteRecordsResponse };
 
 async function trim(
-  broker: AdminBroker,
+  broker: Broker,
   name: string,
   offset: number,
   { version = 2, partitionIndex = 0, timeoutMs = 30000 } = {},
@@ -23,7 +25,7 @@ async function trim(
 
 /** A topic `t` of one partition with ten records. */
 async function withRecords(
-  test: (broker: AdminBroker, restart: () => Promise<AdminBroker>) => Promise<void>,
+  test: (broker: Broker, restart: () => Promise<Broker>) => Promise<void>,
   configs: { name: string; value: string }[] = [],
 ) {
   await withAdminBroker(async (broker, restart) => {

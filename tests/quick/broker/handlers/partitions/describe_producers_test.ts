@@ -7,11 +7,12 @@ import {
   describeProducersRequest,
   describeProducersResponse,
 } from "../../../../../lib/protocol/messages/describe_producers.ts";
-import { type AdminBroker, appendRecords, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: describeProducersRequest, response: describeProducersResponse };
 
-async function describe(broker: AdminBroker, name: string, ...partitionIndexes: number[]) {
+async function describe(broker: Broker, name: string, ...partitionIndexes: number[]) {
   const reply = await ask(describeProducersHandler(broker as Broker), messages, 0, {
     topics: [{ name, partitionIndexes }],
   });
@@ -63,7 +64,7 @@ Deno.test("A replica that does not lead gives the leader's answer, and another b
             return ask(describeProducersHandler(leader as Broker), messages, version, input);
           },
         },
-      }) as unknown as AdminBroker;
+      }) as unknown as Broker;
     assert.deepEqual(await describe(other(1), "t", 0, 0), [answer, answer]);
     assert.equal((await describe(other(2), "t", 0))[0].errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
     assert.deepEqual(requests, [[0, { topics: [{ name: "t", partitionIndexes: [0] }] }]]);

@@ -10,7 +10,7 @@ import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_cre
 import type { FetchPartition } from "../../../../../lib/broker/partitions/fetch_session.ts";
 import { Compression } from "../../../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { appendRecords, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 import { failing, HookedDisk } from "../../../storage/support.ts";
 
 const { signal } = new AbortController();
@@ -40,7 +40,7 @@ function wanted(topic: string, overrides: Partial<FetchPartition> = {}): FetchPa
   };
 }
 
-async function topicsWith(broker: AdminBroker, names: readonly string[], configs = {}): Promise<void> {
+async function topicsWith(broker: Broker, names: readonly string[], configs = {}): Promise<void> {
   for (const name of names) {
     const topic = await createTopic(broker, {
       name,
@@ -54,7 +54,7 @@ async function topicsWith(broker: AdminBroker, names: readonly string[], configs
 }
 
 function read(
-  broker: AdminBroker,
+  broker: Broker,
   parts: FetchPartition[],
   changes: Partial<FetchParams> = {},
 ): FetchResult | Promise<FetchResult> {

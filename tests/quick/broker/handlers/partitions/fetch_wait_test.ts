@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { type DelayedFetchPartition, waitForBytes } from "../../../../../lib/broker/handlers/partitions/fetch_wait.ts";
-import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
+import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
 import type { PartitionWatcher } from "../../../../../lib/broker/partitions/readable_partition.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 

@@ -5,13 +5,14 @@ import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topi
 import { fetchRequest, fetchResponse } from "../../../../../lib/protocol/messages/fetch.ts";
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { batchOf, fetchOf } from "../../../../support/brokers/wire_broker.ts";
 
 const moving = { topic: "t", partition: 0 };
 
 /** Sends one request with a record for partition 0 of each topic. Resolves to the error codes. */
-async function produceTo(broker: SimulatedBroker, topics: string[]): Promise<number[]> {
+async function produceTo(broker: TestBroker, topics: string[]): Promise<number[]> {
   const topicData = topics.map((name) => {
     const records = batchOf(["x"], { timestamp: broker.clock.wallMs() });
     return { name, topicId: ZERO_UUID, partitionData: [{ index: 0, records }] };
@@ -24,17 +25,17 @@ async function produceTo(broker: SimulatedBroker, topics: string[]): Promise<num
   return responses.map(({ partitionResponses }) => partitionResponses[0].errorCode);
 }
 
-async function produce(broker: SimulatedBroker): Promise<number> {
+async function produce(broker: TestBroker): Promise<number> {
   return (await produceTo(broker, ["t"]))[0];
 }
 
-async function fetch(broker: SimulatedBroker): Promise<number> {
+async function fetch(broker: TestBroker): Promise<number> {
   const { responses } = await broker.call(fetchRequest, fetchResponse, 12, fetchOf("t", 0, 12));
   return responses[0].partitions[0].errorCode;
 }
 
 /** Lets requests for partitions that are not led here wait until `settle` is called. */
-function betweenLeaders(broker: SimulatedBroker) {
+function betweenLeaders(broker: TestBroker) {
   const { promise, resolve: settle } = Promise.withResolvers<void>();
   const asked: string[] = [];
   const settled = (topic: string, index: number) => {

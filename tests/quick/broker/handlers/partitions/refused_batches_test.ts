@@ -8,11 +8,12 @@ import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topi
 import { produceRequest, produceResponse } from "../../../../../lib/protocol/messages/produce.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { NO_FAULTS } from "../../../../support/simulation/simulated_handle.ts";
 
 /** Sends the producer's batch number `baseSequence`; newer versions name the topic by its id. */
-async function send(broker: SimulatedBroker, baseSequence: number, { version = 12, topic = "t" } = {}) {
+async function send(broker: TestBroker, baseSequence: number, { version = 12, topic = "t" } = {}) {
   const producer = { producerId: 7, producerEpoch: 0, baseSequence };
   const records = buildBatch({ timestamp: broker.clock.wallMs(), records: [{ value: "v" }], ...producer });
   const named = version < 13 ? { name: topic, topicId: ZERO_UUID } : { name: "", topicId: topic };

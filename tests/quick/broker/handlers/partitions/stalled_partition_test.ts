@@ -5,12 +5,13 @@ import {
   offsetForLeaderEpochRequest,
   offsetForLeaderEpochResponse,
 } from "../../../../../lib/protocol/messages/offset_for_leader_epoch.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { NO_FAULTS } from "../../../../support/simulation/simulated_handle.ts";
 import { append, batchOf } from "../../../storage/support.ts";
 
 /** Returns the error codes for the earliest offset, the latest, and the end of the epoch. */
-async function lookUp(broker: SimulatedBroker): Promise<number[]> {
+async function lookUp(broker: TestBroker): Promise<number[]> {
   const codes = [];
   for (const timestamp of [-2, -1]) {
     const { topics } = await broker.call(listOffsetsRequest, listOffsetsResponse, 6, {
@@ -48,7 +49,7 @@ for (
       disk.calm();
       assert.equal(partition.state, "stalled");
       assert.deepEqual(await lookUp(broker), [NONE, NONE, NONE]);
-      partition.isReleased = true;
+      partition.release();
       assert.deepEqual(await lookUp(broker), expected);
     }));
 }

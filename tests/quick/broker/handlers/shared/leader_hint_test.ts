@@ -9,8 +9,8 @@ import {
 import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import type { PartitionLeadership } from "../../../../../lib/broker/partitions/assignment_view.ts";
 import type { BrokerAddress } from "../../../../../lib/broker/partitions/cluster_view.ts";
-import type { Partition } from "../../../../../lib/broker/partitions/partitions.ts";
-import type { LogPhase } from "../../../../../lib/broker/partitions/readable_partition.ts";
+import type { Partition } from "../../../../../lib/broker/partitions/partition.ts";
+import type { PartitionStateName } from "../../../../../lib/broker/partitions/partition_status.ts";
 import type { RequestContext } from "../../../../../lib/network/server/handler.ts";
 
 const addresses: BrokerAddress[] = [
@@ -30,7 +30,7 @@ function brokerThatKnows(place: PartitionLeadership | null): Broker {
   } as unknown as Broker;
 }
 
-const partition = (state: LogPhase) => ({ topic: "t", index: 0, state });
+const partition = (state: PartitionStateName) => ({ topic: "t", index: 0, state });
 const on = (name: string) => ({ listener: { name } }) as RequestContext;
 const hint = (leaderId: number) => ({ currentLeader: { leaderId, leaderEpoch: 5 } });
 

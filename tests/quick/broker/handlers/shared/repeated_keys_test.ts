@@ -30,17 +30,18 @@ import { joinGroupRequest, joinGroupResponse } from "../../../../../lib/protocol
 import { offsetCommitRequest, offsetCommitResponse } from "../../../../../lib/protocol/messages/offset_commit.ts";
 import { offsetDeleteRequest, offsetDeleteResponse } from "../../../../../lib/protocol/messages/offset_delete.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 import { commitOf, joinOf } from "../../../../support/groups/group_requests.ts";
 import { numbers } from "../../../storage/support.ts";
 
 /** Prepares something large. Returns a function that asks for it `count` times, and resolves to the answers. */
-type Scenario = (broker: SimulatedBroker) => Promise<(count: number) => Promise<readonly unknown[]>>;
+type Scenario = (broker: TestBroker) => Promise<(count: number) => Promise<readonly unknown[]>>;
 
 const times = <T>(count: number, item: T): T[] => new Array(count).fill(item);
 
-function commit(broker: SimulatedBroker) {
+function commit(broker: TestBroker) {
   const offsets = { 0: { offset: 1, metadata: "m".repeat(4000) } };
   return broker.call(offsetCommitRequest, offsetCommitResponse, 7, commitOf("g", "t", offsets));
 }

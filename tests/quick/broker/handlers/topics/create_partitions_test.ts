@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import {
@@ -7,12 +8,13 @@ import {
   createPartitionsResponse,
 } from "../../../../../lib/protocol/messages/create_partitions.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: createPartitionsRequest, response: createPartitionsResponse };
 type Wish = InputOf<typeof createPartitionsRequest>["topics"][number];
 
-function grow(broker: AdminBroker, version: number, topics: Wish[], validateOnly = false) {
+function grow(broker: Broker, version: number, topics: Wish[], validateOnly = false) {
   return ask(createPartitionsHandler(broker), messages, version, { topics, timeoutMs: 30000, validateOnly });
 }
 

@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../../lib/protocol/messages/create_topics.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: createTopicsRequest, response: createTopicsResponse };
 type Wish = InputOf<typeof createTopicsRequest>["topics"][number];
@@ -13,7 +15,7 @@ function wish(changes: Partial<Wish> = {}): Wish {
   return { name: "t", numPartitions: -1, replicationFactor: -1, assignments: [], configs: [], ...changes };
 }
 
-function create(broker: AdminBroker, version: number, topics: Wish[], options: { validateOnly?: boolean } = {}) {
+function create(broker: Broker, version: number, topics: Wish[], options: { validateOnly?: boolean } = {}) {
   return ask(createTopicsHandler(broker), messages, version, { topics, timeoutMs: 30000, ...options });
 }
 

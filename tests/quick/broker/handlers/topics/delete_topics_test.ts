@@ -1,26 +1,21 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
-import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { deleteTopicsHandler } from "../../../../../lib/broker/handlers/topics/delete_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../../lib/protocol/messages/delete_topics.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
+import { addTopic } from "../../../../support/brokers/cluster_state.ts";
 
 const messages = { request: deleteTopicsRequest, response: deleteTopicsResponse };
 
-async function created(broker: AdminBroker, name: string): Promise<string> {
-  const wish = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-  const topic = await createTopic(broker, wish);
-  assert.ok("topicId" in topic);
-  return topic.topicId;
-}
-
-function byName(broker: AdminBroker, version: number, ...names: string[]) {
+function byName(broker: Broker, version: number, ...names: string[]) {
   const input = version >= 6 ? { topics: names.map((name) => ({ name, topicId: ZERO_UUID })) } : { topicNames: names };
   return ask(deleteTopicsHandler(broker), messages, version, { topics: [], timeoutMs: 30000, ...input });
 }
 
-function byId(broker: AdminBroker, ...topicIds: string[]) {
+function byId(broker: Broker, ...topicIds: string[]) {
   const topics = topicIds.map((topicId) => ({ name: null, topicId }));
   return ask(deleteTopicsHandler(broker), messages, 6, { topics, timeoutMs: 30000 });
 }
@@ -28,7 +23,7 @@ function byId(broker: AdminBroker, ...topicIds: string[]) {
 Deno.test("DeleteTopics by name removes the topic in every version", async () => {
   await withAdminBroker(async (broker) => {
     for (let version = deleteTopicsRequest.minVersion; version <= deleteTopicsRequest.maxVersion; version++) {
-      await created(broker, "t");
+      await addTopic(broker, "t");
       const { responses } = await byName(broker, version, "t", "nothere");
       assert.deepEqual(responses.map(({ errorCode }) => errorCode), [
         ErrorCode.NONE,
@@ -42,7 +37,7 @@ Deno.test("DeleteTopics by name removes the topic in every version", async () =>
 
 Deno.test("DeleteTopics by id names the topic in its answer", async () => {
   await withAdminBroker(async (broker) => {
-    const topicId = await created(broker, "t");
+    const topicId = (await addTopic(broker, "t")).topicId;
     const unknown = "11111111-1111-1111-1111-111111111111";
     const { responses } = await byId(broker, topicId, unknown);
     assert.deepEqual(responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]), [
@@ -54,7 +49,7 @@ Deno.test("DeleteTopics by id names the topic in its answer", async () => {
 
 Deno.test("DeleteTopics refuses what is named twice, and deletes none of it", async () => {
   await withAdminBroker(async (broker) => {
-    const topicId = await created(broker, "t");
+    const topicId = (await addTopic(broker, "t")).topicId;
     const topics = [{ name: "t", topicId: ZERO_UUID }, { name: null, topicId }];
     const { responses } = await ask(deleteTopicsHandler(broker), messages, 6, { topics, timeoutMs: 30000 });
     assert.deepEqual(responses.map(({ errorCode }) => errorCode), [ErrorCode.INVALID_REQUEST]);
@@ -64,7 +59,7 @@ Deno.test("DeleteTopics refuses what is named twice, and deletes none of it", as
 
 Deno.test("DeleteTopics wants a name or an id, not both and not neither", async () => {
   await withAdminBroker(async (broker) => {
-    const topicId = await created(broker, "t");
+    const topicId = (await addTopic(broker, "t")).topicId;
     const topics = [{ name: "t", topicId }, { name: null, topicId: ZERO_UUID }];
     const { responses } = await ask(deleteTopicsHandler(broker), messages, 6, { topics, timeoutMs: 30000 });
     assert.deepEqual(responses.map(({ errorCode }) => errorCode), [
@@ -77,7 +72,7 @@ Deno.test("DeleteTopics wants a name or an id, not both and not neither", async 
 
 Deno.test("Where deletion is disabled DeleteTopics says so, in the words of each version", async () => {
   await withAdminBroker(async (broker) => {
-    await created(broker, "t");
+    await addTopic(broker, "t");
     const codeIn = async (version: number) => (await byName(broker, version, "t")).responses[0].errorCode;
     assert.equal(await codeIn(2), ErrorCode.INVALID_REQUEST);
     assert.equal(await codeIn(3), ErrorCode.TOPIC_DELETION_DISABLED);
@@ -87,9 +82,9 @@ Deno.test("Where deletion is disabled DeleteTopics says so, in the words of each
 
 Deno.test("A deleted topic stays deleted after a restart, and its name starts empty with another id", async () => {
   await withAdminBroker(async (broker, restart) => {
-    const first = await created(broker, "t");
+    const first = (await addTopic(broker, "t")).topicId;
     await byName(broker, 6, "t");
-    const second = await created(broker, "t");
+    const second = (await addTopic(broker, "t")).topicId;
     assert.notEqual(second, first);
     await byName(broker, 6, "t");
     const again = await restart();

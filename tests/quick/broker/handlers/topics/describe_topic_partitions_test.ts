@@ -1,22 +1,24 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { describeTopicPartitionsHandler } from "../../../../../lib/broker/handlers/topics/describe_topic_partitions.ts";
 import {
   describeTopicPartitionsRequest,
   describeTopicPartitionsResponse,
 } from "../../../../../lib/protocol/messages/describe_topic_partitions.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: describeTopicPartitionsRequest, response: describeTopicPartitionsResponse };
 type Cursor = { topicName: string; partitionIndex: number } | null;
 
-function page(broker: AdminBroker, names: string[], limit: number, cursor: Cursor = null) {
+function page(broker: Broker, names: string[], limit: number, cursor: Cursor = null) {
   const topics = names.map((name) => ({ name }));
   return ask(describeTopicPartitionsHandler(broker), messages, 0, { topics, responsePartitionLimit: limit, cursor });
 }
 
-async function withTopics(topics: Record<string, number>, test: (broker: AdminBroker) => Promise<void>, settings = {}) {
+async function withTopics(topics: Record<string, number>, test: (broker: Broker) => Promise<void>, settings = {}) {
   await withAdminBroker(async (broker) => {
     for (const [name, numPartitions] of Object.entries(topics)) {
       await createTopic(broker, { name, numPartitions, replicationFactor: 1, assignments: [], configs: [] });

@@ -1,18 +1,20 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { metadataHandler } from "../../../../../lib/broker/handlers/topics/metadata.ts";
 import { metadataRequest, metadataResponse } from "../../../../../lib/protocol/messages/metadata.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: metadataRequest, response: metadataResponse };
 const AUTHORIZED_OPERATIONS_OMITTED = -2147483648;
 
 type Request = InputOf<typeof metadataRequest>;
 
-function metadata(broker: AdminBroker, version: number, request: Partial<Request>) {
+function metadata(broker: Broker, version: number, request: Partial<Request>) {
   const plain = { topics: null, includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false };
   return ask(metadataHandler(broker), messages, version, { ...plain, ...request });
 }

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import { createPartitionsHandler } from "../../../../../lib/broker/handlers/topics/create_partitions.ts";
 import { createTopicsHandler } from "../../../../../lib/broker/handlers/topics/create_topics.ts";
@@ -16,13 +17,14 @@ import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../../lib/pr
 import { metadataRequest, metadataResponse } from "../../../../../lib/protocol/messages/metadata.ts";
 import { ZERO_UUID } from "../../../../../lib/protocol/schema.ts";
 import { QuotaTable } from "../../../../../lib/security/quotas/quota_table.ts";
-import { type AdminBroker, ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 
 const { NONE, THROTTLING_QUOTA_EXCEEDED } = ErrorCode;
 
 /** A broker whose clients may make or delete ten partitions at once, and one more each second. */
-async function withQuota(test: (broker: AdminBroker, clock: SimulatedClock) => Promise<void>): Promise<void> {
+async function withQuota(test: (broker: Broker, clock: SimulatedClock) => Promise<void>): Promise<void> {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
     const refusal = await broker.quotaStore.alter((present) => {
@@ -42,7 +44,7 @@ function silence() {
   return { throttle: (ms: number) => void all.push(ms), last: () => all.at(-1) };
 }
 
-async function create(broker: AdminBroker, version: number, partitions: Record<string, number>, validateOnly = false) {
+async function create(broker: Broker, version: number, partitions: Record<string, number>, validateOnly = false) {
   const { throttle, last } = silence();
   const topics = Object.entries(partitions).map(([name, numPartitions]) => ({
     name,

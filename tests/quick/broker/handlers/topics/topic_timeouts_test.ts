@@ -12,9 +12,12 @@ import {
 } from "../../../../../lib/protocol/messages/create_partitions.ts";
 import { createTopicsRequest, createTopicsResponse } from "../../../../../lib/protocol/messages/create_topics.ts";
 import { deleteTopicsRequest, deleteTopicsResponse } from "../../../../../lib/protocol/messages/delete_topics.ts";
-import { ask, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { ask } from "../../../../support/brokers/ask.ts";
 import { until } from "../../../../support/processes/broker_process.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
+import { beforeEachCall } from "../../../../support/volumes/intercept.ts";
+import { unsyncedDisk } from "../../../../support/volumes/unsynced_disk.ts";
 
 const { REQUEST_TIMED_OUT, NONE } = ErrorCode;
 
@@ -68,4 +71,24 @@ Deno.test("So does CreatePartitions, and DeleteTopics", async () => {
     await until(() => broker.topics.get("t") === undefined, "the topic to be gone");
     assert.notEqual((await remove(30_000)).responses[0].errorCode, NONE);
   }, { clock });
+});
+
+Deno.test("Topics are created even if the volume takes far longer than the request's timeout", async () => {
+  const clock = new SimulatedClock();
+  let delayMs = 0;
+  const disk = beforeEachCall(unsyncedDisk, (operation) => {
+    if (operation !== "makeFolder") return;
+    clock.advance(delayMs);
+    delayMs = 0;
+  });
+  await withAdminBroker(async (broker) => {
+    delayMs = 60_000;
+    const messages = { request: createTopicsRequest, response: createTopicsResponse };
+    const { topics } = await ask(createTopicsHandler(broker), messages, 7, {
+      topics: [{ name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] }],
+      timeoutMs: 1000,
+    });
+    assert.equal(topics[0].errorCode, REQUEST_TIMED_OUT);
+    await until(() => broker.topics.get("t") !== undefined, "the topic to be there");
+  }, { clock, disk });
 });

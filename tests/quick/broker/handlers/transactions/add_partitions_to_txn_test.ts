@@ -4,12 +4,13 @@ import {
   addPartitionsToTxnRequest,
   addPartitionsToTxnResponse,
 } from "../../../../../lib/protocol/messages/add_partitions_to_txn.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
 /** Asks as a broker does, for one transaction; gives the codes of its partitions. */
 async function batched(
-  broker: SimulatedBroker,
+  broker: TestBroker,
   version: number,
   client: TransactionalClient,
   verifyOnly: boolean,

@@ -9,13 +9,14 @@ import { listOffsetsRequest, listOffsetsResponse } from "../../../../../lib/prot
 import { isControl, sizeInBytes } from "../../../../../lib/protocol/records/batch.ts";
 import { RecordsFault } from "../../../../../lib/protocol/records/fault.ts";
 import { recordsOf } from "../../../../../lib/protocol/records/record.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
 const READ_COMMITTED = 1;
 
 /** What a read_committed reader is sent of partition 0: batches in text, and the aborted transactions. */
-async function fetch(broker: SimulatedBroker, fetchOffset = 0) {
+async function fetch(broker: TestBroker, fetchOffset = 0) {
   const { topicId } = broker.broker.topics.get("t")!;
   const reply = await broker.call(fetchRequest, fetchResponse, 12, {
     replicaId: -1,
@@ -45,7 +46,7 @@ async function fetch(broker: SimulatedBroker, fetchOffset = 0) {
   return { ...part, texts };
 }
 
-async function latest(broker: SimulatedBroker, isolationLevel: number): Promise<number> {
+async function latest(broker: TestBroker, isolationLevel: number): Promise<number> {
   const reply = await broker.call(listOffsetsRequest, listOffsetsResponse, 7, {
     replicaId: -1,
     isolationLevel,

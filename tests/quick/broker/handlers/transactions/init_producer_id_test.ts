@@ -5,10 +5,11 @@ import {
   initProducerIdResponse,
 } from "../../../../../lib/protocol/messages/init_producer_id.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
-function ask(broker: SimulatedBroker, version: number, fields: Partial<InputOf<typeof initProducerIdRequest>>) {
+function ask(broker: TestBroker, version: number, fields: Partial<InputOf<typeof initProducerIdRequest>>) {
   return broker.call(initProducerIdRequest, initProducerIdResponse, version, {
     transactionalId: null,
     transactionTimeoutMs: 60_000,

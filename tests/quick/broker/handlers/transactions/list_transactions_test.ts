@@ -9,10 +9,11 @@ import {
   listTransactionsResponse,
 } from "../../../../../lib/protocol/messages/list_transactions.ts";
 import type { InputOf } from "../../../../../lib/protocol/schema.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
-async function list(broker: SimulatedBroker, filters: Partial<InputOf<typeof listTransactionsRequest>> = {}) {
+async function list(broker: TestBroker, filters: Partial<InputOf<typeof listTransactionsRequest>> = {}) {
   const reply = await broker.call(listTransactionsRequest, listTransactionsResponse, 2, {
     stateFilters: [],
     producerIdFilters: [],
@@ -23,7 +24,7 @@ async function list(broker: SimulatedBroker, filters: Partial<InputOf<typeof lis
 
 /** One id that is new, one that has an open transaction, one that has committed. */
 async function withThree(
-  body: (broker: SimulatedBroker, open: TransactionalClient, advance: (ms: number) => Promise<void>) => Promise<void>,
+  body: (broker: TestBroker, open: TransactionalClient, advance: (ms: number) => Promise<void>) => Promise<void>,
 ) {
   await withSimulatedBroker(async (broker, { pass }) => {
     const [fresh, open, done] = ["fresh", "open", "done"].map((id) => new TransactionalClient(broker, id, 2));

@@ -2,10 +2,11 @@ import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { groupShardOf } from "../../../../../lib/cluster/membership/shard_layout.ts";
 import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/protocol/messages/offset_fetch.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
-async function fetchOffset(broker: SimulatedBroker, requireStable: boolean) {
+async function fetchOffset(broker: TestBroker, requireStable: boolean) {
   const reply = await broker.call(offsetFetchRequest, offsetFetchResponse, 7, {
     groupId: "g",
     topics: [{ name: "t", partitionIndexes: [0] }],
@@ -16,7 +17,7 @@ async function fetchOffset(broker: SimulatedBroker, requireStable: boolean) {
   return [errorCode, committedOffset];
 }
 
-async function begun(broker: SimulatedBroker, protocol: 1 | 2): Promise<TransactionalClient> {
+async function begun(broker: TestBroker, protocol: 1 | 2): Promise<TransactionalClient> {
   const client = new TransactionalClient(broker, "x", protocol);
   assert.equal(await client.init(), ErrorCode.NONE);
   if (protocol === 1) assert.equal(await client.addOffsets("g"), ErrorCode.NONE);

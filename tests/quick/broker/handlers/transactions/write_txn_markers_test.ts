@@ -7,11 +7,12 @@ import {
   writeTxnMarkersRequest,
   writeTxnMarkersResponse,
 } from "../../../../../lib/protocol/messages/write_txn_markers.ts";
-import { type SimulatedBroker, withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { withSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 
 async function write(
-  broker: SimulatedBroker,
+  broker: TestBroker,
   version: number,
   producer: { producerId: number; producerEpoch: number },
   { transactionResult = false, coordinatorEpoch = 1, partitionIndexes = [0], name = "t", transactionVersion = 0 } = {},

@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { basename } from "node:path/posix";
-import type { Disk, Entry } from "../../../../../lib/volume/disk/disk.ts";
+import type { Disk } from "../../../../../lib/volume/disk/disk.ts";
 import { exists } from "../../../../../lib/volume/disk/exists.ts";
 import { Fence, FencedError } from "../../../../../lib/volume/fence.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
 import { isOwnerName } from "../../../../support/volumes/fenced_names.ts";
+import { withOverrides } from "../../../../support/volumes/intercept.ts";
 import { assertFenced } from "./late_owner.ts";
 
 const files = (...names: string[]) => names.map((name) => ({ path: `/t/${name}`, bytes: Uint8Array.of(1) }));
@@ -16,12 +17,7 @@ type Flaw = (disk: Disk) => Partial<Disk>;
 
 /** Races all kinds of change against a successor, and against the next topic of the same name. */
 async function raceAll(flaw: Flaw = () => ({})): Promise<void> {
-  const flawed = (disk: Disk) => {
-    const changed = flaw(disk);
-    return new Proxy(disk, {
-      get: (_, key: keyof Disk) => changed[key] ?? (key === "writerId" ? disk[key] : disk[key]?.bind(disk)),
-    });
-  };
+  const flawed = (disk: Disk) => withOverrides(disk, flaw(disk));
   const acquire = (disk: Disk, topicId: string, epoch: number) =>
     Fence.acquire(disk, "/t", { role: "leader", epoch, topicId, verify: () => exists(disk, `/t/${topicId}`) });
   for (const isRecreated of [false, true]) {
@@ -65,11 +61,10 @@ const canaries: Record<string, Flaw> = {
   }),
   "checks before the temporary exists"(disk) {
     let own: string;
-    let checked: Entry[];
     return {
       makeFolder: (path, options) => disk.makeFolder(own = path, options),
-      open: async (path, mode) => (checked = await disk.list(own), disk.open(path, mode)),
-      list: async (path) => path === own ? checked : await disk.list(path),
+      open: async (path, mode) => (await disk.refresh(own), disk.open(path, mode)),
+      refresh: () => Promise.resolve(),
     };
   },
   "does not verify the topic": (disk) => ({ stat: () => disk.stat("/t") }),
@@ -79,7 +74,7 @@ for (const [name, flaw] of Object.entries(canaries)) {
   Deno.test(`A fence that ${name} is caught`, () => assert.rejects(raceAll(flaw), /late change of/));
 }
 
-Deno.test("Roles share a folder, an equal epoch deposes, and a release leaves only the files", async () => {
+Deno.test("Fences of different roles share a folder, an equal epoch deposes the owner, and a release leaves only the files", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeFolder("/t");
   const acquire = (role: string, epoch: number) => Fence.acquire(disk, "/t", { role, epoch });

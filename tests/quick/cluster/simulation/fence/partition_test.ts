@@ -2,14 +2,12 @@
 
 import assert from "node:assert/strict";
 import type { Clock } from "../../../../../lib/base/clock.ts";
-import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
 import { moveToFolder } from "../../../../../lib/broker/partitions/folder_move.ts";
-import { Partitions } from "../../../../../lib/broker/partitions/partitions.ts";
-import { DataFolders } from "../../../../../lib/cluster/topics/data_folders.ts";
 import { segmentStem } from "../../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import type { Disk } from "../../../../../lib/volume/disk/disk.ts";
+import { openStorage } from "../../../../support/brokers/broker_storage.ts";
 import { LockingTopicStore } from "../../../../support/brokers/cluster_state.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { clean, configOf, put } from "../../../storage/compaction/support.ts";
@@ -26,11 +24,10 @@ const [OLD, NEW] = [1, 2].map((n) => ({
 
 /** The parts of a broker that touch partitions. */
 async function startBroker(disk: Disk, clock: Clock, seed: number) {
-  const base = { disk, clock, logger: silentLogger };
-  const store = new LockingTopicStore({ disk, clock, dataFolder: "/data", random: new SeededRandom(seed) });
-  const folders = await DataFolders.open({ ...base, paths: PATHS, clusterId: "c" });
-  const isPresent = (name: string, topicId: string) => store.isPresent({ name, topicId });
-  const partitions = new Partitions({ ...base, folders, isPresent, logConfigOf: () => configOf({}) });
+  const random = new SeededRandom(seed);
+  const store = new LockingTopicStore({ disk, clock, dataFolder: "/data", random });
+  // The barrier's session stays valid, so that only the fence can stop a late owner.
+  const { folders, partitions, lead } = await openStorage({ disk, clock, random, dataFolders: PATHS, epoch: seed });
   const broker = {
     store,
     hasSession: true,
@@ -41,7 +38,8 @@ async function startBroker(disk: Disk, clock: Clock, seed: number) {
       return this.partition.openLog!;
     },
     async lead(epoch: number, { topicId } = OLD) {
-      await partitions.lead("t", 0, HOME, epoch, topicId).opened();
+      await lead("t", 0, epoch, { topicId }).opened();
+      this.log.applyConfig(configOf({}));
       await this.log.tidy();
     },
     async moveTo(target: string) {
@@ -59,7 +57,7 @@ async function startBroker(disk: Disk, clock: Clock, seed: number) {
         roll: () => log.roll(),
         close: () => partition.relinquish(),
         mayLead: () => this.hasSession,
-        isPresent: () => isPresent("t", topicId!),
+        isPresent: () => store.isPresent({ name: "t", topicId: topicId! }),
         paced: () => Promise.resolve(),
       });
     },
@@ -88,7 +86,7 @@ const operations: Record<string, Step[]> = {
   }, (owner) => owner.lead(2)],
   "takeover of an idle log": [(owner) => owner.lead(1), (owner) => owner.lead(2)],
   "roll": [(owner) => fill(owner), ({ log }) => log.roll()],
-  "checkpoint": [(owner) => fill(owner), ({ log }) => log.prepareHandover()],
+  "checkpoint": [(owner) => fill(owner), ({ log }) => log.checkpoint()],
   "retention": [(owner) => fill(owner), ({ log }) => {
     log.applyConfig(configOf({ deletes: true, retentionMs: 1 }));
     return log.enforceRetention();
@@ -128,7 +126,6 @@ for (const [operation, steps] of Object.entries(operations)) {
   for (const [who, depose] of Object.entries(rivals)) {
     Deno.test(`A late ${operation} changes nothing for ${who}`, () =>
       assertFenced(async ({ ownerDisk, rivalDisk, clock }) => {
-        await rivalDisk.makeFolder("/data/__cluster");
         const owner = await startBroker(ownerDisk, clock, 1);
         const rival = await startBroker(rivalDisk, clock, 2);
         await rival.store.createTopic(OLD);

@@ -374,7 +374,12 @@ shareTest("A group that is being reset does not come back with its former state"
   await world.append(10);
   const { shares } = await world.log();
   const released = Promise.withResolvers<void>();
-  world.server.barrier.hold(released.promise);
+  // An earlier hold would stop the reset at the group's journal.
+  const save = shares.save.bind(shares);
+  shares.save = (...change) => {
+    world.server.storage.barrier.hold(released.promise);
+    return save(...change);
+  };
   const resetting = world.queue.reset(7);
   await world.pass(0);
   const taking = world.member().take();

@@ -6,7 +6,8 @@ import { createTopic } from "../../../../../lib/broker/handlers/shared/topic_cre
 import { nextOffset } from "../../../../../lib/protocol/records/batch.ts";
 import { buildBatch, type RecordInput } from "../../../../../lib/protocol/records/record.ts";
 import { PartitionLog } from "../../../../../lib/storage/partition_log.ts";
-import { SimulatedBroker, type SimulatedBrokerOptions } from "../../../../support/brokers/simulated_broker.ts";
+import { openSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker, TestBrokerOptions } from "../../../../support/brokers/test_broker.ts";
 import { fetchedRecords } from "../../../../support/brokers/wire_broker.ts";
 import { Queue, Sharer } from "../../../../support/groups/share_client.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
@@ -23,10 +24,10 @@ export class ShareWorld {
   readonly random: SeededRandom;
   readonly queue = new Queue(() => this.server);
   disk: SimulatedDisk;
-  server!: SimulatedBroker;
+  server!: TestBroker;
   #epoch = 0;
 
-  constructor(seed = 1, private readonly settings: SimulatedBrokerOptions["settings"] = {}) {
+  constructor(seed = 1, private readonly settings: TestBrokerOptions["settings"] = {}) {
     this.random = new SeededRandom(seed);
     this.disk = new SimulatedDisk({ random: this.random.fork(), clock: this.clock, syncTurns: 4 });
   }
@@ -52,7 +53,7 @@ export class ShareWorld {
     const settings = { "unsynced.acks.enable": true, ...this.settings };
     const disk = this.disk = this.disk.restart();
     disk.calm();
-    this.server = await SimulatedBroker.open({ disk, clock, random: random.fork(), settings, epoch: ++this.#epoch });
+    this.server = await openSimulatedBroker({ disk, clock, random: random.fork(), settings, epoch: ++this.#epoch });
   }
 
   /** Gives a partition to its next leader: by a handover, or else as after the loss of a session. */

@@ -31,13 +31,14 @@ import { offsetFetchRequest, offsetFetchResponse } from "../../../../../lib/prot
 import { abortTransactionsRequest, snapshotStepRequest } from "../../../../../lib/protocol/messages/snapshots.ts";
 import { writeTxnMarkersRequest } from "../../../../../lib/protocol/messages/write_txn_markers.ts";
 import { Journal } from "../../../../../lib/storage/journal/journal.ts";
-import { SimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { type Servers, TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 import { ProcessGate } from "../../../../support/simulation/process_gate.ts";
 import type { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../../support/simulation/simulated_disk.ts";
 import { Volume } from "../../../../support/simulation/simulated_volume.ts";
+import { soleOwner } from "../../../../support/volumes/no_session.ts";
 import { type Attempt, checkTransactions, groupOf, newAttempt, Violation } from "./transaction_rules.ts";
 
 const TOPIC = "t";
@@ -71,7 +72,7 @@ interface Node {
   /** Lets the volume hang for this process, and ends its session. */
   cutOff(): void;
   disk: SimulatedDisk;
-  broker: SimulatedBroker | null;
+  broker: TestBroker | null;
   /** Rejects when the process is killed. */
   killed: PromiseWithResolvers<never>;
 }
@@ -128,7 +129,7 @@ export class TransactionCluster implements Servers {
       if (this.random.chance(0.4)) continue;
       const producerEpoch = LAST_EPOCH - this.random.below(6);
       const folder = `data/${TRANSACTION_SHARDS}/${transactionShardOf(id)}`;
-      const journal = await Journal.open({ disk: this.#nodes[0].disk, folder, epoch: 0 });
+      const journal = await Journal.open({ ...soleOwner, disk: this.#nodes[0].disk, folder, epoch: 0 });
       await journal.append([transactionEntry(Object.assign(new Transaction(id), { producerId, producerEpoch }))]);
       await journal.close();
     }
@@ -140,24 +141,24 @@ export class TransactionCluster implements Servers {
     node.disk = this.#newDisk();
     node.killed = Promise.withResolvers<never>();
     node.killed.promise.catch(() => {});
-    const gate = new ProcessGate(this.clock, node.disk, 0);
+    const { disk } = node;
+    const gate = new ProcessGate(this.clock, disk, 0);
     let hasSession = true;
     node.cutOff = () => {
       gate.stallDisk(Infinity);
       hasSession = false;
     };
-    node.broker = await SimulatedBroker.open({
-      disk: node.disk,
+    node.broker = await TestBroker.open({
+      disk: gate.disk,
+      nodeId: node.id,
+      hasSession: () => hasSession && !disk.crashed,
       clock: this.clock,
       random: this.random.fork(),
       epoch: 1,
       settings: { "num.partitions": PARTITIONS, "log.segment.bytes": 2_000 },
       member: {
-        nodeId: node.id,
         cluster: this.#clusterOf(node.id),
         connections: this.#connectionsOf(node),
-        disk: gate.disk,
-        hasSession: () => hasSession,
       },
     });
   }
@@ -225,7 +226,7 @@ export class TransactionCluster implements Servers {
     to.broker!.lead(keeper.participant, keeper.epoch);
   }
 
-  at(participant: TopicPartition): Pick<SimulatedBroker, "call"> {
+  at(participant: TopicPartition): Pick<TestBroker, "call"> {
     const { node } = this.#keepers.get(keyOf(participant))!;
     const { broker, killed } = node;
     return {
@@ -239,7 +240,7 @@ export class TransactionCluster implements Servers {
   }
 
   /** Runs `use` on some broker. Resolves to null if that is killed or deposed first. */
-  onAnyBroker<T>(use: (broker: SimulatedBroker["broker"]) => Promise<T>): Promise<T | null> {
+  onAnyBroker<T>(use: (broker: TestBroker["broker"]) => Promise<T>): Promise<T | null> {
     const { broker, killed } = this.random.pick(this.#nodes.filter(({ broker }) => broker !== null));
     return Promise.race([use(broker!.broker), killed.promise.catch(() => null)]);
   }
@@ -418,7 +419,7 @@ export class TransactionCluster implements Servers {
   #connectionsOf(from: Node) {
     const { disk } = from;
     return {
-      call: async (to: number, ...args: Parameters<SimulatedBroker["call"]>) => {
+      call: async (to: number, ...args: Parameters<TestBroker["call"]>) => {
         const { broker, killed } = this.#nodes.find(({ id }) => id === to)!;
         // A killed process asks nobody any more.
         if (disk.crashed) return await new Promise<never>(() => {});

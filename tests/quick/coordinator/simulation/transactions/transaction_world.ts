@@ -8,7 +8,8 @@ import { ErrorCode } from "../../../../../lib/base/errors.ts";
 import { getOrCreateTopic } from "../../../../../lib/broker/handlers/shared/topic_creation.ts";
 import type { TransactionProtocol } from "../../../../../lib/coordinator/transactions/transaction.ts";
 import { DiskError } from "../../../../../lib/volume/disk/disk.ts";
-import { SimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import { openSimulatedBroker } from "../../../../support/brokers/simulated_broker.ts";
+import type { TestBroker } from "../../../../support/brokers/test_broker.ts";
 import { TransactionalClient } from "../../../../support/clients/transactional_client.ts";
 import type { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
@@ -28,7 +29,7 @@ export class TransactionWorld {
   readonly attempts: Attempt[] = [];
   disk: SimulatedDisk;
   #epoch = 0;
-  #broker: SimulatedBroker | null = null;
+  #broker: TestBroker | null = null;
   #values = 0;
 
   constructor(
@@ -42,7 +43,7 @@ export class TransactionWorld {
   async start(): Promise<boolean> {
     try {
       const { disk, clock } = this;
-      const broker = await SimulatedBroker.open({
+      const broker = await openSimulatedBroker({
         disk,
         clock,
         random: this.random.fork(),

@@ -1,14 +1,15 @@
 import assert from "node:assert/strict";
 import { silentLogger } from "../../../../../lib/base/observability/logger.ts";
+import type { Broker } from "../../../../../lib/broker/handlers/shared/served_broker.ts";
 import { operatorTopics } from "../../../../../lib/kubernetes/operator/topics/broker_topics.ts";
 import type { TopicAdmin } from "../../../../../lib/kubernetes/operator/topics/topic_admin.ts";
 import { type Disk, DiskError } from "../../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../../lib/volume/disk/real_disk.ts";
-import { type AdminBroker, withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
+import { withAdminBroker } from "../../../../support/brokers/admin_broker.ts";
 import { replaceJson } from "../../../../support/volumes/json_files.ts";
 
 interface World {
-  readonly broker: AdminBroker;
+  readonly broker: Broker;
   readonly admin: TopicAdmin;
   brokerIds: number[];
 }

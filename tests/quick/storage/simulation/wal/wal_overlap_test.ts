@@ -77,7 +77,7 @@ Deno.test("Commits are acknowledged in order, and no more than one for each file
   await world.survivesCrash();
 });
 
-Deno.test("A later commit that is durable while an earlier commit is torn is no damage", () =>
+Deno.test("A later commit that is durable while an earlier commit is torn is not damage", () =>
   forEachSeed(20, async (seed) => {
     const { world, syncs, acknowledged } = await fullPipeline([0, 1], { seed });
     for (const { resolve } of syncs.slice(1 + seed % 3)) resolve(false);
@@ -122,7 +122,7 @@ for (const [name, interrupt] of Object.entries(interruptions)) {
     }));
 }
 
-Deno.test("A log's write-back holds up none of its commits, until the write-back is stuck", async () => {
+Deno.test("A log's write-back delays its commits only if the write-back is stuck", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2 });
   await leader.write();
   const resume = leader.disk.hang(/^sync .*t\/0\/.*log$/);
@@ -136,7 +136,7 @@ Deno.test("A log's write-back holds up none of its commits, until the write-back
   await world.survivesCrash();
 });
 
-Deno.test("A commit that is durable waits at the barrier, and the next commits go on meanwhile", async () => {
+Deno.test("A commit that is durable waits at the barrier, and the next commits continue meanwhile", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   leader.counters.commits = 0;
@@ -154,7 +154,7 @@ Deno.test("A commit that is durable waits at the barrier, and the next commits g
   await world.survivesCrash();
 });
 
-Deno.test("A quiet log drops its pointer, and a log with regular pauses learns to keep it", async () => {
+Deno.test("An idle log drops its WAL pointer, and a log with regular pauses keeps it", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 1 });
   const hasPointer = async () => (await world.disk.list("/data/t/0")).some(({ name }) => name.endsWith(".wal"));
   const kept = [];

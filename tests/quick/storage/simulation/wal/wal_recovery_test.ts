@@ -149,7 +149,7 @@ Deno.test("A deposed leader's commits, write-backs and removals change nothing",
   await world.survivesCrash();
 });
 
-Deno.test("Partitions leave a live broker one after the other, while it goes on using its WAL", async () => {
+Deno.test("Partitions leave a live broker one at a time, while it continues using its WAL", async () => {
   const { world, leader } = await withLoggedRecords();
   const successor = world.node(1);
   for (const index of [0, 1, 2]) {

@@ -56,7 +56,7 @@ Deno.test("A few busy partitions, and bulk data in many, never touch the WAL", a
   assert.deepEqual(leader.disk.matching(/wal/), []);
 });
 
-Deno.test("Records reach their segments at an even pace, and a quiet broker then does nothing", async () => {
+Deno.test("Records are written back at an even rate, after which an idle broker does no I/O", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 60 });
   await leader.write();
   for (let ms = 0; ms < DRAINED_MS; ms += 1000) {
@@ -97,7 +97,9 @@ Deno.test("A slow write-back slows producers evenly, and bounds the WAL and the 
 for (const trouble of ["hung", "failing", "abandoned"]) {
   Deno.test(`One ${trouble} partition stops no other, and keeps only its own entries in the WAL`, async () => {
     const { world, leader } = await WalWorld.create({ setBytes: 5000 });
-    await leader.write();
+    // The partition that joins last is written back last, when commits have the least room left.
+    await leader.write([1, 2, 3]);
+    await leader.write([0]);
     if (trouble === "abandoned") await leader.logs[0].abandon();
     else if (trouble === "hung") leader.disk.hang(/t\/0\//);
     else leader.disk.before = (call) => /t\/0\//.test(call) && Promise.reject(new DiskError("io", "write", call));
@@ -132,7 +134,7 @@ for (const trouble of ["hangs", "fails", "is removed"]) {
 }
 
 for (const [part, pattern] of [["manifest", /wal@kaas.*manifest/], ["files", /wal@kaas.*wal$/]] as const) {
-  Deno.test(`A lasting hang of the WAL's ${part} holds producers up only once`, async () => {
+  Deno.test(`A lasting hang of the WAL's ${part} delays producers only once`, async () => {
     const { world, leader } = await WalWorld.create();
     const resume = leader.disk.hang(pattern);
     await Promise.all([leader.write(), world.pass(6000)]);
@@ -149,7 +151,7 @@ for (const [part, pattern] of [["manifest", /wal@kaas.*manifest/], ["files", /wa
   });
 }
 
-Deno.test("When the volume is nearly full, all is written back at once and the WAL rests", async () => {
+Deno.test("On a nearly full volume, all records are written back at once and the WAL is suspended", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   leader.roomBytes = 1_000_000;

@@ -13,7 +13,7 @@ import { walFolderOf } from "../../../../../lib/storage/wal/wal_files.ts";
 import type { EntriesNeeded } from "../../../../../lib/storage/wal/wal_folder.ts";
 import { WalCounters, WriteAheadLog } from "../../../../../lib/storage/wal/write_ahead_log.ts";
 import { folderOf, replaceFile } from "../../../../../lib/volume/disk/atomic_replace.ts";
-import type { Disk, FileHandle, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
+import type { Disk, FileHandle, OpenHints, OpenMode } from "../../../../../lib/volume/disk/disk.ts";
 import { listIfExists } from "../../../../../lib/volume/disk/list_if_exists.ts";
 import { fetchedRecords } from "../../../../support/brokers/wire_broker.ts";
 import { DiskWrapper } from "../../../../support/simulation/flawed_disk.ts";
@@ -139,7 +139,7 @@ export class WalNode {
 
   constructor(private readonly world: WalWorld, nodeId: number, readonly disk: WatchedDisk) {
     const { clock, random, options: { fewLogs = 0, setBytes = 1_000_000 } } = world;
-    this.barrier = new CommitBarrier(clock, () => this.hasSession);
+    this.barrier = new CommitBarrier(clock, () => this.hasSession, () => this.hasSession);
     this.wal = new WriteAheadLog({
       disk,
       clock,
@@ -226,8 +226,9 @@ class WatchedDisk extends DiskWrapper {
     return resolve;
   }
 
-  override async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    const handle = await super.open(path, mode);
+  override async open(opened: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
+    const handle = await super.open(opened, mode, hints);
+    const { path } = handle;
     const note = async (name: string, bytes = 0) => {
       this.calls.push({ call: `${name} ${path}`, bytes });
       return await this.before(`${name} ${path}`);

@@ -1,0 +1,121 @@
+/** The rule for groups of every type: each goes on in kaas from the position at which it has stopped at the source. */
+
+import { counted } from "../../../base/counted.ts";
+import { offsetsAt } from "../../../network/client/offsets.ts";
+import { partitionKey } from "../../../partition_state.ts";
+import type { CommittedPartitionOffset } from "../../operations/groups.ts";
+import { type ObservedGroup, offsetsText } from "./activity.ts";
+import { type Finding, findings } from "./findings.ts";
+import type { Sides } from "./target.ts";
+import { logConfigFor } from "./topic_copy.ts";
+
+export async function compareGroups(sides: Sides): Promise<Finding[]> {
+  const { groups, deniedGroups } = sides.watch.after;
+  const denied = deniedGroups.map((groupId) =>
+    `this user lacks the right Describe on the group ${groupId} at the source, so its offsets are not imported`
+  );
+  const rules = [activityOf, openCommitsOf, typeConflictOf, redeliveriesOf];
+  return [
+    ...findings("hidden", denied),
+    ...groups.flatMap((group) => rules.flatMap((rule) => rule(sides, group))),
+    ...movedGroups(sides),
+    ...await overtakenGroups(sides),
+  ];
+}
+
+function activityOf({ plan, watch: { before, after, copies } }: Sides, group: ObservedGroup): Finding[] {
+  const { groupId, members } = group;
+  const isPending = ({ topic }: CommittedPartitionOffset) => !plan.published.has(topic);
+  const offsets = group.offsets.filter(isPending);
+  const former = before.groups.find((one) => one.groupId === groupId)?.offsets.filter(isPending) ?? [];
+  const membersText = members.length === 0 ? "" : ` (${members.join(", ")})`;
+  if (offsetsText(former) !== offsetsText(offsets)) {
+    return [{ kind: "client", text: `the group ${groupId} still commits offsets${membersText}` }];
+  }
+  if (members.length === 0) return [];
+  // Only a copy tells whether the last offsets are transaction markers, which no consumer needs to read.
+  const endOf = (key: CommittedPartitionOffset) =>
+    copies.get(key.topic)?.partitions[key.partition]?.log.dataEndOffset ??
+      after.bounds.get(partitionKey(key))!.endOffset;
+  return offsets.some((one) => one.lag !== 0 && one.offset < endOf(one))
+    ? [{ kind: "client", text: `the group ${groupId} has members and records left to read${membersText}` }]
+    : [{ kind: "note", text: `The group ${groupId} has members at the source${membersText}.` }];
+}
+
+/** A transaction that commits offsets need not write to a selected topic, so the topics' stable offsets may not show it. */
+function openCommitsOf({ plan }: Sides, { groupId, unstable }: ObservedGroup): Finding[] {
+  return Array.from(new Set(unstable.map(({ topic }) => topic)), (topic) => ({
+    kind: plan.published.has(topic) ? "risk" : "client",
+    text: `the group ${groupId} has offsets of ${topic} in an open transaction at the source`,
+  }));
+}
+
+function typeConflictOf({ plan, target }: Sides, { groupId, isShare, offsets }: ObservedGroup): Finding[] {
+  const isImported = offsets.some(({ topic }) => !plan.published.has(topic));
+  if (!isImported || !target.groups.has(groupId) || target.shareGroups.has(groupId) === isShare) return [];
+  return [{ kind: "obstacle", text: `the group ${groupId} is a share group on only one side; delete it in kaas` }];
+}
+
+/** No API tells which records after its start offset a share group has finished, but the lag tells how many. */
+function redeliveriesOf({ plan, watch: { after } }: Sides, { groupId, offsets }: ObservedGroup): Finding[] {
+  const count = offsets.filter(({ topic, lag = 0 }) => lag > 0 && !plan.published.has(topic))
+    .reduce((sum, one) => sum + after.bounds.get(partitionKey(one))!.endOffset - Number(one.offset) - one.lag!, 0);
+  const text = `The share group ${groupId} gets ${counted(count, "finished record")} again, because it has a backlog.`;
+  return count > 0 ? [{ kind: "note", text }] : [];
+}
+
+/** Finds the groups whose positions in published topics are no longer those of the cut-over. */
+function movedGroups({ plan, watch }: Sides): Finding[] {
+  const found: Finding[] = [];
+  const imported = new Set<string>();
+  for (const [topic, { positions }] of plan.published) {
+    for (const { groupId, partition, offset } of positions ?? []) {
+      imported.add([topic, partition, offset, groupId].join());
+    }
+    if (positions !== undefined) continue;
+    found.push({ kind: "note", text: `Not compared: the groups of ${topic}, which kaas 0.3.0 has published.` });
+  }
+  for (const { groupId, offsets } of watch.after.groups) {
+    const moved = offsets.filter(({ topic, partition, offset }) =>
+      plan.published.get(topic)?.positions && !imported.has([topic, partition, Number(offset), groupId].join())
+    );
+    const text = `the group ${groupId} has moved at the source since the cut-over, to ${offsetsText(moved)}`;
+    if (moved.length > 0) found.push({ kind: "risk", text });
+  }
+  return found;
+}
+
+/**
+ * Finds the groups that have yet to read records which kaas will not get, or will soon delete. Retention deletes whole
+ * segments, and those of a copy have other boundaries, so expired records may go earlier than at the source.
+ */
+async function overtakenGroups({ options, plan, watch: { after } }: Sides): Promise<Finding[]> {
+  const { source: { client }, sinceMs, clock } = options;
+  const groupsBefore = async (timeMs: number, topics: ReadonlySet<string>) => {
+    const offsets = after.groups.flatMap(({ groupId, offsets }) =>
+      offsets.filter(({ topic }) => topics.has(topic)).map((one) => ({ ...one, groupId }))
+    );
+    const byPartition = [...Map.groupBy(offsets, partitionKey).values()];
+    const firsts = await offsetsAt(client.leaders(), byPartition.map(([one]) => one), timeMs);
+    const behind = byPartition.flatMap((own, at) => {
+      const { startOffset, endOffset } = after.bounds.get(partitionKey(own[0]))!;
+      const first = firsts[at] < 0 ? endOffset : firsts[at];
+      return own.filter(({ offset, lag }) => lag !== 0 && offset < first && startOffset < first);
+    });
+    return [...new Set(behind.map(({ groupId, topic }) => `group ${groupId} has yet to read records of ${topic}`))];
+  };
+  const pending = new Set(plan.topics.map(({ topic }) => topic).filter((topic) => plan.settings.has(topic)));
+  const skipping = sinceMs === null ? [] : await groupsBefore(sinceMs, pending);
+  const found = findings("risk", skipping.map((text) => `the ${text} that --since leaves out`));
+  const byRetention = Map.groupBy(pending, (topic) => {
+    const { deletes, retentionMs } = logConfigFor(plan.settings.get(topic)!);
+    return deletes && retentionMs >= 0 ? retentionMs : Infinity;
+  });
+  for (const [retentionMs, topics] of byRetention) {
+    const expiredMs = Math.floor(clock.wallMs() - retentionMs);
+    for (const text of expiredMs > 0 ? await groupsBefore(expiredMs, new Set(topics)) : []) {
+      found.push({ kind: "note", text: `The ${text} that are past their retention. kaas may delete those at once.` });
+    }
+  }
+  return found;
+}

@@ -1,0 +1,63 @@
+/**
+ * What is known about the times of a segment's records. Retention deletes by these times, so weaker evidence never
+ * replaces stronger evidence. Timestamps are ms since 1970, and −1 stands for none.
+ */
+
+/** What only a reading of all records can show. */
+export interface VerifiedTimes {
+  readonly maxTimestamp: number;
+  /** Whether some batch has no timestamp. */
+  readonly hasUntimedBatches: boolean;
+  /** Whether some batch header has a wrong max timestamp. The Rust implementation does not check that. */
+  readonly hasWrongTimestamps: boolean;
+}
+
+export class SegmentTimes implements VerifiedTimes {
+  /** The timestamp of the first batch; also −1 if unknown. Decides only when to roll and to compact. */
+  firstTimestamp = -1;
+  #known = { maxTimestamp: -1, hasUntimedBatches: false, hasWrongTimestamps: false };
+  #evidence: "index" | "headers" | "records" = "index";
+  #appendedMs = -1;
+
+  /** The strongest evidence for `maxTimestamp`. Only the records justify deleting anything. */
+  get evidence(): "index" | "headers" | "records" {
+    return this.#evidence;
+  }
+  get maxTimestamp(): number {
+    return this.#known.maxTimestamp;
+  }
+  get hasUntimedBatches(): boolean {
+    return this.#known.hasUntimedBatches;
+  }
+  get hasWrongTimestamps(): boolean {
+    return this.#known.hasWrongTimestamps;
+  }
+  /** The wall-clock time of this leader's last append. */
+  get appendedMs(): number {
+    return this.#appendedMs;
+  }
+
+  /** Notes a validated batch that is appended at `position`. */
+  appended(position: number, timestamp: number, nowMs: number): void {
+    if (position === 0) this.firstTimestamp = timestamp;
+    if (timestamp < 0) this.#known.hasUntimedBatches = true;
+    this.#known.maxTimestamp = Math.max(this.#known.maxTimestamp, timestamp);
+    this.#appendedMs = nowMs;
+  }
+
+  /** Notes the largest timestamp of the time index. */
+  indexed(maxTimestamp: number): void {
+    if (this.#evidence === "index") this.#known.maxTimestamp = maxTimestamp;
+  }
+
+  /** Notes that the batch headers agree with the time index. */
+  confirmedByHeaders(): void {
+    if (this.#evidence === "index") this.#evidence = "headers";
+  }
+
+  /** Notes what a reading of all records has shown. */
+  verified({ maxTimestamp, hasUntimedBatches, hasWrongTimestamps }: VerifiedTimes): void {
+    this.#known = { maxTimestamp, hasUntimedBatches, hasWrongTimestamps };
+    this.#evidence = "records";
+  }
+}

@@ -1,0 +1,313 @@
+/**
+ * The first part of a takeover: reads what the former leader has left. Of the segments, only those from the checkpoint on
+ * are touched, so a long log costs no more than a short log. The others are loaded when they are needed.
+ */
+
+import { settleAll } from "../../base/async/settle_all.ts";
+import type { Clock } from "../../base/clock.ts";
+import { assert } from "../../base/errors.ts";
+import type { OffsetRange } from "../../base/offset_range.ts";
+import {
+  BEGUN_NAME,
+  CHECKPOINT_NAME,
+  CLEANER_CHECKPOINT_NAME,
+  MANIFEST_NAME,
+  segmentFileName,
+  SNAPSHOT_NAME,
+} from "../../partition_state.ts";
+import { DiskError, type FileHandle, ignoreGone, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import type { Content } from "../../volume/disk/json_file.ts";
+import { type Fence, FencedError } from "../../volume/fence.ts";
+import type { LogConfig } from "../log/log_config.ts";
+import type { LogBackup } from "../log/log_damage.ts";
+import type { StorageLogger } from "../log/log_state.ts";
+import type { StorageResources } from "../log/resources.ts";
+import { stubFile } from "../remote/stub.ts";
+import { AbortedTransactions } from "../segment/aborted_transactions.ts";
+import { Segment } from "../segment/segment.ts";
+import { SegmentFile } from "../segment/segment_file.ts";
+import { type CleanerCheckpoint, readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
+import { type Manifest, readManifest } from "../side_files/manifest.ts";
+import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snapshot.ts";
+import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
+import { settleAwaitedWals, type StillAwaited } from "./awaited_wals.ts";
+import type { StepObserver } from "./handover_steps.ts";
+import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
+import type { LogEvent } from "./recovery.ts";
+import { scanLog, type ScanOutcome } from "./recovery_scan.ts";
+import { type Patch, patchedSize, patchedSource } from "./wal_examination.ts";
+import { readWalReplay, type WalReplay } from "./wal_replay.ts";
+
+/** What is known about a log that the previous leader has handed over. */
+export interface Handover {
+  /** The offset below which that leader has synced the log. */
+  readonly syncedOffset: number;
+}
+
+/** Parameters of a takeover. */
+export interface Takeover {
+  readonly fence: Fence;
+  readonly leaderEpoch: number;
+  readonly config: LogConfig;
+  readonly clock: Clock;
+  readonly logger: StorageLogger;
+  readonly resources: StorageResources;
+  readonly handover?: Handover | undefined;
+  /** See `WalSource`. */
+  readonly assignedMs?: number | undefined;
+  readonly backup?: LogBackup | undefined;
+  /** Whether an intact log may leave its side files to `PartitionLog.checkpoint`. */
+  readonly defersCheckpoint?: boolean | undefined;
+  /** Called after each durable step. */
+  readonly onStep?: StepObserver;
+}
+
+/** What the folder held when the fence was acquired. A side file is null if it is missing or damaged. */
+interface FoundFolder extends PartitionFolder {
+  readonly manifest: Manifest | null;
+  readonly checkpoint: RecoveryCheckpoint | null;
+  readonly snapshot: ProducerSnapshot | null;
+  readonly cleaner: CleanerCheckpoint | null;
+  /** The offset below which the log is known to have been synced. */
+  readonly syncedOffset: number;
+  /** What the latest backup has. */
+  readonly backedUp: OffsetRange | undefined;
+  /** The sizes that sealed segments should have. Compaction makes the checkpoint's list useless. */
+  readonly expectedSizes: SegmentSizes;
+  /** The side files that were ignored. */
+  readonly events: readonly LogEvent[];
+}
+
+/** All that a takeover has read. Nothing of it may be trusted before the next check of the fence. */
+export interface FoundLog extends FoundFolder {
+  readonly replay: WalReplay;
+  /** The WALs that segments await from now on, and the WAL among them whose damage is new. */
+  readonly awaited: readonly StillAwaited[];
+  readonly newlyAwaited: StillAwaited | null;
+  /** The live segments. The last reads as it will after the replay. */
+  readonly segments: readonly Segment[];
+  readonly files: FoundFiles;
+  readonly scan: ScanOutcome;
+  /** Whether the former leader has not released its fence. */
+  readonly hasCrashed: boolean;
+}
+
+/** Opens segments for a takeover, which checks the fence once for all of them. */
+class FoundFiles {
+  #isChecked = false;
+
+  constructor(private readonly fence: Fence, private readonly patches: readonly Patch[]) {}
+
+  /** Whether the last segment is opened for writing. A leader that has released its fence has usually synced it. */
+  get expectsWrites(): boolean {
+    return this.fence.hasDeposed || this.patches.length > 0;
+  }
+
+  /** Notes that the fence has been checked. The open handles may now be written to, and new handles need their own check. */
+  checked(): void {
+    this.#isChecked = true;
+  }
+
+  async open(path: string, mode: "read" | "write"): Promise<FileHandle> {
+    const { fence, patches } = this;
+    const handle = await (this.#isChecked ? fence.open(path, mode) : fence.openUnchecked(path, mode));
+    if (mode === "read") return handle;
+    let sizeBytes: number | undefined;
+    const size = async () => sizeBytes ??= patchedSize(await handle.size(), patches);
+    const readPatched: FileHandle["read"] = async (...range) =>
+      patchedSource(handle, patches, await size()).read(...range);
+    return {
+      path,
+      size,
+      read: patches.length > 0 ? readPatched : (position, into) => handle.read(position, into),
+      write: (position, bytes) => {
+        assert(this.#isChecked, "a takeover writes to a segment only after the check of its fence");
+        return handle.write(position, bytes);
+      },
+      sync: () => handle.sync(),
+      truncate: (size) => handle.truncate(size),
+      identity: () => handle.identity(),
+      close: () => handle.close(),
+    };
+  }
+}
+
+/**
+ * Reads a partition's folder, write-ahead log and newest segments. The caller closes the segments.
+ * @throws {FencedError} if the volume has a higher leader epoch @throws {DiskError} no handle stays open
+ */
+export async function readLog(takeover: Takeover): Promise<FoundLog> {
+  const { fence, clock, logger, config, assignedMs, resources: { walReader } } = takeover;
+  let folder = await readFolder(takeover);
+  // Records that an operator has put back come first, since they change what there is to read.
+  const { awaited, hasChanged } = await settleAwaitedWals({ fence, clock, walReader, state: folder.state });
+  if (hasChanged) {
+    logger.info("repaired a segment that lacked records of the write-ahead log", { folder: fence.folder });
+    folder = await readFolder(takeover);
+  }
+  const replay = await readWalReplay({ fence, clock, assignedMs, walReader, state: folder.state });
+  const newlyAwaited = awaitedAfter(replay, folder);
+  if (newlyAwaited !== null) awaited.push(newlyAwaited);
+  const syncedOffset = Math.max(folder.syncedOffset, replay.syncedOffset);
+  const files = new FoundFiles(fence, replay.patches);
+  const segments = segmentsOf(takeover, folder, files, awaited);
+  try {
+    const { manifest, checkpoint, snapshot } = folder;
+    const { indexIntervalBytes } = config;
+    const nowMs = clock.wallMs();
+    const scan = await scanLog({
+      fence,
+      segments,
+      manifest,
+      checkpoint,
+      snapshot,
+      syncedOffset,
+      indexIntervalBytes,
+      nowMs,
+    });
+    await loadEmptyFront(fence.disk, segments);
+    return {
+      ...folder,
+      syncedOffset,
+      replay,
+      awaited,
+      newlyAwaited,
+      segments,
+      files,
+      scan,
+      hasCrashed: fence.hasDeposed,
+    };
+  } catch (error) {
+    await Promise.all(segments.map((segment) => segment.close()));
+    throw error;
+  }
+}
+
+/** Reads the side files. @throws {FencedError} if they have a higher epoch */
+async function readFolder(
+  { fence: { disk, folder, entries }, leaderEpoch, handover, backup }: Takeover,
+): Promise<FoundFolder> {
+  const events: LogEvent[] = [];
+  const ifListed = <T>(name: string, read: (disk: ReadOnlyDisk, folder: string) => Promise<Content<T>>) =>
+    entries.some((entry) => entry.name === name) ? read(disk, folder) : Promise.resolve({ kind: "missing" } as const);
+  const [manifest, checkpoint, snapshot, cleaner] = await settleAll([
+    ifListed(MANIFEST_NAME, readManifest).then((file) => contentOf(file, "manifest", events)),
+    ifListed(CHECKPOINT_NAME, readCheckpoint).then((file) => contentOf(file, "checkpoint", events)),
+    ifListed(SNAPSHOT_NAME, readSnapshot).then((file) => contentOf(file, "producer snapshot", events)),
+    ifListed(CLEANER_CHECKPOINT_NAME, readCleanerCheckpoint).then((file) =>
+      contentOf(file, "cleaner checkpoint", events)
+    ),
+  ]);
+  const listed = listedPartitionFolder(entries);
+  const epoch = Math.max(manifest?.epoch ?? -1, listed.state.epoch);
+  if (epoch > leaderEpoch) throw new FencedError(folder, `the volume already has epoch ${epoch}`);
+  const recorded = isOwn(checkpoint) ? [checkpoint!.highWatermark, manifest?.highWatermark ?? 0] : [];
+  const backedUp = backup && await backup.offsets();
+  const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
+  const expectedSizes = (listed.names.has(CLEANER_CHECKPOINT_NAME) ? null : checkpoint?.sealedSizes) ?? new Map();
+  return { ...listed, expectedSizes, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
+}
+
+/** Returns a side file's content, or null if it is missing or damaged. Damage is added to `events`. */
+function contentOf<T>(file: Content<T>, name: string, events: LogEvent[]): T | null {
+  if (file.kind === "present") return file.value;
+  if (file.kind === "damaged") events.push({ message: `ignored damaged ${name}`, why: file.why });
+  return null;
+}
+
+/** Whether kaas wrote the side files. Those of other writers may be ahead of their segments, or behind retention. */
+export function isOwn(checkpoint: RecoveryCheckpoint | null): boolean {
+  return checkpoint?.logStartOffset !== undefined;
+}
+
+/** Whether other files show that a later segment has existed. */
+export function lacksLastSegment({ state, names, manifest, checkpoint }: FoundFolder): boolean {
+  const last = state.live.at(-1);
+  // kaas writes this evidence of a segment only once the segment's name is durable.
+  if (last === undefined) return names.has(BEGUN_NAME);
+  return isOwn(checkpoint) && ((manifest?.epoch ?? 0) > last.epoch || checkpoint!.segmentBase > last.baseOffset);
+}
+
+/** Returns the damaged WAL that the last segment has to await; null if there is none. */
+function awaitedAfter({ loss }: WalReplay, folder: FoundFolder): StillAwaited | null {
+  const last = folder.state.live.at(-1);
+  if (loss === null || last?.epoch !== loss.pointer.epoch || lacksLastSegment(folder)) return null;
+  return { ...loss.pointer, baseOffset: last.baseOffset, isGivenUp: false, endOffset: loss.gaps.at(-1)!.endOffset };
+}
+
+/** Builds the live segments from their file names. Each ends where the next one starts. */
+function segmentsOf(
+  takeover: Takeover,
+  { state: { live }, names, snapshot, checkpoint, expectedSizes, backedUp }: FoundFolder,
+  files: FoundFiles,
+  awaited: readonly StillAwaited[],
+): Segment[] {
+  const { fence, resources } = takeover;
+  const abortedIn = snapshot?.abortedIn ?? [];
+  let next = 0;
+  return live.map((name) => {
+    const logName = segmentFileName(name.stem, "log");
+    const extent = { endOffset: name.endOffset ?? Infinity, sizeBytes: expectedSizes.get(logName) ?? 0 };
+    const mode = name.endOffset === null && files.expectsWrites ? "write" : "read";
+    const segment = new Segment(
+      fence.folder,
+      name,
+      extent,
+      (path) => new SegmentFile(files, resources.handles, path, mode),
+    );
+    if (name.isRemote) segment.stub = UNREAD_STUB;
+    segment.loadLater(name.isRemote ? stubLoader(takeover, segment, backedUp) : sizeLoader(fence, segment));
+    segment.hasStub = names.has(segmentFileName(name.stem, "remote"));
+    segment.awaitedOffset = awaited.find(({ baseOffset }) => baseOffset === name.baseOffset)?.endOffset ?? 0;
+    segment.isDamaged = checkpoint?.damaged?.includes(logName) ?? false;
+    // Compare ranges: compaction may have merged a listed segment into this one.
+    while (abortedIn[next] < name.baseOffset) next++;
+    const isListed = abortedIn[next] < extent.endOffset;
+    if (name.abortedIndexBytes === null && !isListed) segment.aborted = new AbortedTransactions();
+    return segment;
+  });
+}
+
+/** Marks a segment as remote until it is loaded. */
+const UNREAD_STUB = { url: "", modifiedMs: 0 };
+
+function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {
+  return async () => {
+    const bytes = await segment.lend(() =>
+      currentSize(fence.disk, segment.logPath, segment.estimatedBytes || undefined)
+    );
+    // A file that a successor has removed is no damage.
+    if (bytes === 0) await fence.check();
+    segment.sizeBytes = bytes;
+  };
+}
+
+/** A damaged stub fails only the reads of its own segment. */
+function stubLoader(
+  { fence, resources, clock, logger }: Takeover,
+  segment: Segment,
+  backedUp: OffsetRange | undefined,
+): () => Promise<void> {
+  return async () => {
+    const { value } = await stubFile(fence.disk, segment.stubPath).read();
+    if (value === undefined) await fence.check();
+    if (segment.isEnding) throw new DiskError("closed", "read", segment.stubPath);
+    if (value === undefined) logger.error("synced records are damaged", { file: segment.stubPath });
+    const stub = value ?? { url: "", extents: [], modifiedMs: clock.wallMs() };
+    await segment.switchTo(stub, fence, resources);
+    if (value !== undefined || segment.isEnding || segment.baseOffset >= (backedUp?.endOffset ?? 0)) return;
+    // Only an open log can be healed, so the scan must get past the stub, as past an emptied file.
+    const open = (path: string) => Promise.resolve(resources.remote.open(path, stub));
+    segment.reopen({ open }, resources.handles, "read");
+  };
+}
+
+/** Loads the oldest segments as long as their files are empty, because the log starts after those. */
+async function loadEmptyFront(disk: ReadOnlyDisk, segments: readonly Segment[]): Promise<void> {
+  for (const segment of segments) {
+    if (segment.isRemote) return;
+    if (!segment.isLoaded && (await disk.stat(segment.logPath).catch(ignoreGone))?.size) return;
+    await segment.load();
+    if (segment.sizeBytes > 0) return;
+  }
+}

@@ -1,0 +1,166 @@
+/** The second part of a takeover: decides from what was read. Pure; `recovery.ts` has the decision tables. */
+
+import { basename } from "node:path";
+import { intersection, type OffsetRange } from "../../base/offset_range.ts";
+import {
+  awaitedWalName,
+  isTemporaryName,
+  MANIFEST_NAME,
+  parseAwaitedWal,
+  parseSegmentFileName,
+  parseWalPointer,
+  segmentFileName,
+  segmentStem,
+  stemOfFile,
+} from "../../partition_state.ts";
+import { MAX_UNSYNCED_BYTES, type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
+import type { SegmentSizes } from "../side_files/recovery_checkpoint.ts";
+import { type FoundLog, type Handover, isOwn, lacksLastSegment } from "./found_log.ts";
+import { extentOf, type LogExtent } from "./recovery.ts";
+
+export interface TakeoverPlan extends LogExtent {
+  /** Synced records that no segment has. Their offsets are never used again. */
+  readonly missing: readonly OffsetRange[];
+  /** Whether nothing tells how far the former leader got in a lost segment or WAL. */
+  readonly isEndUnknown: boolean;
+  /** The found segments that stay in the log. */
+  readonly kept: readonly Segment[];
+  /** From where on the last segment may be unsynced, apart from what the replay writes; null if nowhere. */
+  readonly unsyncedPosition: number | null;
+  /** Whether the side files are at worst behind, so that the next takeover would find the same log with them. */
+  readonly areSideFilesRight: boolean;
+  /** Offsets at which records are, or may be, damaged or missing. */
+  readonly suspectOffsets: readonly number[];
+  readonly leftovers: readonly Leftover[];
+}
+
+/** A file that is not part of the log. A dead segment may have records that were restored from a backup too late. */
+export interface Leftover {
+  readonly name: string;
+  readonly kind: "dead segment" | "WAL pointer" | "other";
+}
+
+export function planTakeover(found: FoundLog, leaderEpoch: number, handover: Handover | undefined): TakeoverPlan {
+  const extent = extentFound(found);
+  const { logStartOffset, logEndOffset } = extent;
+  const endOf = (segment: Segment) => segment === found.segments.at(-1) ? logEndOffset : segment.endOffset;
+  const kept = found.segments.filter((segment) => endOf(segment) > logStartOffset && segment.baseOffset < logEndOffset);
+  const stems = kept.map(({ epoch, baseOffset }) => segmentStem(epoch, baseOffset));
+  return {
+    ...extent,
+    isEndUnknown: isEndUnknown(found),
+    kept,
+    unsyncedPosition: handover?.syncedOffset === logEndOffset ? null : unsyncedPositionOf(found, logEndOffset),
+    areSideFilesRight: areSideFilesRight(found, extent),
+    suspectOffsets: suspectOffsetsOf(found, extent, kept),
+    leftovers: leftoversOf(found, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
+  };
+}
+
+/** Returns where the last segment's batches end. */
+function foundEndOf({ segments }: FoundLog): number {
+  return segments.at(-1)?.endOffset ?? 0;
+}
+
+/** Decides where the log starts and ends. */
+function extentFound(found: FoundLog): LogExtent & Pick<TakeoverPlan, "missing"> {
+  const { manifest, checkpoint, names, syncedOffset, backedUp, segments } = found;
+  const formerStart = manifest?.logStartOffset ?? checkpoint?.logStartOffset ?? 0;
+  const highWatermark = manifest?.highWatermark ?? 0;
+  const { logStartOffset, logEndOffset } = extentOf({
+    data: dataOf(segments),
+    lastBaseOffset: segments.at(-1)?.baseOffset ?? 0,
+    manifest: { logStartOffset: formerStart, highWatermark },
+    checkpointHighWatermark: checkpoint?.highWatermark ?? null,
+  });
+  const missing: OffsetRange[] = [];
+  const noteMissing = (firstOffset: number, endOffset: number) => {
+    if (firstOffset < endOffset) missing.push({ firstOffset, endOffset });
+  };
+  const isStartKnown = manifest !== null || !names.has(MANIFEST_NAME);
+  if (isStartKnown && (isOwn(checkpoint) || logStartOffset === logEndOffset)) {
+    noteMissing(formerStart, logStartOffset);
+  }
+  const end = Math.max(logEndOffset, syncedOffset) + (isEndUnknown(found) ? SKIPPED_OFFSETS : 0);
+  noteMissing(logEndOffset, Math.max(end, highWatermark));
+  // An empty log starts at its end, unless it awaits records of a damaged WAL. Advancing the log start offset would
+  // then hide the loss from consumers, and exclude the records if they are recovered.
+  const start = logStartOffset === logEndOffset && !segments.at(-1)?.awaitedOffset ? end : logStartOffset;
+  // Do not move the log start offset past missing records that the backup has: they would count as deleted.
+  const [healable] = intersection(backedUp ? [backedUp] : [], { firstOffset: formerStart, endOffset: start });
+  return { logStartOffset: healable?.firstOffset ?? start, logEndOffset: end, missing };
+}
+
+/** Returns the offset range of the segments, or null if all are empty and await no records. */
+function dataOf(segments: readonly Segment[]): { startOffset: number; endOffset: number } | null {
+  const first = segments.find((segment) => !segment.isLoaded || segment.sizeBytes > 0 || segment.awaitedOffset > 0);
+  return first === undefined
+    ? null
+    : { startOffset: first.baseOffset, endOffset: segments[segments.length - 1].endOffset };
+}
+
+function isEndUnknown(found: FoundLog): boolean {
+  if (found.replay.loss?.gaps.at(-1)?.endOffset === Infinity) return true;
+  return lacksLastSegment(found) && (found.hasCrashed || (found.manifest === null && found.checkpoint === null));
+}
+
+/** Unsynced data begins at the checkpoint at the earliest, and is at most {@link MAX_UNSYNCED_BYTES} long. */
+function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
+  const last = segments.at(-1);
+  if (last === undefined || last.isRemote || scan.atCheckpoint || logEndOffset === 0) return null;
+  // A piece in the WAL begins where the durable bytes end, so a replay that reaches the log end leaves nothing unsynced.
+  const isReplayed = replay.patches.some(({ position, bytes }) =>
+    position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes
+  );
+  if (isReplayed || (replay.patches.length > 0 && replay.syncedOffset === logEndOffset)) return null;
+  return Math.max(scan.unsyncedPosition, last.sizeBytes - MAX_UNSYNCED_BYTES);
+}
+
+function areSideFilesRight(found: FoundLog, extent: LogExtent): boolean {
+  const { scan } = found;
+  const foundEnd = foundEndOf(found);
+  const snapshotOffset = found.snapshot === null ? 0 : found.snapshot.offset ?? -1;
+  return [found.events, found.state.orphans, scan.events, scan.damages].every(({ length }) => length === 0) &&
+    extent.logStartOffset === (found.manifest?.logStartOffset ?? 0) && extent.logEndOffset === foundEnd &&
+    extent.logStartOffset <= snapshotOffset && snapshotOffset <= foundEnd;
+}
+
+/** Returns a test for the signs of damage in a loaded segment that cost no further read. */
+export function suspicionBy(expectedSizes: SegmentSizes): (segment: Segment) => boolean {
+  return ({ logPath, sizeBytes, stub, endOffset }) =>
+    sizeBytes < (expectedSizes.get(basename(logPath)) ?? 0) || stub?.url === "" ||
+    (stub?.records?.endOffset ?? endOffset) < endOffset;
+}
+
+function suspectOffsetsOf(
+  found: FoundLog,
+  { logStartOffset, logEndOffset }: LogExtent,
+  kept: readonly Segment[],
+): number[] {
+  const { state, expectedSizes, scan } = found;
+  const keptNames = new Set(kept.map(({ logPath }) => basename(logPath)));
+  const lost = expectedSizes.keys().filter((name) => !keptNames.has(name) && expectedSizes.get(name)! > 0);
+  const isSuspect = suspicionBy(expectedSizes);
+  const suspects = kept.filter((segment) => segment.isDamaged || (segment.isLoaded && isSuspect(segment)));
+  return [
+    ...scan.damages.filter(({ durable }) => durable).map(({ offset }) => offset),
+    ...[...lost, ...state.orphans.map(({ name }) => name)].map((name) => parseSegmentFileName(name)?.baseOffset ?? -1),
+    ...suspects.map(({ baseOffset }) => Math.max(baseOffset, logStartOffset)),
+    (kept[0]?.baseOffset ?? logEndOffset) - 1,
+    foundEndOf(found) < logEndOffset ? logEndOffset - 1 : -1,
+  ].filter((offset) => offset >= logStartOffset && offset < logEndOffset);
+}
+
+/** @param stems those of the new leader's segments */
+function leftoversOf({ state, names, awaited }: FoundLog, stems: ReadonlySet<string>): Leftover[] {
+  const dead = new Set(state.segments.filter(({ live }) => !live).map(({ stem }) => segmentFileName(stem, "log")));
+  const awaitedNames = awaited.map(awaitedWalName);
+  return [...names].flatMap((name): Leftover | [] => {
+    if (parseSegmentFileName(name) !== null) {
+      return stems.has(stemOfFile(name)) ? [] : { name, kind: dead.has(name) ? "dead segment" : "other" };
+    }
+    if (parseWalPointer(name) !== null) return { name, kind: "WAL pointer" };
+    const isNoLongerAwaited = parseAwaitedWal(name) !== null && !awaitedNames.includes(name);
+    return isNoLongerAwaited || isTemporaryName(name) ? { name, kind: "other" } : [];
+  });
+}

@@ -1,0 +1,137 @@
+/**
+ * The names in a data folder, and which of them backups take. `docs/internals/files.md` describes their content, and
+ * `partition_state.ts` has the names in a partition's folder.
+ *
+ * Backups take the topics, and what {@link CLUSTER_ENTRIES} says. A path to an entry that is not in that table does not
+ * compile, so new state cannot be left out of the backups by accident.
+ */
+
+/** Holds the cluster's state, in the first data folder. */
+export const CLUSTER_FOLDER = "__cluster";
+
+// The other names beside the topics describe this volume or unfinished work, and are not backed up.
+// No topic name contains an @ or a space.
+
+/** Holds the topics that are being created, or await removal. */
+export const DELETED_FOLDER = ".deleted";
+/** Holds the write-ahead logs. Backups take their records from the partitions. */
+export const WAL_FOLDER = ".wal@kaas";
+/** Several file systems use `.snapshots` themselves. */
+export const SNAPSHOTS_FOLDER = ".snapshots@kaas";
+/** Holds the copies that an import from a running cluster has not published yet. */
+export const IMPORT_FOLDER = ".import@kaas";
+/** The checkpoint in the folder of such a copy. While it exists, the topic's name is reserved. */
+export const COPY_NAME = "copy.json";
+/** Holds all files of a standby. */
+export const STANDBY_FOLDER = ".standby@kaas";
+/** Holds the records of incremental backups, below the root of a restore. */
+export const TAILS_FOLDER = ".tails@kaas";
+/** Followed by a node id. */
+export const BALLAST_PREFIX = ".ballast@";
+/** Identifies an additional data folder. */
+export const FOLDER_IDENTITY = ".kaas-folder.json";
+/** A file that exists while an import writes the data folder. */
+export const UNFINISHED_IMPORT = "unfinished import";
+/** A folder that exists while a restore writes the data folder. */
+export const UNFINISHED_RESTORE = "unfinished restore";
+
+/** What snapshots and backups do with an entry of the cluster folder. */
+type BackupRule =
+  /** Nothing: the entry describes running processes or this volume, or a restore makes it anew. */
+  | { readonly backup: "none" }
+  /** They copy the file, and its `.copy`. */
+  | { readonly backup: "file" }
+  /** They copy the matching files of the folder. */
+  | { readonly backup: "folder"; readonly files: RegExp; readonly isInIncrements: boolean }
+  /** They take the journal of each shard from its coordinator. */
+  | { readonly backup: "journals" }
+  /** They write the file from the running broker's settings. */
+  | { readonly backup: "generated" };
+
+const CLUSTER_ENTRIES = {
+  "acls.json": { backup: "file" },
+  "balance.json": { backup: "file" },
+  "credentials.json": { backup: "file" },
+  "generation.json": { backup: "file" },
+  "secret.json": { backup: "file" },
+  "tokens.json": { backup: "file" },
+  "inherited.json": { backup: "generated" },
+  "configs": { backup: "folder", files: /^[^.]/, isInIncrements: true },
+  // A restore drops the reservations of producer IDs, so incremental backups need not follow those.
+  "producer_ids": { backup: "folder", files: /^[^.]/, isInIncrements: false },
+  "secure": { backup: "folder", files: /^ca\.(pem|crt)$/, isInIncrements: true },
+  // With its witness, a state file that is lost also counts as lost in the copy.
+  "witnesses": { backup: "folder", files: /^[^.].*\.json$/, isInIncrements: true },
+  "groups": { backup: "journals" },
+  "schemas": { backup: "journals" },
+  "transactions": { backup: "journals" },
+  "addresses.json": { backup: "none" },
+  "assignment.json": { backup: "none" },
+  "assignment-delta.json": { backup: "none" },
+  "backup": { backup: "none" },
+  "brokers": { backup: "none" },
+  "changes": { backup: "none" },
+  "cluster.json": { backup: "none" },
+  "controller.lease": { backup: "none" },
+  "controllers": { backup: "none" },
+  "drains": { backup: "none" },
+  "folders.json": { backup: "none" },
+  // Followed by a format version.
+  "format-": { backup: "none" },
+  "id": { backup: "none" },
+  "loads": { backup: "none" },
+  "producer_ids.claims": { backup: "none" },
+  "statefulset.json": { backup: "none" },
+  "voters": { backup: "none" },
+} as const satisfies Record<string, BackupRule>;
+
+/** The name of a file or folder in the cluster folder. */
+export type ClusterEntry = keyof typeof CLUSTER_ENTRIES;
+
+const RULES = new Map<string, BackupRule>(Object.entries(CLUSTER_ENTRIES));
+
+export function clusterFolderOf(dataFolder: string): string {
+  return `${dataFolder}/${CLUSTER_FOLDER}`;
+}
+
+/** Returns the folder that has a folder for each topic of an import. */
+export function importedTopicsFolder(dataFolder: string): string {
+  return `${dataFolder}/${IMPORT_FOLDER}/topics`;
+}
+
+/** Returns the path of an entry, given the data folder. */
+export function clusterPath(dataFolder: string, entry: ClusterEntry): string {
+  return entryPath(clusterFolderOf(dataFolder), entry);
+}
+
+/** Returns the path of an entry, given the cluster folder. */
+export function entryPath(clusterFolder: string, entry: ClusterEntry): string {
+  return `${clusterFolder}/${entry}`;
+}
+
+/** A base backup is made from a snapshot. */
+export type BackupKind = "snapshot" | "increment";
+
+/** Returns the folders from which files are copied, relative to the data folder. */
+export function copiedFolders(kind: BackupKind): string[] {
+  const names = RULES.keys().filter((name) => copiedFilesIn(name, kind) !== null);
+  return [CLUSTER_FOLDER, ...names.map((name) => `${CLUSTER_FOLDER}/${name}`)];
+}
+
+/** Returns whether a file is copied. No such path leads out of the cluster folder. @param path relative to the data folder */
+export function isCopied(path: string, kind: BackupKind): boolean {
+  const [top, entry = "", file, ...deeper] = path.split("/");
+  if (top !== CLUSTER_FOLDER || deeper.length > 0) return false;
+  if (file === undefined) return RULES.get(entry.replace(/\.copy$/, ""))?.backup === "file";
+  return copiedFilesIn(entry, kind)?.test(file) ?? false;
+}
+
+/** Returns the entries that hold journals. */
+export function journalEntries(): string[] {
+  return [...RULES].filter(([, { backup }]) => backup === "journals").map(([name]) => name);
+}
+
+function copiedFilesIn(entry: string, kind: BackupKind): RegExp | null {
+  const rule = RULES.get(entry);
+  return rule?.backup === "folder" && (kind === "snapshot" || rule.isInIncrements) ? rule.files : null;
+}

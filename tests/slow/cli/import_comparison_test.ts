@@ -1,0 +1,273 @@
+/** What `kaas import-kafka --from` finds when it compares source and target, with another kaas as the source. */
+
+import assert from "node:assert/strict";
+import { refuseIfSecured } from "../../../cli/secure/settings.ts";
+import { sharePositions } from "../../../lib/admin/operations/queues/share_offsets.ts";
+import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
+import { copyRegistry } from "../../../lib/admin/schemas/copy_registry.ts";
+import { publicationFile } from "../../../lib/backup/prepared_topic.ts";
+import { BrokerConfig } from "../../../lib/config/broker_config.ts";
+import { aclText } from "../../../lib/security/authorization/acl.ts";
+import { unfenced } from "../../../lib/volume/disk/json_file.ts";
+import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
+import { pathsIn, write } from "../../support/backup/support.ts";
+import { batchOf, type WireBroker } from "../../support/brokers/wire_broker.ts";
+import { clientAt, groupOffsetsAt, topicsAt } from "../../support/clients/cluster_content.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
+import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
+import { Queue } from "../../support/groups/share_client.ts";
+import { admin } from "../../support/processes/admin.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { run } from "../../support/processes/command_line.ts";
+import { assertImportFails, imported, keepDoing, tryImport } from "../../support/processes/import_process.ts";
+import { importTest, secured } from "../../support/processes/import_world.ts";
+
+async function aclsAt(broker: WireBroker): Promise<string[]> {
+  return (await admin("acls list", broker)).map(aclText).sort();
+}
+
+importTest(
+  "An open transaction stops a cut-over, and after a forced one only its commit is a loss",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    const producers = await Array.fromAsync(["committed", "aborted"], async (name) => {
+      await source.createTopic(name);
+      await write(source, name, "a");
+      const producer = await transactionalAt(source, name);
+      await succeeds(() => producer.produce(name, 0, ["b", "c"]));
+      await write(source, name, "d");
+      return producer;
+    });
+    const open = /committed has an open transaction at the source, of the transactional ID committed/;
+    await assertImportFails(open, ends);
+    assert.deepEqual(await topicsAt(target.port), []);
+    assert.match(await imported(ends, "--force"), open);
+    await assertImportFails(open, ends, "--dry-run");
+    for (const [at, producer] of producers.entries()) await succeeds(() => producer.end(at === 0));
+    const problems = async () => JSON.parse((await tryImport(ends, "--dry-run --json")).out).problems;
+    await until(async () => !/open transaction/.test(await problems()), "the markers");
+    assert.deepEqual(await problems(), [
+      "committed/0 has grown at the source since its cut-over: kaas lacks offsets 1 to 4",
+    ]);
+  },
+);
+
+importTest(
+  "The last check finds late records until they are replayed, moved groups, new topics and damage",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    await source.createTopic("t");
+    await write(source, "t", "ab", 100);
+    await commitOffset(source, "g", "t", 1);
+    await imported(ends);
+
+    const late = ["x", "y"].map((value) => batchOf([value], { timestamp: Date.now() }));
+    for (const batch of late) await source.append("t", batch);
+    for (const [at, batch] of late.entries()) {
+      await write(target, "t", "own");
+      await assertImportFails(new RegExp(`kaas lacks offsets ${2 + at} to 3`), ends, "--dry-run --force");
+      await target.append("t", batch);
+    }
+    await admin("configs alter --topic t --set retention.ms=-1", source);
+    assert.match(await imported(ends, "--dry-run"), /retention.ms of the topic t is -1 at the source, and 604800000/);
+
+    await commitOffset(source, "g", "t", 2);
+    await source.createTopic("new");
+    await assertImportFails(/group g has moved .* to 2 in t\/0[^]*Problem: new is not in kaas/, ends, "--dry-run");
+    assert.deepEqual(await topicsAt(target.port), ["t"]);
+
+    const [segment] = pathsIn(`${target.folder}/t/0`, /\.log$/).sort();
+    const intact = Deno.readFileSync(segment);
+    for (const bytes of [intact.with(100, intact[100] ^ 1), intact.subarray(0, intact.length / 2), null]) {
+      await (bytes ? Deno.writeFile(segment, bytes) : Deno.remove(segment));
+      await assertImportFails(/Problem: t\/0 is damaged in kaas/, ends, "--dry-run --force --topics t");
+    }
+  },
+);
+
+importTest("Offsets in an open transaction stop a cut-over", {}, async ({ source, ends }) => {
+  await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
+  const producer = await transactionalAt(source, "job");
+  await succeeds(() => producer.commitOffset("g", "t", 0, 1));
+  await assertImportFails(/the group g has offsets of t in an open transaction/, ends);
+});
+
+importTest("A share group without a start offset keeps its backlog", {}, async ({ source, target, ends }) => {
+  await source.createTopic("t");
+  await write(source, "t", "ab");
+  await new Queue(() => source.client).begin(-1);
+  const command = "configs alter --group q --set share.auto.offset.reset=earliest";
+  await admin(command, source);
+  await assertImportFails(new RegExp(`q has no start offset in t/0.*${command}`), ends);
+  await admin(command, target);
+  await imported(ends);
+});
+
+importTest("A topic that version 0.3.0 has published can be checked", {}, async ({ source, target, ends }) => {
+  await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
+  await imported(ends, "--sample");
+  using client = clientAt(target.port);
+  const [{ topicId }] = (await client.metadata(["t"])).topics;
+  const file = publicationFile(realDisk, `${target.folder}/.import@kaas/topics/t`, topicId);
+  const { origin, endOffsets } = (await file.readOrThrow())!;
+  await file.write(unfenced(realDisk), { origin, endOffsets, isFinal: false });
+  await assertImportFails(/as a sample, or with --force/, ends, "--dry-run");
+  await file.write(unfenced(realDisk), { origin, endOffsets, isFinal: true });
+  assert.match(await imported(ends, "--dry-run"), /Not compared: the groups of t/);
+});
+
+importTest(
+  "A share group goes on from its start offsets, whether or not kaas runs at the cut-over",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    for (const name of ["a", "b", "c"]) {
+      await source.createTopic(name);
+      await write(source, name, "vwxyz");
+      await new Queue(() => source.client, name).begin(2);
+    }
+    await target.createTopic("own");
+    await commitOffset(target, "q", "own", 0);
+    await assertImportFails(/the group q is a share group on only one side/, ends, "--force");
+    await admin("groups delete q", target);
+    await target.restart(async () => void await imported(ends, "--topics a,b"));
+    await imported(ends);
+    using client = clientAt(target.port);
+    const positions = (await sharePositions(client, "q")).map(({ topic, offset }) => `${topic} ${offset}`);
+    assert.deepEqual(positions.sort(), ["a 2", "b 2", "c 2"]);
+    const { out } = await run(`consume a --share-group q -n 3 --bootstrap 127.0.0.1:${target.port}`.split(" "));
+    assert.equal(out, "x\ny\nz\n");
+  },
+);
+
+importTest(
+  "A cut-over wants the source's schemas, and even without them none of their IDs is given out",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    for (const name of ["_schemas", "a", "b"]) await source.createTopic(name);
+    const registerAtSource = async (id: number) => {
+      const version = { subject: `s${id}`, version: 1, id, schema: `{"type":"fixed","name":"f","size":${id}}` };
+      const key = JSON.stringify({ keytype: "SCHEMA", subject: version.subject, version: 1, magic: 1 });
+      await source.append("_schemas", { records: [{ key, value: JSON.stringify(version) }] });
+      return version;
+    };
+    const newIdOf = async (schema: string) => {
+      using client = clientAt(target.port);
+      const path = `/subjects/${schema}/versions`;
+      return (await RegistryClient.of(client).call<{ id: number }>("POST", path, { schema: `"${schema}"` })).id;
+    };
+    const from = [await registerAtSource(7)];
+    await assertImportFails(/lacks 1 schema of the source, such as ID 7 .*kaas schemas import/, ends, "--topics a");
+    await target.restart(async () => void await imported(ends, "--topics a --force"));
+    assert.equal(await newIdOf("int"), 8);
+    from.push(await registerAtSource(20));
+    await imported(ends, "--topics b --sample");
+    assert.equal(await newIdOf("long"), 21);
+    await assertImportFails(/lacks 2 schemas/, ends, "--topics a --dry-run");
+    using client = clientAt(target.port);
+    await copyRegistry({ from, to: RegistryClient.of(client) });
+    await imported(ends, "--topics a --dry-run");
+
+    await write(source, "_schemas", "x");
+    await registerAtSource(30);
+    assert.match(await imported(ends, "--topics b --sample"), /lacks 1 schema[^]*1 record of an unknown format/);
+    assert.equal(await newIdOf("float"), 31);
+  },
+);
+
+importTest(
+  "A team needs no --force for the groups of others, and no risk hides a writer",
+  { source: secured },
+  async (world) => {
+    const { source, target } = world;
+    for (const name of ["team", "busy", "other"]) await source.createTopic(name);
+    for (const name of ["team", "other"]) await commitOffset(source, name, name, 0);
+    await new LooseClient(source.client).grant(
+      { name: "team", operation: "All" },
+      { name: "busy", operation: "All" },
+      { type: "group", name: "team" },
+      { type: "cluster", operation: "Describe" },
+    );
+    const ends = { port: source.broker.listeners[1].port, folder: target.folder };
+    const asAlice = (flags: string) =>
+      [ends, `${flags} --no-acls --no-quotas --username alice --sasl-mechanism PLAIN`, {
+        KAAS_CLIENT_PASSWORD: "secret",
+      }] as const;
+    assert.match(await imported(...asAlice("--topics team")), /Warning: .* Describe on the group other/);
+    assert.deepEqual(await groupOffsetsAt(target.port), ["team team/0 0 m"]);
+    const check = () => imported(...asAlice("--topics team --dry-run"));
+    assert.match(await check(), /shows no topic _schemas/);
+    await source.createTopic("_schemas");
+    assert.match(await check(), /Warning: .* Read on _schemas/);
+    await using _writer = keepDoing(() => write(source, "busy", "b"));
+    await assertImportFails(/busy is still being written[^]*on the group other/, ...asAlice("--exclude other"));
+    assert.match((await tryImport(...asAlice("--topics busy --force"))).out, /Warning: busy is still being written/);
+  },
+);
+
+importTest("The topics of a secured source are not served openly", { source: secured }, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  for (const flags of ["--dry-run", "--force", "--sample"]) {
+    await assertImportFails(/kaas enforces no ACLs/, ends, flags);
+  }
+  await target.restart(async () => {
+    assert.match(await imported(ends), /only for super users.*: t\.[^]*kaas broker --data \S+ --secure/);
+    await assert.rejects(refuseIfSecured(BrokerConfig.of(), target.folder), /imported from a secured cluster/);
+  });
+});
+
+importTest("ACLs and quotas that would reach other topics are printed as commands", {
+  source: secured,
+  target: secured,
+}, async ({ source, target, ends }) => {
+  await source.createTopic("clicks");
+  await target.createTopic("salaries");
+  await commitOffset(source, "g", "clicks", 0);
+  await new LooseClient(source.client).grant(
+    { principal: "User:*", name: "*" },
+    { principal: "User:eve", name: "secret-", patternType: "prefix", permission: "Deny" },
+    { principal: "User:bob", type: "group", name: "*" },
+    { principal: "User:bob", type: "cluster", operation: "All" },
+  );
+  await admin("quotas alter --user * --set producer_byte_rate=1000000", source);
+  const said = await imported(ends, "--topics clicks");
+  const added = ["Allow User:* Read on topic clicks", "Allow User:bob Read on group g"];
+  assert.deepEqual([await aclsAt(target), await admin("quotas list", target)], [added, []]);
+
+  for (const [, command] of said.matchAll(/^ {2}kaas (.*)/gm)) await admin(command.replaceAll("'", ""), target);
+  assert.deepEqual(await aclsAt(target), [...added, ...await aclsAt(source)].sort());
+  assert.deepEqual(await admin("quotas list", target), await admin("quotas list", source));
+  assert.doesNotMatch(await imported(ends, "--dry-run"), /Not imported/);
+
+  await admin("acls allow carol --write --topic *", target);
+  await admin("acls deny dave --read --topic *", source);
+  const gains = /Allow User:carol Write on topic clicks[^]*lacks a denial .* User:dave Read on topic clicks/;
+  await assertImportFails(gains, ends, "--dry-run");
+
+  await source.createTopic("views");
+  await admin("acls allow eve --write --topic views", target);
+  await assertImportFails(/Allow User:eve Write on topic views/, ends, "--topics views");
+});
+
+importTest("A dry run names the settings that differ, and the groups that would miss records", {
+  source: { "auto.create.topics.enable": false },
+}, async ({ source, ends }) => {
+  await source.createTopic("t", { "retention.ms": "86400000" });
+  const records = [48, 0].map((hours) => ({ value: "v", timestamp: Date.now() - hours * 3_600_000 }));
+  await source.append("t", { records });
+  await commitOffset(source, "slow", "t", 0);
+  await commitOffset(source, "quick", "t", 1);
+  await admin("configs alter --group slow --set consumer.session.timeout.ms=50000", source);
+  const { out } = await tryImport(ends, "--dry-run --since 2h");
+  assert.match(out, /auto.create.topics.enable of the brokers is false at the source, and true in kaas/);
+  assert.match(out, /kaas configs alter --group slow --set consumer.session.timeout.ms=50000/);
+  assert.match(out, /The group slow has yet to read records of t that are past their retention/);
+  assert.match(out, /Problem: the group slow has yet to read records of t that --since leaves out/);
+  assert.doesNotMatch(out, /quick/);
+});
