@@ -79,7 +79,6 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
         random: systemRandom,
         source: new Source(client, selection),
         sinceMs,
-        copiesAcls: flags.acls && !flags.sample,
         mayServeOpenly: !flags.acls,
         copiesQuotas: flags.quotas && !flags.sample,
         hasLogin,

@@ -222,6 +222,37 @@ importTest("The topics of a secured source are not served openly", { source: sec
   });
 });
 
+importTest("A kaas that allows everyone where it has no ACL says so, whatever is known of the source's ACLs", {
+  source: { ...secured, "authorizer.class.name": "" },
+  target: { ...secured, "allow.everyone.if.no.acl.found": true },
+}, async ({ source, target }) => {
+  await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
+  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
+  const login = "--username alice --sasl-mechanism PLAIN";
+  const env = { KAAS_CLIENT_PASSWORD: "secret" };
+  const opened = /the topic t has no ACL, so allow.everyone.*\n.*the group g has no ACL/;
+  await assertImportFails(opened, ends, login, env);
+  assert.deepEqual(await topicsAt(target.port), []);
+  assert.match(await imported(ends, `${login} --sample`, env), opened);
+});
+
+importTest("A sample names the access that it gives", { source: secured, target: secured }, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
+  await admin("acls allow bob --read --topic t", source);
+  await new LooseClient(target.client).grant(
+    { principal: "User:eve", name: "*" },
+    { principal: "User:eve", type: "group", name: "*" },
+  );
+  const before = await aclsAt(target);
+  const said = await imported(ends, "--sample");
+  assert.match(said, /grants what the source does not: Allow User:eve Read on topic t/);
+  assert.match(said, /grants what the source does not: Allow User:eve Read on group g/);
+  assert.deepEqual(await aclsAt(target), before);
+});
+
 importTest("ACLs and quotas that would reach other topics are printed as commands", {
   source: secured,
   target: secured,

@@ -46,7 +46,6 @@ async function importInto(disk: SimulatedDisk, client: ClusterClient): Promise<v
     dataFolder,
     source: new Source(client, { topics: null, excluded: [] }),
     sinceMs: null,
-    copiesAcls: false,
     mayServeOpenly: true,
     copiesQuotas: false,
     hasLogin: false,

@@ -13,8 +13,8 @@ import { entityOf, isQuotaKind, type QuotaTable } from "../../../security/quotas
 import type { StateOptions } from "../../../volume/state/state_file.ts";
 import { storedAcls } from "../../operations/acls.ts";
 import { storedUsers } from "../../operations/users.ts";
-import { aclCommand, contains, lackingIn, literals, narrowed, scopedAcls } from "./acl_scope.ts";
-import { groupsIn } from "./activity.ts";
+import { aclCommand, contains, lackingIn, literals, narrowed, type Pattern, scopedAcls } from "./acl_scope.ts";
+import { groupsIn, type Watch } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
 import type { Quota } from "./source_access.ts";
 import type { Sides } from "./target.ts";
@@ -36,40 +36,50 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
     storedUsers(options),
   ]);
   const replacesSource = options.source.selection.topics === null && target.topics.length === 0;
-  const acls = replacesSource ? plan.access.acls ?? [] : aclsForPendingTopics(sides);
+  const wanted = options.isSample ? [] : plan.access.acls ?? [];
+  const acls = replacesSource ? wanted : aclsForPendingTopics(sides, wanted);
   const quotas = withQuotas(quotaStore.table, replacesSource ? plan.access.quotas : []);
   const resulting = [...aclStore.acls, ...acls];
   const commands = [
-    ...withheldAcls(sides, resulting).map(aclCommand),
+    ...withheldAcls(sides, lackingIn(resulting, wanted)).map(aclCommand),
     ...plan.access.quotas.filter((one) => valueIn(quotas.table, one) !== one.value).map(quotaCommand),
   ];
   const lackingUsers = plan.access.scramUsers.filter((name) => !users.mechanisms.has(name));
   const withheld = "Not imported: ACLs and quotas that could affect other clients of kaas. Add those that you want:";
   const notes = [
-    ...closedTopicNotes(sides, resulting),
     ...commands.length > 0 ? [[withheld, ...commands].join("\n  ")] : [],
     ...lackingUsers.length > 0
       ? [`Not imported: the passwords of ${lackingUsers.join(", ")}. Set them with "kaas users".`]
       : [],
   ];
-  const found = [...openAccess(sides), ...gainedAccess(sides, resulting), ...findings("note", notes)];
+  const found = [
+    ...openAccess(sides),
+    ...accessWithoutAcls(sides, resulting),
+    ...gainedAccess(sides, resulting),
+    ...findings("note", notes),
+  ];
   return { acls, quotas: quotas.added, findings: found };
 }
 
-function aclsForPendingTopics({ options, plan, watch, target }: Sides): Acl[] {
+function aclsForPendingTopics({ options, plan, watch, target }: Sides, wanted: readonly Acl[]): Acl[] {
   const topics = plan.topics.map(({ topic }) => topic);
   if (topics.length === 0) return [];
-  return scopedAcls(plan.access.acls ?? [], {
-    imported: [...literals("topic", topics), ...literals("group", groupsIn(watch.after, topics))],
+  return scopedAcls(wanted, {
+    imported: withGroups(watch, topics),
     present: [...literals("topic", target.topics), ...literals("group", target.groups)],
     namesTopics: options.source.selection.topics !== null,
   });
 }
 
-/** Returns the ACLs that kaas lacks and the applications may need. Denials come first, so that no command opens a gap. */
-function withheldAcls({ plan, watch }: Sides, resulting: readonly Acl[]): Acl[] {
+/** Returns the topics, and the groups that read them at the source. */
+function withGroups(watch: Watch, topics: readonly string[]): Pattern[] {
+  return [...literals("topic", topics), ...literals("group", groupsIn(watch.after, topics))];
+}
+
+/** Returns the `lacking` ACLs that the applications may need. Denials come first, so that no command opens a gap. */
+function withheldAcls({ watch }: Sides, lacking: readonly Acl[]): Acl[] {
   const topics = literals("topic", watch.after.topics.map(({ name }) => name));
-  const { Allow = [], Deny = [] } = Object.groupBy(lackingIn(resulting, plan.access.acls ?? []), (a) => a.permission);
+  const { Allow = [], Deny = [] } = Object.groupBy(lacking, (acl) => acl.permission);
   const isRelevant = (acl: Acl) => acl.type !== "topic" || topics.some((topic) => contains(acl, topic));
   const allowing = Allow.filter(isRelevant);
   return [...Deny.filter((acl) => isRelevant(acl) || allowing.some((one) => contains(one, acl))), ...allowing];
@@ -91,37 +101,42 @@ function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
   return isOpen ? [{ kind: "obstacle", text: `the source is secured, and kaas enforces no ACLs; ${advice}` }] : [];
 }
 
-/** Names the topics without ACLs. Who may use them at the source is unknown, since Kafka hides its authorizer's settings. */
-function closedTopicNotes({ options, plan, target }: Sides, resulting: readonly Acl[]): string[] {
+/**
+ * Says who may use the topics and groups of a secured source that have no ACL in kaas. Who may use them at the source is
+ * unknown, since Kafka hides its authorizer's settings.
+ */
+function accessWithoutAcls({ options, plan, watch, target }: Sides, resulting: readonly Acl[]): Finding[] {
   if (!plan.access.isSecured || options.mayServeOpenly) return [];
-  if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") return [];
-  const topics = literals("topic", plan.topics.map(({ topic }) => topic));
-  const names = topics.filter((topic) => !resulting.some((acl) => contains(acl, topic))).map(({ name }) => name);
-  return names.length === 0 ? [] : [`Without ACLs, and so only for super users once secured: ${names.join(", ")}.`];
+  const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
+  const uncovered = selected.filter((resource) => !resulting.some((acl) => contains(acl, resource)));
+  if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") {
+    const effect = `has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`;
+    return findings("risk", uncovered.map(({ type, name }) => `the ${type} ${name} ${effect}`));
+  }
+  const names = uncovered.flatMap(({ type, name }) => type === "topic" && !plan.published.has(name) ? name : []);
+  if (names.length === 0) return [];
+  return [{ kind: "note", text: `Without ACLs, and so only for super users once secured: ${names.join(", ")}.` }];
 }
 
-/** Finds what the `resulting` ACLs of kaas allow on the selected topics, and the source does not. */
+/** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */
 function gainedAccess({ plan, watch, target }: Sides, resulting: readonly Acl[]): Finding[] {
   const { acls } = plan.access;
   if (acls === null) return [];
-  const topics = literals("topic", watch.after.topics.map(({ name }) => name));
+  const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
   const [theirs, own] = [acls, resulting].map((all) => new AclTable(all, { superUsers: [], allowsWithoutAcl: false }));
-  // An ACL that names a published topic is the operator's choice. Before the publication, it may be left from an earlier
-  // import, and revoked at the source since.
-  const extra = lackingIn(acls, resulting).filter(({ name, patternType, permission }) =>
-    permission === "Allow" && (patternType === "prefix" || !plan.published.has(name))
-  );
-  const gained = narrowed(extra, topics).filter(({ principal, host, name }) => {
+  // An ACL that names a published topic, or a group of kaas, is the operator's choice. Before the publication, the ACL
+  // may be left from an earlier import, and revoked at the source since.
+  const isChosen = ({ type, name, patternType }: Acl) =>
+    patternType === "literal" && name !== WILDCARD && (type === "group" ? target.groups : plan.published).has(name);
+  const extra = lackingIn(acls, resulting).filter((acl) => acl.permission === "Allow" && !isChosen(acl));
+  const gained = narrowed(extra, selected).filter(({ principal, host, type, name }) => {
     const subject = { principal, host: host.split("/")[0] };
-    return (own.operations(subject, "topic", name) & ~theirs.operations(subject, "topic", name)) !== 0;
+    return (own.operations(subject, type, name) & ~theirs.operations(subject, type, name)) !== 0;
   });
-  const undenied = lackingIn(resulting, narrowed(acls.filter(({ permission }) => permission === "Deny"), topics));
-  const allowsWithoutAcl = target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true";
-  const unruled = topics.filter((topic) => allowsWithoutAcl && !resulting.some((acl) => contains(acl, topic)));
+  const undenied = lackingIn(resulting, narrowed(acls.filter(({ permission }) => permission === "Deny"), selected));
   return findings("risk", [
     ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
     ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
-    ...unruled.map(({ name }) => `${name} has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`),
   ]);
 }
 

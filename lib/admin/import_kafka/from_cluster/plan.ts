@@ -27,8 +27,6 @@ export interface PlanOptions extends StateOptions, AccessChoice {
   readonly source: Source;
   /** The time from which records are copied, in ms since 1970; null for all records. */
   readonly sinceMs: number | null;
-  /** Whether the source stays in use. */
-  readonly isSample: boolean;
 }
 
 export interface PlannedTopic {

@@ -15,7 +15,8 @@ import type { Source } from "./source.ts";
 export type Quota = Awaited<ReturnType<typeof describeQuotas>>[number];
 
 export interface AccessChoice {
-  readonly copiesAcls: boolean;
+  /** Whether the source stays in use. A sample leaves the ACLs out. */
+  readonly isSample: boolean;
   /** Whether the operator accepts that kaas serves the topics of a secured source to anybody. */
   readonly mayServeOpenly: boolean;
   readonly copiesQuotas: boolean;
@@ -26,7 +27,7 @@ export interface AccessChoice {
 export interface SourceAccess {
   /** Whether the source has an authorizer, or asks for a login. */
   readonly isSecured: boolean;
-  /** Null if the source has no authorizer, or its ACLs are not copied. */
+  /** Null if the source has no authorizer, this user may not read its ACLs, or the topics may be served openly. */
   readonly acls: readonly Acl[] | null;
   readonly quotas: readonly Quota[];
   /** Their passwords cannot be read. */
@@ -47,11 +48,11 @@ export async function readAccess(source: Source, choice: AccessChoice): Promise<
     `reading the source's ${what} needs the right ${right} on its cluster; ${advice}`;
   return {
     isSecured: choice.hasLogin || acls !== "absent",
-    acls: choice.copiesAcls && typeof acls !== "string" ? acls : null,
+    acls: choice.mayServeOpenly || typeof acls === "string" ? null : acls,
     quotas: typeof quotas === "string" ? [] : quotas,
     scramUsers: typeof users === "string" ? [] : [...users.mechanisms.keys()],
     problems: [
-      ...choice.copiesAcls && acls === "denied"
+      ...acls === "denied" && !choice.mayServeOpenly && !choice.isSample
         ? [denied("ACLs", "Describe", "with --no-acls, you must protect the topics yourself")]
         : [],
       ...quotas === "denied" ? [denied("quotas", "DescribeConfigs", "--no-quotas does without them")] : [],
