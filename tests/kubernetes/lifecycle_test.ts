@@ -11,7 +11,7 @@ import {
   statefulSets,
 } from "../../lib/kubernetes/operator/shared/kinds.ts";
 import { Load, TestCluster } from "../support/brokers/cluster_load.ts";
-import { Guide } from "../support/kubernetes/guide.ts";
+import { Guide, upgradedTag } from "../support/kubernetes/guide.ts";
 import {
   commandOf,
   deployedController,
@@ -120,7 +120,7 @@ async function upgradeRelease(world: World, guide: Guide): Promise<void> {
   await guide.run(/scale kafkacluster.*=5/);
   await upgrade(world, "image.tag=reused");
   await guide.run(/helm upgrade.*image/);
-  await brokersAre(kube, 5, "0.3.1");
+  await brokersAre(kube, 5, upgradedTag);
   assert.equal((await objectWhen(kube, claims, "kaas-data")).spec.volumeName, "kaas-data.kaas");
 }
 
@@ -133,7 +133,7 @@ async function refuseReleases(world: World): Promise<void> {
     await assert.rejects(helm(world, "install", name), /clusterName: /);
   }
   assert.equal((await kube.api.list(deployments)).items.length, 1);
-  await brokersAre(kube, 5, "0.3.1");
+  await brokersAre(kube, 5, upgradedTag);
   const other = { ...world, kube: await bareKube("other") };
   await helm(other, "install", "kaas", "--create-namespace", "--set=volume.nfs.server=nfs,volume.nfs.path=/other");
   await upgrade(other, "broker.replicas=0");

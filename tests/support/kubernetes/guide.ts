@@ -13,6 +13,8 @@ export const examples = codeBlocks(text, "yaml");
 const commands = commandsIn(text).filter((command) => /^(kubectl|helm|kaas) /.test(command))
   // Without nodes, no pod becomes ready.
   .map((command) => command.replace(" --wait", ""));
+/** The image tag to which the example of an upgrade goes. It changes with each release. */
+export const upgradedTag = /^helm upgrade.* image\.tag=(\S+)/m.exec(text)![1];
 /** Commands that need running pods. */
 const needsNodes = / (rollout status|run|exec|--kube-context) /;
 
