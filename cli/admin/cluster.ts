@@ -83,7 +83,7 @@ export function drainCommand(context: CommandContext) {
     .addHelpText(
       "after",
       `
-Partitions move one at a time (up to 16 in a large cluster), each once the broker has closed it. The others
+Partitions move one at a time (more in a large cluster), each once the broker has closed it. The others
 stay available. The drain stays in effect until --cancel, even across restarts. If a partition does not move in time,
 the command prints the reason and exits with 1; the drain continues.`,
     )

@@ -26,8 +26,11 @@ const BALANCING_MOVES = 8;
 const SMALL_CLUSTER_PARTITIONS = 64;
 /** One more move may run for every this many further partitions. */
 const PARTITIONS_PER_MOVE = 8;
-/** The limit on concurrent moves until brokers have shown that they finish more. */
-const FIRST_MOVES = 16;
+/**
+ * The limit on concurrent moves until brokers have shown that they finish more. On an overloaded broker, each step of a
+ * move waits behind requests, so fewer moves would prolong a drain. More would queue at the successor.
+ */
+const FIRST_MOVES = 32;
 const LISTED_AT_ONCE = 64;
 
 export interface PlannerOptions {
