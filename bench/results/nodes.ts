@@ -65,8 +65,8 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
   return {
     title: "Real nodes",
     note:
-      `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/labs/nodes/lab/README.md),
-and \`cache 30\` in CoreDNS. Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
+      `The longest wait until a record was acknowledged or read, with the chart on three nodes of the [lab](../tests/labs/nodes/lab/README.md).
+Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
 [short timeouts](../docs/reference/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
 group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, and runs as plain processes on
 such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,

@@ -339,9 +339,14 @@ Deno.test("An offset that is committed again makes no incremental backup, and is
   assert.equal(await offsetOf(await sites.restored(), "g"), 2);
 });
 
-Deno.test("An undeleted, cloned or rewound topic is in the object store when its command ends, without a second upload", async () => {
+Deno.test("An undeleted, cloned or rewound topic is in the object store when its command ends, without a second upload", async (t) => {
+  await t.step("a small partition", () => assertCopiesAreNotUploaded(1e5));
+  await t.step("a large partition", () => assertCopiesAreNotUploaded(1e6));
+});
+
+async function assertCopiesAreNotUploaded(recordBytes: number): Promise<void> {
   await using sites = new Sites();
-  const site = await siteWith(sites, "a".repeat(20), {}, 1e5);
+  const site = await siteWith(sites, "a".repeat(20), {}, recordBytes);
   const middle = new Date().toISOString();
   await site.append("t", { timestamp: Date.now() + 60_000, records: [{ value: "z" }] });
   await admin("backup run", site);
@@ -356,12 +361,12 @@ Deno.test("An undeleted, cloned or rewound topic is in the object store when its
     const before = sites.objects(/./);
     await admin(command, site);
     site.faults.isStoreAway = true;
-    assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5e5, command);
+    assert.ok(bytesOf(sites.objects(/./).filter((path) => !before.includes(path))) < 5 * recordBytes, command);
     await using copy = await sites.restored();
     assert.equal(await textOf(copy, topic), "a".repeat(20) + end, command);
     site.faults.isStoreAway = false;
   }
-});
+}
 
 Deno.test("An undelete waits for a slow object store, and fails if the topic does not get there", async () => {
   const speed = 20;

@@ -100,6 +100,22 @@ storageTest("A later sweep removes the files of a deleted topic that could not b
   assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
 });
 
+storageTest(
+  "A topic is deleted although nothing can be removed, not even the record of the deletion",
+  async (bench) => {
+    const store = storeOn(bench);
+    await store.createTopic(topic("t"));
+    bench.hooked.hook = failing("remove", /\.deleted/, "not-empty");
+    await store.delete(topic("t"));
+    await store.settled();
+    await store.sweep();
+    assert.deepEqual(await store.scan(), []);
+    bench.hooked.hook = () => {};
+    await store.sweep();
+    assert.deepEqual([...Deno.readDirSync(bench.path(".deleted"))], []);
+  },
+);
+
 storageTest("A sweep keeps a topic that is being created, until the creation is certainly abandoned", async (bench) => {
   const store = storeOn(bench);
   const making = bench.path(`.deleted/.new-${ids[0]}`);
