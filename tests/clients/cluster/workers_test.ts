@@ -149,6 +149,8 @@ clusterTest("A broker drains as a whole, and can return with fewer workers", {
   assert.deepEqual(partitions.map(({ broker }) => brokerIdByName(broker)), [0, 0, 0, 0]);
   await adminText(["drain", "1", "--cancel", "--data", cluster.dataFolder]);
   await ledBy(cluster, all);
+  // A worker has nothing to hand over until it has applied the assignment.
+  await producers.progress();
 
   assert.equal(await other.terminate(), 0);
   assert.equal(other.logs().match(/"message":"drained"/g)?.length, 2);

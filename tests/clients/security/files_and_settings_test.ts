@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { checkSettings } from "../../../cli/broker_settings.ts";
-import { finishesWithin, systemClock, yieldToEventLoop } from "../../../lib/base/clock.ts";
+import { finishesWithin, systemClock } from "../../../lib/base/clock.ts";
 import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import { listenerSecurities } from "../../../lib/config/listener_security.ts";
@@ -14,6 +14,7 @@ import { listenWithTls } from "../../../lib/security/tls/listener_with_tls.ts";
 import { principalMapper } from "../../../lib/security/tls/principal_names.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { installedFolder } from "../../support/clients/toolchain.ts";
+import { drainEventLoop } from "../../support/event_loop.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { PASSWORD, securityTest } from "../../support/security/secured_broker.ts";
@@ -156,7 +157,7 @@ securityTest("A TLS handshake waits for a turn whenever the client has sent some
   let hasServerHello = false;
   const connecting = client.handshake().finally(() => hasServerHello = true);
   await until(() => turns.length === 2, "the ClientHello");
-  await yieldToEventLoop();
+  await drainEventLoop();
   assert.equal(hasServerHello, false);
   isPaced = false;
   turns[1]();

@@ -1,7 +1,8 @@
 /** The order in which components start and stop, and repeating timers. */
 import assert from "node:assert/strict";
-import { repeat, sleep, yieldToEventLoop } from "../../../lib/base/clock.ts";
+import { repeat, sleep } from "../../../lib/base/clock.ts";
 import { type Component, inOrder, Rollback, stopOnFailure } from "../../../lib/base/lifecycle.ts";
+import { drainEventLoop } from "../../support/event_loop.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 /** Returns the components a, b and c, which record their calls in `events` and throw at those in `failing`. */
@@ -60,7 +61,7 @@ Deno.test("A repeating timer waits for each run, and can be cancelled during one
   const pass = async (ms: number) => {
     for (let step = 0; step < ms; step++) {
       clock.advance(1);
-      await yieldToEventLoop();
+      await drainEventLoop();
     }
   };
   await pass(50);

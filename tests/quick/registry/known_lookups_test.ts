@@ -1,10 +1,10 @@
 /** The lookups that a broker answers by itself. `tests/slow/registry/cluster_test.ts` has several brokers. */
 
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { KnownLookups } from "../../../lib/broker/schemas/known_lookups.ts";
 import type { RegistryReply } from "../../../lib/registry/api.ts";
 import type { Access } from "../../../lib/security/authorization/authorizer.ts";
+import { drainEventLoop } from "../../support/event_loop.ts";
 import { registryTest } from "../../support/schemas/machine.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
@@ -59,7 +59,7 @@ Deno.test("Replies outlast a silent owner, and not a change that the broker has 
   await learn("a");
   for (const isKept of [true, true, false]) {
     clock.advance(5000);
-    await yieldToEventLoop();
+    await drainEventLoop();
     assert.equal(has("a"), isKept);
   }
 });

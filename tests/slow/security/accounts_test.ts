@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { storePassword, type Users } from "../../../lib/admin/operations/users.ts";
-import { yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { BrokerConfig } from "../../../lib/config/broker_config.ts";
 import type { Connection } from "../../../lib/network/server/connection.ts";
 import { Accounts } from "../../../lib/security/authentication/accounts.ts";
@@ -13,6 +12,7 @@ import { UserStore } from "../../../lib/security/authentication/user_store.ts";
 import { saslPrep } from "../../../lib/security/sasl/scram.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../support/brokers/cluster_state.ts";
+import { drainEventLoop } from "../../support/event_loop.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 function noAccounts(): Accounts {
@@ -59,7 +59,7 @@ Deno.test("A right password does not overtake the guesses before it, which would
   };
   const outcomes = Array.from({ length: 31 }, (_, at) => guess(`${at}`));
   await Promise.allSettled(checks);
-  await yieldToEventLoop();
+  await drainEventLoop();
   clock.advance(5000);
   assert.ok(await outcomes[30] instanceof TooManyFailures);
 });
@@ -87,7 +87,7 @@ Deno.test("A burst of more authentications than may wait does not keep each of t
     while (arrived < 100) logIn();
     for (let turn = 0; turn < 100; turn++) {
       for (let count = 0; count < 10; count++) logIn();
-      await yieldToEventLoop();
+      await drainEventLoop();
       clock.advance(2);
     }
     assert.ok(loggedIn >= 40, `${loggedIn} have logged in`);
@@ -101,10 +101,10 @@ Deno.test("Authentications take one step per turn, and more if a busy broker's t
     let steps = 0;
     for (let count = 0; count < 1000; count++) pending.turn({ clientHost: "a", close() {} }).then(() => steps++);
     for (let turn = 0; turn < 10; turn++) {
-      await yieldToEventLoop();
+      await drainEventLoop();
       clock.advance(turnMs);
     }
-    await yieldToEventLoop();
+    await drainEventLoop();
     assert.equal(steps, expected);
   }
 });
@@ -139,7 +139,7 @@ Deno.test("Costly steps end their turn, and do not make the next turn longer", a
     pending.turn({ clientHost: "a", close() {} }).then(() => (steps++, clock.advance(30)));
   }
   for (let turn = 1; turn <= 5; turn++) {
-    await yieldToEventLoop();
+    await drainEventLoop();
     assert.equal(steps, turn);
     clock.advance(100);
   }
@@ -157,7 +157,7 @@ Deno.test("Hundreds of clients may send a large token at once, but few a huge to
 
 Deno.test("An authentication's time runs only while the broker waits for the client", async () => {
   const clock = new SimulatedClock();
-  const pending = { add() {}, delete() {}, turn: () => yieldToEventLoop().then(() => clock.advance(60_000)) };
+  const pending = { add() {}, delete() {}, turn: () => drainEventLoop().then(() => clock.advance(60_000)) };
   const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };
   let isClosed = false;
   const connection = { close: () => isClosed = true } as unknown as Connection;

@@ -2,11 +2,11 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { yieldToEventLoop } from "../../../lib/base/clock.ts";
 import { FailedLogins } from "../../../lib/security/authentication/failed_logins.ts";
 import { claimOf, LoginFailure } from "../../../lib/security/sasl/server.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
+import { drainEventLoop } from "../../support/event_loop.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { getsIn, loggedIn, scram } from "../../support/security/sasl_steps.ts";
@@ -109,9 +109,9 @@ Deno.test("A guesser learns one verdict a second, right or wrong, and other addr
     )
       .catch(({ message }) => message).then((verdict) => told.push(verdict));
   const toldWithin = async (ms: number) => {
-    await yieldToEventLoop();
+    await drainEventLoop();
     clock.advance(ms);
-    await yieldToEventLoop();
+    await drainEventLoop();
     return told.splice(0);
   };
   for (let count = 0; count < 100; count++) attempt("a", count === 12 || count === 99);
@@ -134,7 +134,7 @@ Deno.test("Retries of outdated passwords delay no other claim of their address, 
         .catch(({ message }) => verdicts += Number(message === "wrong"));
     }
     failures.attempt({ clientHost: "a", claim: "other" }, () => Promise.resolve()).then(() => logins++);
-    await yieldToEventLoop();
+    await drainEventLoop();
     assert.equal(logins, second + 1);
     clock.advance(1000);
   }
@@ -174,7 +174,7 @@ for (const [title, { wrong, right }] of Object.entries(neighbors)) {
           .catch(({ message }) => verdicts += Number(message === "wrong"));
       }
       logIn(second).then(() => logins++, () => {});
-      await yieldToEventLoop();
+      await drainEventLoop();
       if (!isImitated) assert.equal(logins, second);
       clock.advance(1000);
     }

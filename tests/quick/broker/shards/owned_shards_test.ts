@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { shardOptions } from "../../../../lib/broker/shards/create_coordinators.ts";
 import { OwnedShards } from "../../../../lib/broker/shards/owned_shards.ts";
@@ -7,6 +6,7 @@ import { joinGroupRequest, joinGroupResponse } from "../../../../lib/protocol/me
 import { CommitBarrier } from "../../../../lib/storage/commit_barrier.ts";
 import { Journal } from "../../../../lib/storage/journal/journal.ts";
 import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.ts";
+import { drainEventLoop } from "../../../support/event_loop.ts";
 import { joinOf } from "../../../support/groups/group_requests.ts";
 import { Rest } from "../../../support/schemas/rest.ts";
 import { soleOwner } from "../../../support/volumes/no_session.ts";
@@ -52,7 +52,7 @@ Deno.test("Large journals load one at a time. They hold up no small journal, and
       },
     });
     const passTurns = async () => {
-      for (let turn = 0; turn < 20; turn++) await pass(100).then(yieldToEventLoop);
+      for (let turn = 0; turn < 20; turn++) await pass(100).then(drainEventLoop);
     };
     for (const shard of [0, 1, 2]) {
       shards.lead(shard, 2);
@@ -71,7 +71,7 @@ Deno.test("An owner of the registry that has not yet noticed its revocation deni
     broker.session.verify = () => false;
     let status: number | undefined;
     const asking = Rest.of(broker).call("GET /schemas/ids/1").then((reply) => status = reply.status);
-    while (status === undefined) await pass(1000).then(yieldToEventLoop);
+    while (status === undefined) await pass(1000).then(drainEventLoop);
     assert.ok(await asking >= 500, `status ${status}`);
   });
 });

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import type { Controller } from "../../../../lib/cluster/controller/controller.ts";
 import {
   ControllerTopics,
   type ControllerTopicsOptions,
 } from "../../../../lib/cluster/controller/controller_topics.ts";
 import type { Topic, Topics } from "../../../../lib/cluster/topics/topic_registry.ts";
+import { drainEventLoop } from "../../../support/event_loop.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
 Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
@@ -24,7 +24,7 @@ Deno.test("A new topic waits for its leaders only while a broker is alive", asyn
   for (const alive of [true, false]) {
     observation.alive = alive;
     clock.advance(1000);
-    await yieldToEventLoop();
+    await drainEventLoop();
     assert.equal(isDone, !alive);
   }
 });

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { nextTurn, yieldToEventLoop } from "../../../../lib/base/clock.ts";
+import { nextTurn } from "../../../../lib/base/clock.ts";
 import {
   Connection,
   LAST_REPLIES_MS,
@@ -14,6 +14,7 @@ import { heartbeatRequest, heartbeatResponse } from "../../../../lib/protocol/me
 import { produceRequest, produceResponse } from "../../../../lib/protocol/messages/produce.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { joined, type RawClient, requestFrame } from "../../../support/clients/raw_client.ts";
+import { drainEventLoop } from "../../../support/event_loop.ts";
 import { until } from "../../../support/processes/broker_process.ts";
 import {
   beat,
@@ -334,7 +335,7 @@ Deno.test("Other work runs between costly requests that arrive together", async 
   await client.sendBytes(joined(upTo(10).map(heartbeatFrame)));
   assert.deepEqual(await receiveBeats(client, 10), upTo(10));
   assert.equal(turnsSeen.size, 10);
-  await yieldToEventLoop();
+  await drainEventLoop();
 });
 
 Deno.test("A malformed request closes its connection alone, after the replies to those before it", async () => {

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
-import { yieldToEventLoop } from "../../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { baseOffset, sizeInBytes } from "../../../../lib/protocol/records/batch.ts";
 import { createResources } from "../../../../lib/storage/log/resources.ts";
+import { drainEventLoop } from "../../../support/event_loop.ts";
 import {
   append,
   batchOf,
@@ -277,7 +277,7 @@ async function backlog(bench: Bench) {
     const { bytes, release } = await read(log, { offset, maxBytes: 120_000 });
     assert.deepEqual([baseOffset(bytes), sizeInBytes(bytes)], [offset, bytes.length]);
     release();
-    await yieldToEventLoop();
+    await drainEventLoop();
   };
   return { log, buffers: resources.buffers, consume };
 }
