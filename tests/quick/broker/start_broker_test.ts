@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { sleep, systemClock } from "../../../lib/base/clock.ts";
+import { sleep } from "../../../lib/base/clock.ts";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { type Logger, silentLogger } from "../../../lib/base/observability/logger.ts";
 import { type BrokerEnvironment, type RunningBroker, startBroker } from "../../../lib/broker/start_broker.ts";
@@ -259,7 +259,7 @@ Deno.test("Clients of a listener are told the address that others have found out
 Deno.test("The process lives on while a start or a stop waits for nothing but timers", () =>
   withFolder(async (folder) => {
     const disk = new HookedDisk();
-    disk.hook = () => sleep(systemClock, 2);
+    disk.hook = () => sleep(steadyClock, 2);
     const broker = await start(folder, { disk });
     await broker.stop();
   }));

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { keepAlive, systemClock, systemRandom } from "../../../../lib/base/clock.ts";
+import { keepAlive, systemRandom } from "../../../../lib/base/clock.ts";
 import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import type { BrokerHealth } from "../../../../lib/broker/health/broker_health.ts";
 import { healthOfAll } from "../../../../lib/broker/health/worker_health.ts";
@@ -25,7 +25,7 @@ async function brokenWorker(onCall: string, last: "load" | "started" = "started"
     };`;
   const workers = new OtherWorkers({
     config: BrokerConfig.of({ "num.workers": "2", listeners: "PLAINTEXT://127.0.0.1:0" }),
-    clock: { ...systemClock, schedule: (ms, fire) => systemClock.schedule(isBroken ? 1 : ms, fire) },
+    clock: { ...steadyClock, schedule: (ms, fire) => steadyClock.schedule(isBroken ? 1 : ms, fire) },
     random: systemRandom,
     setup: setupOf(code),
   });

@@ -212,7 +212,8 @@ storageTest("A read of a segment that retention deletes finishes or fails as out
   const reading = log.read({ offset: 0, maxBytes: 1 << 20, minOneBatch: true, limit: "highWatermark" });
   log.applyConfig({ ...configOf(small), retentionMs: 0 });
   const retention = log.enforceRetention();
-  setTimeout(() => release.resolve(), 20);
+  await new Promise((resolve) => setTimeout(resolve, 20));
+  release.resolve();
   const outcome = await reading;
   assert.equal((await retention).logStartOffset, 10);
   if (outcome.kind === "batches") outcome.release();
