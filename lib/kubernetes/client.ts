@@ -27,9 +27,10 @@ export interface KubeClientOptions extends ApiServerOptions {
 /** Maximum size of a response or watch event. */
 const MAX_ANSWER_BYTES = 64 << 20;
 const DEFAULT_TIMEOUT_MS = 10_000;
-/** A watch that is idle for this long is considered dead. The API server sends a bookmark every minute. */
-const WATCH_SILENCE_MS = 150_000;
-const WATCH_TIMEOUT_S = 300;
+/** The API server ends a watch after this time. Until then it may send nothing, not even a bookmark. */
+const WATCH_TIMEOUT_S = 120;
+/** A watch that is silent for longer than the API server would let it run has lost its connection. */
+const WATCH_SILENCE_MS = WATCH_TIMEOUT_S * 1000 + 30_000;
 
 /**
  * Creates a client from a kubeconfig (`KUBECONFIG`, `~/.kube/config`) or, inside a pod, from the service account. Sends
