@@ -69,7 +69,7 @@ export const nodes: Measure = async ({ tools, brokers, isSmall }) => {
 Each client writes 60 records/s to 12 partitions, and reads them in a group, with its defaults or with
 [short timeouts](../docs/reference/failures.md#how-long-clients-wait). The failing node has a third of the partitions, the coordinator of each
 group, and no controller. Packets to it vanish; when cut off, it keeps the volume. Kafka has three replicas, and runs as plain processes on
-such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka.`,
+such nodes. Sessions have their defaults: 10 s in kaas, 9 s in Kafka. Each client reads its own records, so a wait to read includes the wait to write.`,
     figures: rows.all,
   };
 };
