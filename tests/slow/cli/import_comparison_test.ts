@@ -237,6 +237,28 @@ importTest("A kaas that allows everyone where it has no ACL says so, whatever is
   assert.match(await imported(ends, `${login} --sample`, env), opened);
 });
 
+importTest("Wide ACLs of kaas stop a cut-over from a source that has a login and no ACLs", {
+  source: { ...secured, "authorizer.class.name": "" },
+  target: secured,
+}, async ({ source, target }) => {
+  await source.createTopic("team-a");
+  await source.createTopic("other");
+  await commitOffset(source, "g", "team-a", 0);
+  await new LooseClient(target.client).grant(
+    { principal: "User:eve", name: "team-", patternType: "prefix" },
+    { principal: "User:eve", type: "group", name: "*" },
+    { principal: "User:alice", name: "other" },
+  );
+  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
+  const login = "--username alice --sasl-mechanism PLAIN";
+  const env = { KAAS_CLIENT_PASSWORD: "secret" };
+  for (const gain of [/Allow User:eve Read on topic team-a/, /Allow User:eve Read on group g/]) {
+    await assertImportFails(gain, ends, login, env);
+  }
+  await imported(ends, `${login} --topics other`, env);
+  assert.deepEqual(await topicsAt(target.port), ["other"]);
+});
+
 importTest("A sample names the access that it gives", { source: secured, target: secured }, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");

@@ -52,12 +52,7 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
       ? [`Not imported: the passwords of ${lackingUsers.join(", ")}. Set them with "kaas users".`]
       : [],
   ];
-  const found = [
-    ...openAccess(sides),
-    ...accessWithoutAcls(sides, resulting),
-    ...gainedAccess(sides, resulting),
-    ...findings("note", notes),
-  ];
+  const found = [...openAccess(sides), ...changedAccess(sides, resulting), ...findings("note", notes)];
   return { acls, quotas: quotas.added, findings: found };
 }
 
@@ -101,13 +96,26 @@ function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
   return isOpen ? [{ kind: "obstacle", text: `the source is secured, and kaas enforces no ACLs; ${advice}` }] : [];
 }
 
+/** Compares who may use the topics of a secured source, and their groups, once kaas has the `resulting` ACLs. */
+function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
+  const { options, plan: { access }, watch } = sides;
+  if (!access.isSecured || options.mayServeOpenly) return [];
+  const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
+  const gained = access.acls === null
+    ? inheritedAccess(sides, resulting)
+    : gainedAccess(sides, { selected, resulting, ofSource: access.acls });
+  return [...accessWithoutAcls(sides, selected, resulting), ...gained];
+}
+
 /**
  * Says who may use the topics and groups of a secured source that have no ACL in kaas. Who may use them at the source is
  * unknown, since Kafka hides its authorizer's settings.
  */
-function accessWithoutAcls({ options, plan, watch, target }: Sides, resulting: readonly Acl[]): Finding[] {
-  if (!plan.access.isSecured || options.mayServeOpenly) return [];
-  const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
+function accessWithoutAcls(
+  { plan, target }: Sides,
+  selected: readonly Pattern[],
+  resulting: readonly Acl[],
+): Finding[] {
   const uncovered = selected.filter((resource) => !resulting.some((acl) => contains(acl, resource)));
   if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") {
     const effect = `has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`;
@@ -115,25 +123,47 @@ function accessWithoutAcls({ options, plan, watch, target }: Sides, resulting: r
   }
   const names = uncovered.flatMap(({ type, name }) => type === "topic" && !plan.published.has(name) ? name : []);
   if (names.length === 0) return [];
-  return [{ kind: "note", text: `Without ACLs, and so only for super users once secured: ${names.join(", ")}.` }];
+  const condition = target.running === null ? `unless kaas starts with ${ALLOW_WITHOUT_ACL}` : "once secured";
+  return [{ kind: "note", text: `Without ACLs, and so only for super users ${condition}: ${names.join(", ")}.` }];
+}
+
+/**
+ * Finds the wildcard and prefixed ACLs of kaas that will extend to the pending topics and their groups, for a source whose
+ * ACLs are unknown. An ACL that names a topic or group is how the operator gives the applications their rights.
+ */
+function inheritedAccess({ plan, watch }: Sides, resulting: readonly Acl[]): Finding[] {
+  const pending = withGroups(watch, plan.topics.map(({ topic }) => topic));
+  const wide = resulting.filter((acl) => acl.permission === "Allow" && !namesOneResource(acl));
+  const text = "a wildcard or prefixed ACL of kaas grants what the source is not known to";
+  return findings("risk", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
+}
+
+function namesOneResource({ name, patternType }: Pattern): boolean {
+  return patternType === "literal" && name !== WILDCARD;
 }
 
 /** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */
-function gainedAccess({ plan, watch, target }: Sides, resulting: readonly Acl[]): Finding[] {
-  const { acls } = plan.access;
-  if (acls === null) return [];
-  const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
-  const [theirs, own] = [acls, resulting].map((all) => new AclTable(all, { superUsers: [], allowsWithoutAcl: false }));
+function gainedAccess(
+  { plan, target }: Sides,
+  { selected, resulting, ofSource }: {
+    selected: readonly Pattern[];
+    resulting: readonly Acl[];
+    ofSource: readonly Acl[];
+  },
+): Finding[] {
+  const [theirs, own] = [ofSource, resulting].map((all) =>
+    new AclTable(all, { superUsers: [], allowsWithoutAcl: false })
+  );
   // An ACL that names a published topic, or a group of kaas, is the operator's choice. Before the publication, the ACL
   // may be left from an earlier import, and revoked at the source since.
-  const isChosen = ({ type, name, patternType }: Acl) =>
-    patternType === "literal" && name !== WILDCARD && (type === "group" ? target.groups : plan.published).has(name);
-  const extra = lackingIn(acls, resulting).filter((acl) => acl.permission === "Allow" && !isChosen(acl));
+  const isChosen = (acl: Acl) =>
+    namesOneResource(acl) && (acl.type === "group" ? target.groups : plan.published).has(acl.name);
+  const extra = lackingIn(ofSource, resulting).filter((acl) => acl.permission === "Allow" && !isChosen(acl));
   const gained = narrowed(extra, selected).filter(({ principal, host, type, name }) => {
     const subject = { principal, host: host.split("/")[0] };
     return (own.operations(subject, type, name) & ~theirs.operations(subject, type, name)) !== 0;
   });
-  const undenied = lackingIn(resulting, narrowed(acls.filter(({ permission }) => permission === "Deny"), selected));
+  const undenied = lackingIn(resulting, narrowed(ofSource.filter(({ permission }) => permission === "Deny"), selected));
   return findings("risk", [
     ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
     ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
