@@ -196,9 +196,10 @@ export class FolderSpace {
     const ofBroker = Math.min(config.get("log.dir.ballast.bytes"), this.#totalBytes * MAX_BALLAST_FRACTION);
     const loggedBytes = ofBroker > 0 ? this.#writer!.loggedBytes() : 0;
     this.#replayBytes = this.#isExhausted ? 0 : Math.max(this.#replayBytes, loggedBytes);
-    const wanted = Math.floor(ofBroker / config.workers) + this.#replayBytes;
-    // Some file systems report a total size that varies.
-    const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= wanted / 8;
+    const ofWorker = Math.floor(ofBroker / config.workers);
+    const wanted = ofWorker + this.#replayBytes;
+    // Some file systems report a total size that varies. The tolerance for that takes no room from a replay.
+    const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= ofWorker / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;
     this.#fillAtMs = clock.monotonicMs() + this.#fillBackoff.nextMs();
     if (!await this.#writer?.isMounted()) return;

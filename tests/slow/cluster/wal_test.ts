@@ -133,6 +133,19 @@ clusterTest("A clean stop right after a crash leaves no WAL", { brokerCount: 2 }
   assert.deepEqual(globSync(".wal@kaas/*/*.wal", { cwd: cluster.dataFolder }), []);
 });
 
+/** Waits until broker 0 has added the records that are only in the WAL to its ballast of `configuredBytes`. */
+async function untilBallastCovers(load: KeyedLoad, dataFolder: string, configuredBytes: number): Promise<void> {
+  const bytesOf = (pattern: string) =>
+    globSync(`${dataFolder}/${pattern}`).reduce((sum, path) => sum + Deno.statSync(path).size, 0);
+  await until(async () => {
+    const loggedBytes = load.acknowledgedBytes - bytesOf(`${load.topic}/*/*.log`);
+    if (loggedBytes > 5 * MIB) return bytesOf(".ballast@0") >= loggedBytes + configuredBytes * 7 / 8;
+    // After a pause of the load, some partitions sync their own segments.
+    await load.progress(1);
+    return false;
+  }, "the ballast to grow");
+}
+
 troubleTest("The ballast has room for a replay under a quota", canInjectFaults && await mayMount(), async () => {
   using volume = (await mountImage(64 * MIB))!;
   using faults = new InjectedFaults();
@@ -141,8 +154,7 @@ troubleTest("The ballast has room for a replay under a quota", canInjectFaults &
   const settings = { "log.dir.ballast.bytes": String(2 * MIB) };
   await withCluster({ brokerCount: 1, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
     const load = await loggedTopic(cluster, "orders", 50_000);
-    await load.progress(5);
-    await until(() => Deno.statSync(`${dataFolder}/.ballast@0`).size > 6.5 * MIB, "the ballast to grow");
+    await untilBallastCovers(load, dataFolder, 2 * MIB);
     await cluster.brokers[0].kill();
     succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
     await cluster.brokers[0].restart();
@@ -161,8 +173,7 @@ troubleTest(
     const settings = { "log.dir.ballast.bytes": String(MIB) };
     await withCluster({ brokerCount: 2, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
       const load = await loggedTopic(cluster, "orders", 50_000);
-      await load.progress(5);
-      await until(() => Deno.statSync(`${dataFolder}/.ballast@0`).size > 6 * MIB, "the ballast to grow");
+      await untilBallastCovers(load, dataFolder, MIB);
       await cluster.brokers[0].kill();
       succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
       await until(async () => await cluster.leaderOf("orders", 0) === cluster.brokers[1], "a failover");

@@ -19,6 +19,11 @@ export class KeyedLoad {
     this.#acknowledged = Array.from({ length: partitions }, () => []);
   }
 
+  /** The size of all acknowledged values. */
+  get acknowledgedBytes(): number {
+    return this.#acknowledged.flat().reduce((sum, [, value]) => sum + value.length, 0);
+  }
+
   /** Sends one request to each broker, for all partitions. */
   async send(): Promise<void> {
     await Promise.allSettled(this.cluster.reachable.map(async (broker) => {

@@ -3,6 +3,7 @@ import { silentLogger } from "../../../../lib/base/observability/logger.ts";
 import { BrokerConfig } from "../../../../lib/config/broker_config.ts";
 import { replaceFile } from "../../../../lib/volume/disk/atomic_replace.ts";
 import { DiskError } from "../../../../lib/volume/disk/disk.ts";
+import type { FolderWriter } from "../../../../lib/volume/isolation/folder_space.ts";
 import { GuardedDisk } from "../../../../lib/volume/isolation/guarded_disk.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
@@ -134,6 +135,28 @@ Deno.test("An open succeeds although the descriptor limit was overestimated at f
   await file.close();
 });
 
+const succeed = () => Promise.resolve(true);
+const idleWriter: FolderWriter = {
+  nodeId: 0,
+  isRetired: () => false,
+  downNodeIds: () => [],
+  isMounted: succeed,
+  flush: succeed,
+  unwrittenBytes: () => 100,
+  loggedBytes: () => 0,
+};
+
+Deno.test("The ballast has room for the whole replay, even if that is many times its configured size", async () => {
+  const { disk: { spaces: [space] }, volume, pass } = await world({ "log.dir.ballast.bytes": 1000 });
+  let loggedBytes = 0;
+  await space.start({ ...idleWriter, loggedBytes: () => loggedBytes });
+  for (loggedBytes of [100_000, 110_000]) {
+    await pass(10_000);
+    assert.equal((await volume.stat(`/data/.ballast@${idleWriter.nodeId}`)).size, 1000 + loggedBytes);
+  }
+  await space.stop();
+});
+
 const GIB = 2 ** 30;
 for (
   const [settings, totalBytes, reserveBytes] of [
@@ -148,16 +171,7 @@ for (
   Deno.test(`With ${JSON.stringify(settings)}, producers leave ${reserveBytes} of ${totalBytes} bytes`, async () => {
     const { disk: { spaces: [space] }, volume } = await world(settings);
     volume.capacityBytes = totalBytes;
-    const succeed = () => Promise.resolve(true);
-    await space.start({
-      nodeId: 0,
-      isRetired: () => false,
-      downNodeIds: () => [],
-      isMounted: succeed,
-      flush: succeed,
-      unwrittenBytes: () => 100,
-      loggedBytes: () => 0,
-    });
+    await space.start(idleWriter);
     assert.equal(space.admit(totalBytes - reserveBytes - 100), null);
     assert.match(space.admit(1)!, /is full/);
   });
