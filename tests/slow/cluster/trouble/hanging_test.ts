@@ -129,7 +129,9 @@ troubleTest(
       }
       faults.start("hang closes", "/sick/");
       const hung = writeEach(broker, "sick", 1);
-      await untilHealth(broker, /does not respond.*sick/);
+      // Health names only the oldest hung operation. That may be a journal's, which the thread had already begun.
+      await untilHealth(broker, /does not respond/);
+      await until(() => /does not respond.*sick\/0/.test(broker.logs()), "the hung partition in the log");
       await write(cluster, "healthy", "meanwhile");
       faults.end();
       await hung;
