@@ -23,6 +23,12 @@ import { progressLine, summaryOf, totalOf } from "./runner/report.ts";
 
 const cores = Math.min(navigator.hardwareConcurrency, 8);
 
+/**
+ * Tests in real time often wait, so more of them run than there are cores. The slower suites start clusters and JVMs,
+ * which miss their deadlines when too many share a core.
+ */
+const EXTRA_JOBS: Record<Tier, number> = { quick: 2, soak: 2, rest: 1, full: 1, release: 0 };
+
 const [tier, ...args] = Deno.args;
 const paths = args.map((arg) => relative(".", arg)).filter(isTestPath);
 const options = {
@@ -32,8 +38,7 @@ const options = {
 const hasCoverage = args.includes("--coverage");
 // Each process would otherwise write a report of its own.
 if (hasCoverage) options.flags.push("--coverage-raw-data-only");
-// Tests in real time often wait, so more of them run than there are cores. At their full size they wait less.
-const concurrency = numberOf("--jobs") ?? (tier === "release" ? cores : cores + 2);
+const concurrency = numberOf("--jobs") ?? cores + EXTRA_JOBS[tier as Tier];
 const repeatsUntilMs = tier === "soak" ? (numberOf("--minutes") ?? 60) * 60_000 : 0;
 const results: Result[] = [];
 
