@@ -12,10 +12,27 @@ import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 async function withFile(test: (path: string) => Promise<void>): Promise<void> {
   using folder = temporaryFolder();
   const path = `${folder.path}/lock`;
-  await test(path);
+  const { open } = Deno;
+  const files: Deno.FsFile[] = [];
+  Deno.open = async (...args) => {
+    const file = await open(...args);
+    files.push(file);
+    return file;
+  };
+  await test(path).finally(() => Deno.open = open);
   await machineLocks.unlock!(path);
-  // A probe that has timed out keeps its file open until it gets the lock.
-  await until(() => isLockFree(path), "pending probes to end");
+  // A wait that has timed out keeps its file open until it gets the lock. The kernel grants the lock in any order, so a
+  // free lock does not show that all waits have ended.
+  await until(() => files.every(isClosed), "all lock files to be closed");
+}
+
+function isClosed(file: Deno.FsFile): boolean {
+  try {
+    file.statSync();
+    return false;
+  } catch (error) {
+    return error instanceof Deno.errors.BadResource;
+  }
 }
 
 /** A process that has taken the lock, and keeps it until it is killed. */
