@@ -41,6 +41,8 @@ const DESCRIPTOR_RETRIES = SPACE_RETRIES + 2;
 /** How long a shutdown keeps closing healthy files once a file is hung. */
 const STOP_GRACE_MS = 8000;
 const STOP_POLL_MS = 250;
+/** How many hung operations a health report names. The log names all. */
+const MAX_NAMED_HANGS = 3;
 
 export interface GuardedDiskOptions {
   readonly disk: Disk;
@@ -104,12 +106,16 @@ export class GuardedDisk implements Disk {
       .sort((a, b) => b.space.folder.length - a.space.folder.length);
   }
 
-  /** Describes the operations that are hung; null if there are none. */
+  /**
+   * Describes the operations that are hung; null if there are none. A hung file can block older operations of its
+   * thread, so the text names the oldest operation in each top-level folder, such as a topic's.
+   */
   get hang(): string | null {
-    const [first] = this.#hung;
-    if (first === undefined) return null;
-    const more = this.#hung.size > 1 ? `, and ${this.#hung.size - 1} more` : "";
-    return `the volume does not respond: ${first.name} ${first.path}${more}`;
+    if (this.#hung.size === 0) return null;
+    const byFolder = Map.groupBy(this.#hung, ({ scope }) => scope.split("/")[0]);
+    const named = [...byFolder.values()].slice(0, MAX_NAMED_HANGS).map(([{ name, path }]) => `${name} ${path}`);
+    const more = this.#hung.size > named.length ? `, and ${this.#hung.size - named.length} more` : "";
+    return `the volume does not respond: ${named.join(", ")}${more}`;
   }
 
   /** Returns whether the partition at `directory` is hung. */

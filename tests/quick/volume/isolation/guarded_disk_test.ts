@@ -48,6 +48,15 @@ Deno.test("One hung partition takes a few threads, and its reads fail after the 
   assert.deepEqual([disk.isHung("/data/sick/0"), disk.isHung("/data/t/0")], [true, false]);
 });
 
+Deno.test("A hang is described by the oldest operation in each of the first three folders", async () => {
+  const { disk, pass, hang } = await world();
+  assert.equal(disk.hang, null);
+  const paths = ["sick-a/0", "sick-a/1", "sick-b/0", "sick-c/0", "sick-d/0"];
+  await Promise.all([hang(paths.length, (index) => `/data/${paths[index]}`), pass(10_100)]);
+  const named = "stat /data/sick-a/0, stat /data/sick-b/0, stat /data/sick-c/0";
+  assert.equal(disk.hang, `the volume does not respond: ${named}, and 2 more`);
+});
+
 Deno.test("When all threads of a folder hang, spare ones too, sessions and control files still have theirs", async () => {
   const { disk, pools, pass, hang } = await world();
   const hung = hang(1000);

@@ -76,8 +76,8 @@ troubleTest(
         volume.hang();
         const hung = writeEach(broker, "spread", 2 * SICK);
         try {
-          // Each partition hangs in up to three operations, and the write-ahead log hangs too.
-          await untilHealth(broker, /does not respond.*and (4[89]|[5-9]\d|\d{3}) more/);
+          // Each partition hangs in up to three operations, and the write-ahead log hangs too. Two files are named.
+          await untilHealth(broker, /does not respond.*and (4[7-9]|[5-9]\d|\d{3}) more/);
           await cluster.createTopic("new", 2);
           await write(cluster, "new", "meanwhile");
           assert.deepEqual(await read(cluster, "new", "group"), ["meanwhile"]);
@@ -129,9 +129,7 @@ troubleTest(
       }
       faults.start("hang closes", "/sick/");
       const hung = writeEach(broker, "sick", 1);
-      // Health names only the oldest hung operation. That may be a journal's, which the thread had already begun.
-      await untilHealth(broker, /does not respond/);
-      await until(() => /does not respond.*sick\/0/.test(broker.logs()), "the hung partition in the log");
+      await untilHealth(broker, /does not respond.*sick/);
       await write(cluster, "healthy", "meanwhile");
       faults.end();
       await hung;
