@@ -237,7 +237,7 @@ importTest("A kaas that allows everyone where it has no ACL says so, whatever is
   assert.match(await imported(ends, `${login} --sample`, env), opened);
 });
 
-importTest("Wide ACLs of kaas stop a cut-over from a source that has a login and no ACLs", {
+importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, or warn with --no-acls", {
   source: { ...secured, "authorizer.class.name": "" },
   target: secured,
 }, async ({ source, target }) => {
@@ -257,6 +257,8 @@ importTest("Wide ACLs of kaas stop a cut-over from a source that has a login and
   }
   await imported(ends, `${login} --topics other`, env);
   assert.deepEqual(await topicsAt(target.port), ["other"]);
+  const said = await imported(ends, `${login} --topics team-a --no-acls`, env);
+  assert.match(said, /Warning: .*Allow User:eve Read on topic team-a/);
 });
 
 importTest("A sample names the access that it gives", { source: secured, target: secured }, async (world) => {

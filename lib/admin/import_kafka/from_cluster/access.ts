@@ -13,7 +13,16 @@ import { entityOf, isQuotaKind, type QuotaTable } from "../../../security/quotas
 import type { StateOptions } from "../../../volume/state/state_file.ts";
 import { storedAcls } from "../../operations/acls.ts";
 import { storedUsers } from "../../operations/users.ts";
-import { aclCommand, contains, lackingIn, literals, narrowed, type Pattern, scopedAcls } from "./acl_scope.ts";
+import {
+  aclCommand,
+  contains,
+  lackingIn,
+  literals,
+  namesOneResource,
+  narrowed,
+  type Pattern,
+  scopedAcls,
+} from "./acl_scope.ts";
 import { groupsIn, type Watch } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
 import type { Quota } from "./source_access.ts";
@@ -99,12 +108,16 @@ function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
 /** Compares who may use the topics of a secured source, and their groups, once kaas has the `resulting` ACLs. */
 function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
   const { options, plan: { access }, watch } = sides;
-  if (!access.isSecured || options.mayServeOpenly) return [];
+  if (!access.isSecured) return [];
   const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
   const gained = access.acls === null
     ? inheritedAccess(sides, resulting)
     : gainedAccess(sides, { selected, resulting, ofSource: access.acls });
-  return [...accessWithoutAcls(sides, selected, resulting), ...gained];
+  const found = [...accessWithoutAcls(sides, selected, resulting), ...gained];
+  if (!options.mayServeOpenly) return found;
+  // The operator has chosen to protect the topics, and for that must learn who can reach them.
+  const risks = found.filter(({ kind }) => kind === "risk");
+  return findings("accepted", risks.map(({ text }) => text));
 }
 
 /**
@@ -136,10 +149,6 @@ function inheritedAccess({ plan, watch }: Sides, resulting: readonly Acl[]): Fin
   const wide = resulting.filter((acl) => acl.permission === "Allow" && !namesOneResource(acl));
   const text = "a wildcard or prefixed ACL of kaas grants what the source is not known to";
   return findings("risk", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
-}
-
-function namesOneResource({ name, patternType }: Pattern): boolean {
-  return patternType === "literal" && name !== WILDCARD;
 }
 
 /** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */

@@ -79,6 +79,11 @@ export function aclCommand(acl: Acl): string {
   return words.map(shellWord).join(" ");
 }
 
+/** Returns whether a pattern is neither a prefix nor the wildcard. */
+export function namesOneResource({ name, patternType }: Pattern): boolean {
+  return patternType === "literal" && name !== WILDCARD;
+}
+
 function isWildcard({ name, patternType }: Pattern): boolean {
   return name === WILDCARD && patternType === "literal";
 }

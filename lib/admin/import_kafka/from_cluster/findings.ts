@@ -6,6 +6,8 @@ export interface Finding {
     | "obstacle"
     /** Applications may lose records, positions or protection. */
     | "risk"
+    /** A risk that the user has accepted with a flag for that risk alone. */
+    | "accepted"
     /** A client still uses a topic that is not published. */
     | "client"
     /** The user may not see a part of the source that could concern the selected topics. */
@@ -42,6 +44,7 @@ export function verdictOf(all: readonly Finding[], { step, acceptsRisks, namesTo
   const listOf: Record<Finding["kind"], keyof Verdict> = {
     obstacle: "problems",
     risk: acceptsRisks ? "warnings" : "problems",
+    accepted: "warnings",
     // Applications still run during a dry run.
     client: acceptsRisks || step === "check" ? "warnings" : "problems",
     hidden: acceptsRisks || namesTopics ? "warnings" : "problems",
