@@ -235,6 +235,9 @@ importTest("A kaas that allows everyone where it has no ACL says so, whatever is
   await assertImportFails(opened, ends, login, env);
   assert.deepEqual(await topicsAt(target.port), []);
   assert.match(await imported(ends, `${login} --sample`, env), opened);
+  await source.createTopic("u");
+  const said = await imported(ends, `${login} --topics u --no-acls`, env);
+  assert.match(said, /Warning: .*the topic u has no ACL, so allow.everyone/);
 });
 
 importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, or warn with --no-acls", {
