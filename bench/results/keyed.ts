@@ -77,7 +77,8 @@ async function highestRate(holds: (rate: number, seconds: number) => Promise<boo
   let low = 500;
   for (let high = 256_000; high / low > 1.15;) {
     const rate = Math.round(Math.sqrt(low * high));
-    if (await holds(rate, PROBE_SECONDS)) low = rate;
+    // A probe gets a second try, because one pause of the machine or of a cold JIT compiler would cap the result.
+    if (await holds(rate, PROBE_SECONDS) || await holds(rate, PROBE_SECONDS)) low = rate;
     else high = rate;
   }
   for (const share of [0.95, 0.75, 0.5, 0.2]) {

@@ -13,6 +13,8 @@ import { DEFAULTS, KAAS } from "./page.ts";
 import { eachCluster, type Measure, Rows } from "./rows.ts";
 
 const TIMEOUT_MS = 300_000;
+/** The controller reads all topics again at this interval. A shorter measurement would count that work by chance. */
+const IDLE_SECONDS = 30;
 
 export const restart: Measure = async ({ tools, isSmall }) => {
   const rows = new Rows();
@@ -70,13 +72,13 @@ export const large: Measure = async ({ brokers, isSmall }) => {
   const eachTopic = (work: (topic: string) => Promise<void>) => secondsOf(() => Array.fromAsync(topics, work));
   const total = (of: (pid: number) => number) => members.reduce((sum, { pid }) => sum + of(pid), 0);
   const idle = async (state: string) => {
-    const seconds = isSmall ? 1 : 15;
+    const seconds = isSmall ? 1 : IDLE_SECONDS;
     await pause(seconds * 300);
     const before = total(cpuSeconds);
     await pause(seconds * 1000);
     add(`Idle CPU, ${state}`, "% of a core", 100 * (total(cpuSeconds) - before) / seconds);
     add(`Memory, ${state}`, "MB", total(residentMb));
-    add(`Idle file operations, ${state}`, "a second", await fileOperationRate(members, seconds / 3));
+    add(`Idle file operations, ${state}`, "a second", await fileOperationRate(members, seconds));
   };
   const moves = async (partitions: number) => {
     for (const target of [...members, ...members, ...members]) {
