@@ -19,7 +19,7 @@ import {
   streamsGroupDescribeRequest,
   streamsGroupDescribeResponse,
 } from "../../protocol/messages/streams_group_describe.ts";
-import type { InputOf, Message } from "../../protocol/schema.ts";
+import { type InputOf, type Message, ZERO_UUID } from "../../protocol/schema.ts";
 
 export const groupTypes = ["classic", "consumer", "share", "streams"] as const;
 
@@ -183,7 +183,7 @@ export async function isShareGroup(client: ClusterClient, groupId: string): Prom
 
 /** Returns a group's committed offsets, sorted by topic and partition. */
 export async function committedOffsets(client: ClusterClient, groupId: string): Promise<CommittedPartitionOffset[]> {
-  const fetched = await fetchOffsets(client, groupId, { requireStable: false });
+  const fetched = await fetchOffsets(client, groupId, { topics: null, requireStable: false });
   return sorted(
     fetched.filter(({ committedOffset }) => committedOffset >= 0).map((one) => ({
       topic: one.topic,
@@ -194,24 +194,42 @@ export async function committedOffsets(client: ClusterClient, groupId: string): 
   );
 }
 
-/** Returns the partitions whose committed offsets an open transaction may yet replace (KIP-447). Empty before Kafka 2.5. */
-export async function unstablePartitions(client: ClusterClient, groupId: string): Promise<TopicPartition[]> {
-  const fetched = await fetchOffsets(client, groupId, { requireStable: true });
+/**
+ * Returns those of the partitions for which an open transaction may yet commit an offset (KIP-447). Empty before Kafka 2.5.
+ * The partitions must be named, because a request for all omits those without a committed offset.
+ */
+export async function unstablePartitions(
+  client: ClusterClient,
+  groupId: string,
+  among: readonly TopicPartition[],
+): Promise<TopicPartition[]> {
+  const topics = Array.from(Map.groupBy(among, ({ topic }) => topic), ([name, keys]) => ({
+    name,
+    topicId: ZERO_UUID,
+    partitionIndexes: keys.map(({ partition }) => partition),
+  }));
+  const fetched = await fetchOffsets(client, groupId, { topics, requireStable: true });
   return fetched.filter(({ errorCode }) => errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT);
 }
 
-async function fetchOffsets(client: ClusterClient, groupId: string, { requireStable }: { requireStable: boolean }) {
+interface OffsetQuery {
+  /** Null for all partitions that have a committed offset. */
+  readonly topics: { name: string; topicId: string; partitionIndexes: number[] }[] | null;
+  readonly requireStable: boolean;
+}
+
+async function fetchOffsets(client: ClusterClient, groupId: string, { topics, requireStable }: OffsetQuery) {
   const reply = await client.coordinator(
     groupId,
     offsetFetchRequest,
     offsetFetchResponse,
-    { groupId, topics: null, groups: [{ groupId, topics: null }], requireStable },
+    { groupId, topics, groups: [{ groupId, topics }], requireStable },
     ({ errorCode, groups }) => groups[0]?.errorCode ?? errorCode,
   );
   const code = reply.groups[0]?.errorCode ?? reply.errorCode;
   if (code !== ErrorCode.NONE) throw new BrokerRefusal(`group ${groupId}`, code);
-  const topics = reply.groups[0]?.topics ?? reply.topics;
-  return topics.flatMap(({ name, partitions }) =>
+  const answered = reply.groups[0]?.topics ?? reply.topics;
+  return answered.flatMap(({ name, partitions }) =>
     partitions.map((one) => ({ ...one, topic: name, partition: one.partitionIndex }))
   );
 }

@@ -169,19 +169,21 @@ importTest("A member stops a cut-over only while its group has records left to r
   const { source, ends } = world;
   await source.createTopic("t");
   await write(source, "t", "ab");
-  await commitOffset(source, "g", "t", 1);
   const member = new LooseClient(await source.connect());
   const joining = { groupId: "g", memberId: "m", memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
   const nothing = { instanceId: null, rackId: null, serverAssignor: null, subscribedTopicRegex: null };
   const joined = await member.call("ConsumerGroupHeartbeat", { ...joining, ...nothing, subscribedTopicNames: ["t"] });
-  await assertImportFails(/the group g has members and records left to read \(.* at 127\.0\.0\.1\)/, ends);
-  const topics = [{ name: "t", partitions: [{ committedOffset: 2 }] }];
-  await member.call("OffsetCommit", {
-    groupId: "g",
-    memberId: "m",
-    generationIdOrMemberEpoch: joined.memberEpoch,
-    topics,
-  }, 9);
+  // At first, the group has no offset.
+  for (const committedOffset of [1, 2]) {
+    await assertImportFails(/the group g has members and records left to read \(.* at 127\.0\.0\.1\)/, ends);
+    const topics = [{ name: "t", partitions: [{ committedOffset }] }];
+    await member.call("OffsetCommit", {
+      groupId: "g",
+      memberId: "m",
+      generationIdOrMemberEpoch: joined.memberEpoch,
+      topics,
+    }, 9);
+  }
   assert.match(await imported(ends), /The group g has members at the source/);
 });
 

@@ -87,12 +87,15 @@ importTest(
   },
 );
 
-importTest("Offsets in an open transaction stop a cut-over", {}, async ({ source, ends }) => {
+importTest("Offsets in an open transaction stop a cut-over, also a group's first", {}, async ({ source, ends }) => {
   await source.createTopic("t");
+  await source.createTopic("u");
   await commitOffset(source, "g", "t", 0);
   const producer = await transactionalAt(source, "job");
   await succeeds(() => producer.commitOffset("g", "t", 0, 1));
-  await assertImportFails(/the group g has offsets of t in an open transaction/, ends);
+  await succeeds(() => producer.commitOffset("g", "u", 0, 1));
+  await succeeds(() => producer.commitOffset("new", "t", 0, 1));
+  await assertImportFails(/g has offsets of t in an open transaction[^]*g has offsets of u[^]*new has offsets/, ends);
 });
 
 importTest("A share group without a start offset keeps its backlog", {}, async ({ source, target, ends }) => {
@@ -213,11 +216,12 @@ importTest(
 importTest("The topics of a secured source are not served openly", { source: secured }, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
   for (const flags of ["--dry-run", "--force", "--sample"]) {
     await assertImportFails(/kaas enforces no ACLs/, ends, flags);
   }
   await target.restart(async () => {
-    assert.match(await imported(ends), /only for super users.*: t\.[^]*kaas broker --data \S+ --secure/);
+    assert.match(await imported(ends), /only for super users.*: topic t, group g\.[^]*kaas broker --data \S+ --secure/);
     await assert.rejects(refuseIfSecured(BrokerConfig.of(), target.folder), /imported from a secured cluster/);
   });
 });
@@ -264,7 +268,55 @@ importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, o
   assert.match(said, /Warning: .*Allow User:eve Read on topic team-a/);
 });
 
-importTest("A sample names the access that it gives", { source: secured, target: secured }, async (world) => {
+const bothSecured = { source: secured, target: secured };
+
+importTest("A kaas that ran during a secured import does not restart openly", bothSecured, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  await imported(ends);
+  await assert.rejects(refuseIfSecured(BrokerConfig.of(), target.folder), /imported from a secured cluster/);
+});
+
+importTest("An ACL for all users does not open a topic to clients without a login", bothSecured, async (world) => {
+  const { source, target } = world;
+  await source.createTopic("t");
+  await new LooseClient(source.client).grant(
+    { principal: "User:*", name: "t", operation: "All" },
+    { type: "cluster", operation: "All" },
+  );
+  const asAlice = [
+    { port: source.broker.listeners[1].port, folder: target.folder },
+    "--topics t --username alice --sasl-mechanism PLAIN",
+    { KAAS_CLIENT_PASSWORD: "secret" },
+  ] as const;
+  await assertImportFails(/without a login .* listener PLAINTEXT .*Allow User:\* All on topic t/, ...asAlice);
+  await admin("acls deny ANONYMOUS --operation All --topic t", target);
+  await imported(...asAlice);
+});
+
+importTest("The users of a group of kaas do not gain the offsets of its namesake", bothSecured, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  await commitOffset(source, "g", "t", 0);
+  await target.createTopic("own");
+  await commitOffset(target, "g", "own", 0);
+  await new LooseClient(target.client).grant({ principal: "User:eve", type: "group", name: "g" });
+  await assertImportFails(/Allow User:eve Read on group g/, ends);
+  await imported(ends, "--force");
+  await imported(ends, "--dry-run");
+});
+
+importTest("A later cut-over adds no ACL that would outlast the removal of its prefix", bothSecured, async (world) => {
+  const { source, target, ends } = world;
+  await new LooseClient(source.client).grant({ name: "team-", patternType: "prefix" });
+  for (const name of ["team-a", "team-b"]) {
+    await source.createTopic(name);
+    await imported(ends);
+    assert.deepEqual(await aclsAt(target), await aclsAt(source));
+  }
+});
+
+importTest("A sample names the access that it gives", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);

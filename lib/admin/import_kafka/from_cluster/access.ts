@@ -5,7 +5,10 @@
 
 import { shellWord } from "../../../base/advice.ts";
 import { isRefusal, KafkaError } from "../../../base/errors.ts";
-import { type Acl, aclKey, aclText, WILDCARD } from "../../../security/authorization/acl.ts";
+import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
+import { listenerSecurities } from "../../../config/listener_security.ts";
+import { type Acl, aclKey, aclText, EVERY_USER, WILDCARD } from "../../../security/authorization/acl.ts";
 import { AclStore } from "../../../security/authorization/acl_store.ts";
 import { AclTable } from "../../../security/authorization/acl_table.ts";
 import { QuotaStore } from "../../../security/quotas/quota_store.ts";
@@ -29,6 +32,13 @@ import type { Quota } from "./source_access.ts";
 import type { Sides } from "./target.ts";
 
 const ALLOW_WITHOUT_ACL = "allow.everyone.if.no.acl.found";
+/** A broker does not describe the `ssl.client.auth` of a single listener, so such a listener can seem to need no login. */
+const LISTENER_SETTINGS = [
+  "listeners",
+  "listener.security.protocol.map",
+  "controller.listener.names",
+  "ssl.client.auth",
+];
 
 export interface AccessComparison {
   /** What a cut-over adds. Without a topic to publish, that is nothing, so a later run restores no revoked ACL. */
@@ -46,7 +56,7 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
   ]);
   const replacesSource = options.source.selection.topics === null && target.topics.length === 0;
   const wanted = options.isSample ? [] : plan.access.acls ?? [];
-  const acls = replacesSource ? wanted : aclsForPendingTopics(sides, wanted);
+  const acls = replacesSource ? wanted : aclsForPendingTopics(sides, { wanted, stored: aclStore.acls });
   const quotas = withQuotas(quotaStore.table, replacesSource ? plan.access.quotas : []);
   const resulting = [...aclStore.acls, ...acls];
   const commands = [
@@ -65,14 +75,22 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
   return { acls, quotas: quotas.added, findings: found };
 }
 
-function aclsForPendingTopics({ options, plan, watch, target }: Sides, wanted: readonly Acl[]): Acl[] {
-  const topics = plan.topics.map(({ topic }) => topic);
-  if (topics.length === 0) return [];
-  return scopedAcls(wanted, {
-    imported: withGroups(watch, topics),
+function aclsForPendingTopics(sides: Sides, { wanted, stored }: Record<"wanted" | "stored", readonly Acl[]>): Acl[] {
+  const { options, plan, target } = sides;
+  if (plan.topics.length === 0) return [];
+  const scoped = scopedAcls(wanted, {
+    imported: pendingResources(sides),
     present: [...literals("topic", target.topics), ...literals("group", target.groups)],
     namesTopics: options.source.selection.topics !== null,
   });
+  // A narrowed copy of an ACL that kaas already has would stay in force after the operator has removed that ACL.
+  const needed = new Set([...wanted, ...lackingIn(stored, scoped)].map(aclKey));
+  return scoped.filter((acl) => needed.has(aclKey(acl)));
+}
+
+/** Returns the topics that have yet to be published, and their groups. */
+function pendingResources({ plan, watch }: Sides): Pattern[] {
+  return withGroups(watch, plan.topics.map(({ topic }) => topic));
 }
 
 /** Returns the topics, and the groups that read them at the source. */
@@ -113,7 +131,7 @@ function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
   const gained = access.acls === null
     ? inheritedAccess(sides, resulting)
     : gainedAccess(sides, { selected, resulting, ofSource: access.acls });
-  const found = [...accessWithoutAcls(sides, selected, resulting), ...gained];
+  const found = [...accessWithoutAcls(sides, selected, resulting), ...gained, ...anonymousAccess(sides, resulting)];
   if (!options.mayServeOpenly) return found;
   // The operator has chosen to protect the topics, and for that must learn who can reach them.
   const risks = found.filter(({ kind }) => kind === "risk");
@@ -124,17 +142,14 @@ function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
  * Says who may use the topics and groups of a secured source that have no ACL in kaas. Who may use them at the source is
  * unknown, since Kafka hides its authorizer's settings.
  */
-function accessWithoutAcls(
-  { plan, target }: Sides,
-  selected: readonly Pattern[],
-  resulting: readonly Acl[],
-): Finding[] {
-  const uncovered = selected.filter((resource) => !resulting.some((acl) => contains(acl, resource)));
+function accessWithoutAcls(sides: Sides, selected: readonly Pattern[], resulting: readonly Acl[]): Finding[] {
+  const { target } = sides;
+  const lacksAcl = (resource: Pattern) => !resulting.some((acl) => contains(acl, resource));
   if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") {
     const effect = `has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`;
-    return findings("risk", uncovered.map(({ type, name }) => `the ${type} ${name} ${effect}`));
+    return findings("risk", selected.filter(lacksAcl).map(({ type, name }) => `the ${type} ${name} ${effect}`));
   }
-  const names = uncovered.flatMap(({ type, name }) => type === "topic" && !plan.published.has(name) ? name : []);
+  const names = pendingResources(sides).filter(lacksAcl).map(({ type, name }) => `${type} ${name}`);
   if (names.length === 0) return [];
   const condition = target.running === null ? `unless kaas starts with ${ALLOW_WITHOUT_ACL}` : "once secured";
   return [{ kind: "note", text: `Without ACLs, and so only for super users ${condition}: ${names.join(", ")}.` }];
@@ -144,39 +159,61 @@ function accessWithoutAcls(
  * Finds the wildcard and prefixed ACLs of kaas that will extend to the pending topics and their groups, for a source whose
  * ACLs are unknown. An ACL that names a topic or group is how the operator gives the applications their rights.
  */
-function inheritedAccess({ plan, watch }: Sides, resulting: readonly Acl[]): Finding[] {
-  const pending = withGroups(watch, plan.topics.map(({ topic }) => topic));
+function inheritedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
+  const pending = pendingResources(sides);
   const wide = resulting.filter((acl) => acl.permission === "Allow" && !namesOneResource(acl));
   const text = "a wildcard or prefixed ACL of kaas grants what the source is not known to";
   return findings("risk", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
 }
 
+/** Finds the ACLs for `User:*` that need a login at the source, but not at every listener of the running kaas. */
+function anonymousAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
+  const { options, target: { running } } = sides;
+  if (!options.hasLogin || running === null) return [];
+  const described = running.settings.values().filter(({ name, value }) => value && LISTENER_SETTINGS.includes(name));
+  const config = BrokerConfig.of(Object.fromEntries(described.map(({ name, value }) => [name, value])));
+  const open = listenerSecurities(config).find(({ admitsAnonymous }) => admitsAnonymous);
+  if (open === undefined) return [];
+  const table = tableOf(resulting);
+  const principal = ANONYMOUS_PRINCIPAL.id;
+  const forAll = resulting.filter((acl) => acl.permission === "Allow" && acl.principal === EVERY_USER);
+  const gained = narrowed(forAll, pendingResources(sides))
+    .filter((acl) => allowedOperations(table, { ...acl, principal }) !== 0);
+  const text = `clients without a login may reach the listener ${open.name} of kaas, and no ACL denies ${principal}`;
+  return findings("risk", gained.map((acl) => `${text}: ${aclText(acl)}`));
+}
+
 /** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */
 function gainedAccess(
-  { plan, target }: Sides,
+  sides: Sides,
   { selected, resulting, ofSource }: {
     selected: readonly Pattern[];
     resulting: readonly Acl[];
     ofSource: readonly Acl[];
   },
 ): Finding[] {
-  const [theirs, own] = [ofSource, resulting].map((all) =>
-    new AclTable(all, { superUsers: [], allowsWithoutAcl: false })
-  );
-  // An ACL that names a published topic, or a group of kaas, is the operator's choice. Before the publication, the ACL
-  // may be left from an earlier import, and revoked at the source since.
-  const isChosen = (acl: Acl) =>
-    namesOneResource(acl) && (acl.type === "group" ? target.groups : plan.published).has(acl.name);
+  const [theirs, own] = [ofSource, resulting].map(tableOf);
+  const pending = pendingResources(sides);
+  // After the publication, an ACL that names a topic or group is the operator's choice. Before, the ACL may be left from
+  // an earlier import, or be meant for another group of the same name.
+  const isChosen = (acl: Acl) => namesOneResource(acl) && !pending.some((resource) => contains(acl, resource));
   const extra = lackingIn(ofSource, resulting).filter((acl) => acl.permission === "Allow" && !isChosen(acl));
-  const gained = narrowed(extra, selected).filter(({ principal, host, type, name }) => {
-    const subject = { principal, host: host.split("/")[0] };
-    return (own.operations(subject, type, name) & ~theirs.operations(subject, type, name)) !== 0;
-  });
+  const gained = narrowed(extra, selected)
+    .filter((acl) => (allowedOperations(own, acl) & ~allowedOperations(theirs, acl)) !== 0);
   const undenied = lackingIn(resulting, narrowed(ofSource.filter(({ permission }) => permission === "Deny"), selected));
   return findings("risk", [
     ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
     ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
   ]);
+}
+
+function tableOf(acls: readonly Acl[]): AclTable {
+  return new AclTable(acls, { superUsers: [], allowsWithoutAcl: false });
+}
+
+/** Returns a bit for each operation that `table` allows an ACL's principal, from the ACL's host and on its resource. */
+function allowedOperations(table: AclTable, { principal, host, type, name }: Acl): number {
+  return table.operations({ principal, host: host.split("/")[0] }, type, name);
 }
 
 /** Durably adds the ACLs that the cluster lacks, and returns how many. @throws {KafkaError} @throws {DiskError} */

@@ -51,10 +51,12 @@ export interface ObservedGroup {
   readonly offsets: readonly Position[];
   /** Where a share group has no start offset. Kafka stores none before the first acknowledgement. */
   readonly unstarted: readonly TopicPartition[];
-  /** Where an open transaction may yet replace the committed offset. */
+  /** Where an open transaction may yet commit an offset. */
   readonly unstable: readonly TopicPartition[];
   /** Client IDs and hosts. */
   readonly members: readonly string[];
+  /** The partitions of the members. */
+  readonly assigned: readonly TopicPartition[];
 }
 
 interface Bounds {
@@ -91,7 +93,7 @@ export async function observe(source: Source, clock: Clock): Promise<Observation
     const { topics, lacksCoordinator } = await source.metadata();
     if (lacksCoordinator) throw new BrokerRefusal("some groups", ErrorCode.COORDINATOR_NOT_AVAILABLE);
     const keys = topics.flatMap(({ partitions }) => partitions);
-    const groups = await observeGroups(client, new Set(keys.map(partitionKey)));
+    const groups = await observeGroups(client, new Map(keys.map((key) => [partitionKey(key), key])));
     return { ...groups, topics, bounds: await boundsOf(source, keys), endedMs: clock.monotonicMs() };
   };
   const isPassing = (error: unknown) =>
@@ -210,8 +212,8 @@ function grownTopics(before: Observation, after: Observation): SourceTopic[] {
   );
 }
 
-/** @param keys the {@link partitionKey} of each observed partition */
-async function observeGroups(client: ClusterClient, keys: ReadonlySet<string>) {
+/** @param keys the observed partitions, by {@link partitionKey} */
+async function observeGroups(client: ClusterClient, keys: ReadonlyMap<string, TopicPartition>) {
   const listed = await listGroups(client);
   const deniedGroups: string[] = [];
   const observed = await mapLimited(listed, GROUPS_AT_ONCE, async (group) => {
@@ -224,19 +226,21 @@ async function observeGroups(client: ClusterClient, keys: ReadonlySet<string>) {
     }
   });
   const groups = observed.filter((group) => group !== undefined)
-    .filter(({ offsets, unstarted, members }) => offsets.length + unstarted.length + members.length > 0);
+    .filter((group) =>
+      [group.offsets, group.unstarted, group.unstable, group.members].some(({ length }) => length > 0)
+    );
   return { groups, deniedGroups };
 }
 
 async function observeGroup(
   client: ClusterClient,
   { groupId, type, state }: ListedGroup,
-  keys: ReadonlySet<string>,
+  keys: ReadonlyMap<string, TopicPartition>,
 ): Promise<ObservedGroup> {
   const isShare = type === "share";
   const isObserved = (key: TopicPartition) => keys.has(partitionKey(key));
   // Read first, so that a transaction which commits in between shows in the offsets.
-  const unstable = isShare ? [] : (await unstablePartitions(client, groupId)).filter(isObserved);
+  const unstable = isShare ? [] : await unstablePartitions(client, groupId, [...keys.values()]);
   const positions = isShare
     ? (await allSharePositions(client, groupId)).map((one) => ({ ...one, metadata: "" }))
     : await committedOffsets(client, groupId);
@@ -247,5 +251,6 @@ async function observeGroup(
   const isRebalancing = offsets.length > 0 && all.every(({ partitions }) => partitions.length === 0);
   const members = all.filter(({ partitions }) => isRebalancing || partitions.some(isObserved))
     .map(({ clientId, host }) => `${clientId} at ${host}`);
-  return { groupId, isShare, offsets, unstarted, unstable, members };
+  const assigned = all.flatMap(({ partitions }) => partitions).filter(isObserved);
+  return { groupId, isShare, offsets, unstarted, unstable, members, assigned };
 }

@@ -1,9 +1,9 @@
 /** The rule for groups of every type: each goes on in kaas from the position at which it has stopped at the source. */
 
 import { counted } from "../../../base/counted.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
-import type { CommittedPartitionOffset } from "../../operations/groups.ts";
 import { type ObservedGroup, offsetsText } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
 import type { Sides } from "./target.ts";
@@ -25,7 +25,7 @@ export async function compareGroups(sides: Sides): Promise<Finding[]> {
 
 function activityOf({ plan, watch: { before, after, copies } }: Sides, group: ObservedGroup): Finding[] {
   const { groupId, members } = group;
-  const isPending = ({ topic }: CommittedPartitionOffset) => !plan.published.has(topic);
+  const isPending = ({ topic }: TopicPartition) => !plan.published.has(topic);
   const offsets = group.offsets.filter(isPending);
   const former = before.groups.find((one) => one.groupId === groupId)?.offsets.filter(isPending) ?? [];
   const membersText = members.length === 0 ? "" : ` (${members.join(", ")})`;
@@ -34,10 +34,14 @@ function activityOf({ plan, watch: { before, after, copies } }: Sides, group: Ob
   }
   if (members.length === 0) return [];
   // Only a copy tells whether the last offsets are transaction markers, which no consumer needs to read.
-  const endOf = (key: CommittedPartitionOffset) =>
+  const endOf = (key: TopicPartition) =>
     copies.get(key.topic)?.partitions[key.partition]?.log.dataEndOffset ??
       after.bounds.get(partitionKey(key))!.endOffset;
-  return offsets.some((one) => one.lag !== 0 && one.offset < endOf(one))
+  const committed = new Set(offsets.map(partitionKey));
+  const uncommitted = group.assigned.filter((key) => isPending(key) && !committed.has(partitionKey(key)));
+  const hasUnread = offsets.some((one) => one.lag !== 0 && one.offset < endOf(one)) ||
+    uncommitted.some((key) => after.bounds.get(partitionKey(key))!.startOffset < endOf(key));
+  return hasUnread
     ? [{ kind: "client", text: `the group ${groupId} has members and records left to read${membersText}` }]
     : [{ kind: "note", text: `The group ${groupId} has members at the source${membersText}.` }];
 }

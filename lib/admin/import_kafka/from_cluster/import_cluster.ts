@@ -296,7 +296,7 @@ async function protect(
 ): Promise<number> {
   const { disk, clock, dataFolder, mayServeOpenly } = options;
   await makeDurableFolder(disk, clusterFolderOf(dataFolder));
-  if (client === null && plan.access.isSecured && !mayServeOpenly && plan.topics.length > 0) {
+  if (plan.access.isSecured && !mayServeOpenly && plan.topics.length > 0) {
     // While this folder exists, no broker starts without an authorizer.
     await makeDurableFolder(disk, clusterPath(dataFolder, "secure"));
   }
