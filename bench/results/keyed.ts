@@ -68,6 +68,7 @@ export const keyedRate: Measure = async ({ tools, brokers, isSmall }) => {
     rows.add(column, { name: `Highest rate with p99 under ${P99_LIMIT_MS} ms`, unit: "records/s", partitions }, rate);
   });
   const note = `The keyed load at other rates. The highest rate held for ${RUN_SECONDS} s; 0 means that none did. ` +
+    "One pause of the machine can fail a rate, so this figure can differ twofold or more between runs. " +
     `${REPLICATED} is three brokers on the same cores and disk, with \`min.insync.replicas=2\` and no sync.`;
   return { title: "Highest keyed rate", note, figures: rows.all };
 };
@@ -77,8 +78,7 @@ async function highestRate(holds: (rate: number, seconds: number) => Promise<boo
   let low = 500;
   for (let high = 256_000; high / low > 1.15;) {
     const rate = Math.round(Math.sqrt(low * high));
-    // A probe gets a second try, because one pause of the machine or of a cold JIT compiler would cap the result.
-    if (await holds(rate, PROBE_SECONDS) || await holds(rate, PROBE_SECONDS)) low = rate;
+    if (await holds(rate, PROBE_SECONDS)) low = rate;
     else high = rate;
   }
   for (const share of [0.95, 0.75, 0.5, 0.2]) {
