@@ -201,12 +201,12 @@ export async function committedOffsets(client: ClusterClient, groupId: string): 
 export async function unstablePartitions(
   client: ClusterClient,
   groupId: string,
-  among: readonly TopicPartition[],
+  among: readonly NamedPartitions[],
 ): Promise<TopicPartition[]> {
-  const topics = Array.from(Map.groupBy(among, ({ topic }) => topic), ([name, keys]) => ({
-    name,
+  const topics = among.map(({ topic, partitions }) => ({
+    name: topic,
     topicId: ZERO_UUID,
-    partitionIndexes: keys.map(({ partition }) => partition),
+    partitionIndexes: partitions,
   }));
   const fetched = await fetchOffsets(client, groupId, { topics, requireStable: true });
   return fetched.filter(({ errorCode }) => errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT);
@@ -214,7 +214,7 @@ export async function unstablePartitions(
 
 interface OffsetQuery {
   /** Null for all partitions that have a committed offset. */
-  readonly topics: { name: string; topicId: string; partitionIndexes: number[] }[] | null;
+  readonly topics: { name: string; topicId: string; partitionIndexes: readonly number[] }[] | null;
   readonly requireStable: boolean;
 }
 

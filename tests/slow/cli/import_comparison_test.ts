@@ -95,7 +95,10 @@ importTest("Offsets in an open transaction stop a cut-over, also a group's first
   await succeeds(() => producer.commitOffset("g", "t", 0, 1));
   await succeeds(() => producer.commitOffset("g", "u", 0, 1));
   await succeeds(() => producer.commitOffset("new", "t", 0, 1));
-  await assertImportFails(/g has offsets of t in an open transaction[^]*g has offsets of u[^]*new has offsets/, ends);
+  await assertImportFails(
+    /the group g has offsets of t in an open transaction[^]*g has offsets of u[^]*new has offsets/,
+    ends,
+  );
 });
 
 importTest("A share group without a start offset keeps its backlog", {}, async ({ source, target, ends }) => {

@@ -12,6 +12,7 @@ import { ConnectionFailure } from "../../../network/client/connection.ts";
 import { CLIENT_BACKOFF } from "../../../network/client/leaders.ts";
 import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
+import type { NamedPartitions } from "../../../protocol/messages/consumer_protocol.ts";
 import { listTransactionsRequest } from "../../../protocol/messages/list_transactions.ts";
 import {
   committedOffsets,
@@ -93,7 +94,7 @@ export async function observe(source: Source, clock: Clock): Promise<Observation
     const { topics, lacksCoordinator } = await source.metadata();
     if (lacksCoordinator) throw new BrokerRefusal("some groups", ErrorCode.COORDINATOR_NOT_AVAILABLE);
     const keys = topics.flatMap(({ partitions }) => partitions);
-    const groups = await observeGroups(client, new Map(keys.map((key) => [partitionKey(key), key])));
+    const groups = await observeGroups(client, topics);
     return { ...groups, topics, bounds: await boundsOf(source, keys), endedMs: clock.monotonicMs() };
   };
   const isPassing = (error: unknown) =>
@@ -212,13 +213,14 @@ function grownTopics(before: Observation, after: Observation): SourceTopic[] {
   );
 }
 
-/** @param keys the observed partitions, by {@link partitionKey} */
-async function observeGroups(client: ClusterClient, keys: ReadonlyMap<string, TopicPartition>) {
+async function observeGroups(client: ClusterClient, topics: readonly SourceTopic[]) {
+  const keys = new Set(topics.flatMap(({ partitions }) => partitions.map(partitionKey)));
+  const byTopic = topics.map(({ name, partitions }) => ({ topic: name, partitions: [...partitions.keys()] }));
   const listed = await listGroups(client);
   const deniedGroups: string[] = [];
   const observed = await mapLimited(listed, GROUPS_AT_ONCE, async (group) => {
     try {
-      return await observeGroup(client, group, keys);
+      return await observeGroup(client, group, { keys, byTopic });
     } catch (error) {
       const code = error instanceof BrokerRefusal ? error.code : null;
       if (code === ErrorCode.GROUP_AUTHORIZATION_FAILED) deniedGroups.push(group.groupId);
@@ -232,15 +234,16 @@ async function observeGroups(client: ClusterClient, keys: ReadonlyMap<string, To
   return { groups, deniedGroups };
 }
 
+/** `keys` has the {@link partitionKey} of each observed partition, and `byTopic` has the same partitions. */
 async function observeGroup(
   client: ClusterClient,
   { groupId, type, state }: ListedGroup,
-  keys: ReadonlyMap<string, TopicPartition>,
+  { keys, byTopic }: { keys: ReadonlySet<string>; byTopic: readonly NamedPartitions[] },
 ): Promise<ObservedGroup> {
   const isShare = type === "share";
   const isObserved = (key: TopicPartition) => keys.has(partitionKey(key));
   // Read first, so that a transaction which commits in between shows in the offsets.
-  const unstable = isShare ? [] : await unstablePartitions(client, groupId, [...keys.values()]);
+  const unstable = isShare ? [] : await unstablePartitions(client, groupId, byTopic);
   const positions = isShare
     ? (await allSharePositions(client, groupId)).map((one) => ({ ...one, metadata: "" }))
     : await committedOffsets(client, groupId);
