@@ -196,18 +196,18 @@ export async function committedOffsets(client: ClusterClient, groupId: string): 
 
 /**
  * Returns those of the partitions for which an open transaction may yet commit an offset (KIP-447). Empty before Kafka 2.5.
- * The partitions must be named, because a request for all omits those without a committed offset.
+ * @param among null for those that have a committed offset, which misses a group's first offsets
  */
 export async function unstablePartitions(
   client: ClusterClient,
   groupId: string,
-  among: readonly NamedPartitions[],
+  among: readonly NamedPartitions[] | null,
 ): Promise<TopicPartition[]> {
-  const topics = among.map(({ topic, partitions }) => ({
+  const topics = among?.map(({ topic, partitions }) => ({
     name: topic,
     topicId: ZERO_UUID,
     partitionIndexes: partitions,
-  }));
+  })) ?? null;
   const fetched = await fetchOffsets(client, groupId, { topics, requireStable: true });
   return fetched.filter(({ errorCode }) => errorCode === ErrorCode.UNSTABLE_OFFSET_COMMIT);
 }

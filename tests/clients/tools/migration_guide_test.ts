@@ -4,12 +4,16 @@ import assert from "node:assert/strict";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
 import { parseProperties } from "../../../lib/config/properties.ts";
+import { WireClient } from "../../support/brokers/wire_broker.ts";
+import { LooseClient } from "../../support/clients/loose_client.ts";
+import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
+import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { isFullSize } from "../../support/full_size.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
-import { ImportProcess } from "../../support/processes/import_process.ts";
+import { assertImportFails, ImportProcess } from "../../support/processes/import_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { javaSettings, propertiesOf } from "../../support/security/client_logins.ts";
 import { hasOpenssl, Pki } from "../../support/security/pki.ts";
@@ -186,4 +190,25 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   for (const [group, keys] of Object.entries(read)) assert.deepEqual(keys.sort(), written.sort(), group);
   await shell(next(/--discard/));
   assert.deepEqual(commands, []);
+});
+
+Deno.test("A group's first offsets stop a cut-over, in a transaction that the user may not describe", {
+  ignore,
+  sanitizeOps: false,
+  sanitizeResources: false,
+}, async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const pki = cleanup.use(new Pki());
+  const ends = { port: freePort(), folder: pki.path("data") };
+  const kafka = await startSecuredKafka(cleanup, pki, ends.port);
+  using client = await RawClient.connect(kafka.port);
+  // Kafka creates the topic of each type of coordinator when a client first looks for one.
+  for (const keyType of [0, 1]) await new LooseClient(client).call("FindCoordinator", { key: "job", keyType }, 3);
+  const producer = await transactionalAt(new WireClient(client), "job");
+  await succeeds(() => producer.commitOffset("audit", "orders", 0, 1));
+  // Only the importer may describe `__consumer_offsets`.
+  for (const user of ["importer", "billing"]) {
+    const flags = `--topics orders --no-acls --no-quotas --command-config ${pki.path(`kafka-${user}.properties`)}`;
+    await assertImportFails(/the group audit has offsets of orders in an open transaction/, ends, flags);
+  }
 });

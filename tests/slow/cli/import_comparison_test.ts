@@ -11,16 +11,18 @@ import { aclText } from "../../../lib/security/authorization/acl.ts";
 import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { pathsIn, write } from "../../support/backup/support.ts";
-import { batchOf, type WireBroker } from "../../support/brokers/wire_broker.ts";
+import { batchOf, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { clientAt, groupOffsetsAt, topicsAt } from "../../support/clients/cluster_content.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { commitOffset, succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
 import { Queue } from "../../support/groups/share_client.ts";
+import { scrape, withHealth } from "../../support/metrics/scrape.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { assertImportFails, imported, keepDoing, tryImport } from "../../support/processes/import_process.ts";
 import { importTest, secured } from "../../support/processes/import_world.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 async function aclsAt(broker: WireBroker): Promise<string[]> {
   return (await admin("acls list", broker)).map(aclText).sort();
@@ -99,6 +101,24 @@ importTest("Offsets in an open transaction stop a cut-over, also a group's first
     /the group g has offsets of t in an open transaction[^]*g has offsets of u[^]*new has offsets/,
     ends,
   );
+});
+
+Deno.test("Without an open transaction, a comparison does not ask each group about each partition", async () => {
+  await using source = await WireBroker.start({}, withHealth);
+  using folder = temporaryFolder();
+  const groups = 50;
+  const partitions = 200;
+  await source.createTopic("t", {}, partitions);
+  for (let at = 0; at < groups; at++) await commitOffset(source, `g${at}`, "t", 0);
+  const sentBytes = async () => (await scrape(source.broker.healthPort)).kaas_network_sent_bytes_total;
+  const ends = { port: source.port, folder: folder.path };
+  // The first run may repeat requests while the partitions open.
+  await imported(ends, "--dry-run");
+  const before = await sentBytes();
+  await imported(ends, "--dry-run");
+  const bytes = await sentBytes() - before;
+  // OffsetFetch answers with 20 bytes for each partition, and a dry run observes the source twice.
+  assert.ok(bytes < 2 * 20 * groups * partitions, `${bytes} bytes`);
 });
 
 importTest("A share group without a start offset keeps its backlog", {}, async ({ source, target, ends }) => {

@@ -23,7 +23,7 @@ import {
   unstablePartitions,
 } from "../../operations/groups.ts";
 import { allSharePositions } from "../../operations/queues/share_offsets.ts";
-import { activeProducers, type ListedTransaction, listTransactions } from "../../operations/transactions.ts";
+import { activeProducers, type ListedTransaction, listTransactions, type TransactionFilter } from "../../operations/transactions.ts";
 import { ImportError } from "../outcome.ts";
 import { type Finding, findings } from "./findings.ts";
 import {
@@ -91,15 +91,39 @@ const GROUPS_AT_ONCE = 32;
 export async function observe(source: Source, clock: Clock): Promise<Observation> {
   const { client } = source;
   const look = async () => {
-    const { topics, lacksCoordinator } = await source.metadata();
+    const { topics, offsetsPartitions } = await source.metadata();
+    // Brokers leave the groups that have no coordinator out of their lists.
+    const lacksCoordinator = offsetsPartitions.some(({ leaderId }) => leaderId < 0);
     if (lacksCoordinator) throw new BrokerRefusal("some groups", ErrorCode.COORDINATOR_NOT_AVAILABLE);
     const keys = topics.flatMap(({ partitions }) => partitions);
-    const groups = await observeGroups(client, topics);
+    // Asking each group about each partition is slow on a large cluster, and finds more only in an open transaction.
+    const asked = await mayHaveOpenCommits(source, offsetsPartitions) ? topics.map(namedPartitionsOf) : null;
+    const groups = await observeGroups(client, { keys: new Set(keys.map(partitionKey)), asked });
     return { ...groups, topics, bounds: await boundsOf(source, keys), endedMs: clock.monotonicMs() };
   };
   const isPassing = (error: unknown) =>
     error instanceof BrokerRefusal ? isRetriable(error.code) : isSourceFailure(error);
   return await retry(clock, look, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isPassing });
+}
+
+/**
+ * Returns false only if no open transaction can hold a group's offsets. ListTransactions omits those that the user may not
+ * describe, but in Kafka, they also hold back the last stable offset of `__consumer_offsets`. In kaas, they do not.
+ */
+async function mayHaveOpenCommits(source: Source, offsetsPartitions: readonly SourcePartition[]): Promise<boolean> {
+  if (offsetsPartitions.length === 0) return true;
+  try {
+    const bounds = await boundsOf(source, offsetsPartitions);
+    if (bounds.values().some(({ stableOffset, endOffset }) => stableOffset < endOffset)) return true;
+    return (await listedTransactions(source.client, { states: ["Ongoing", "PrepareCommit"] })).length > 0;
+  } catch (error) {
+    if (error instanceof ImportError || isSourceFailure(error)) return true;
+    throw error;
+  }
+}
+
+function namedPartitionsOf({ name, partitions }: SourceTopic): NamedPartitions {
+  return { topic: name, partitions: [...partitions.keys()] };
 }
 
 async function boundsOf(source: Source, keys: readonly SourcePartition[]): Promise<Map<string, Bounds>> {
@@ -192,11 +216,15 @@ function openProducersOf({ partitions, producerIds }: TopicCopy): number[] {
   return [...new Set(partitions.flatMap(({ log }) => log.openProducerIds))].map((id) => producerIds.atSource(id));
 }
 
-/** Lists the transactions of these producers. Empty before Kafka 3.0, which introduced ListTransactions. */
 async function transactionsOf(client: ClusterClient, ids: readonly number[]): Promise<ListedTransaction[]> {
   const producerIds = [...new Set(ids)].filter((id) => id >= 0);
-  if (producerIds.length === 0 || !await client.serves((await client.nodeIds())[0], listTransactionsRequest)) return [];
-  return await listTransactions(client, { producerIds });
+  return producerIds.length === 0 ? [] : await listedTransactions(client, { producerIds });
+}
+
+/** Empty before Kafka 3.0, which introduced ListTransactions. */
+async function listedTransactions(client: ClusterClient, filter: TransactionFilter): Promise<ListedTransaction[]> {
+  const isServed = await client.serves((await client.nodeIds())[0], listTransactionsRequest);
+  return isServed ? await listTransactions(client, filter) : [];
 }
 
 function producerText(producerId: number, transactions: readonly ListedTransaction[]): string {
@@ -213,14 +241,19 @@ function grownTopics(before: Observation, after: Observation): SourceTopic[] {
   );
 }
 
-async function observeGroups(client: ClusterClient, topics: readonly SourceTopic[]) {
-  const keys = new Set(topics.flatMap(({ partitions }) => partitions.map(partitionKey)));
-  const byTopic = topics.map(({ name, partitions }) => ({ topic: name, partitions: [...partitions.keys()] }));
+interface GroupScope {
+  /** The {@link partitionKey} of each observed partition. */
+  readonly keys: ReadonlySet<string>;
+  /** Where to look for offsets in open transactions; see {@link unstablePartitions}. */
+  readonly asked: readonly NamedPartitions[] | null;
+}
+
+async function observeGroups(client: ClusterClient, scope: GroupScope) {
   const listed = await listGroups(client);
   const deniedGroups: string[] = [];
   const observed = await mapLimited(listed, GROUPS_AT_ONCE, async (group) => {
     try {
-      return await observeGroup(client, group, { keys, byTopic });
+      return await observeGroup(client, group, scope);
     } catch (error) {
       const code = error instanceof BrokerRefusal ? error.code : null;
       if (code === ErrorCode.GROUP_AUTHORIZATION_FAILED) deniedGroups.push(group.groupId);
@@ -234,16 +267,15 @@ async function observeGroups(client: ClusterClient, topics: readonly SourceTopic
   return { groups, deniedGroups };
 }
 
-/** `keys` has the {@link partitionKey} of each observed partition, and `byTopic` has the same partitions. */
 async function observeGroup(
   client: ClusterClient,
   { groupId, type, state }: ListedGroup,
-  { keys, byTopic }: { keys: ReadonlySet<string>; byTopic: readonly NamedPartitions[] },
+  { keys, asked }: GroupScope,
 ): Promise<ObservedGroup> {
   const isShare = type === "share";
   const isObserved = (key: TopicPartition) => keys.has(partitionKey(key));
   // Read first, so that a transaction which commits in between shows in the offsets.
-  const unstable = isShare ? [] : await unstablePartitions(client, groupId, byTopic);
+  const unstable = isShare ? [] : (await unstablePartitions(client, groupId, asked)).filter(isObserved);
   const positions = isShare
     ? (await allSharePositions(client, groupId)).map((one) => ({ ...one, metadata: "" }))
     : await committedOffsets(client, groupId);

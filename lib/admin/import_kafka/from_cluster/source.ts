@@ -50,8 +50,8 @@ export interface SourceMetadata {
   readonly clusterId: string;
   /** The selected topics, sorted by name. */
   readonly topics: readonly SourceTopic[];
-  /** Whether some groups have no coordinator. Brokers then leave those groups out of their lists. */
-  readonly lacksCoordinator: boolean;
+  /** The partitions of `__consumer_offsets`; none if the user may not describe that topic. */
+  readonly offsetsPartitions: readonly SourcePartition[];
 }
 
 /** The settings that a topic gets in kaas, and the names of its own settings that it does not get. */
@@ -108,17 +108,18 @@ export class Source {
     const selected = topics.filter(({ name, isInternal, partitions }) =>
       !isInternal && partitions.length > 0 && this.isSelected(name!)
     );
-    const offsetsPartitions = topics.find(({ name }) => name === OFFSETS_TOPIC)?.partitions ?? [];
+    const partitionsOf = ({ name, topicId, partitions }: typeof topics[number]) =>
+      partitions.map(({ partitionIndex: partition, leaderId, leaderEpoch }) => (
+        { topic: name!, topicId, partition, leaderId, leaderEpoch }
+      )).sort((a, b) => a.partition - b.partition);
     return {
       clusterId: clusterId ?? "",
-      lacksCoordinator: offsetsPartitions.some(({ leaderId }) => leaderId < 0),
-      topics: selected.map(({ name, topicId, partitions }) => ({
-        name: name!,
-        topicId,
-        replicationFactor: Math.max(1, partitions[0].replicaNodes.length),
-        partitions: partitions.map(({ partitionIndex: partition, leaderId, leaderEpoch }) => (
-          { topic: name!, topicId, partition, leaderId, leaderEpoch }
-        )).sort((a, b) => a.partition - b.partition),
+      offsetsPartitions: topics.filter(({ name }) => name === OFFSETS_TOPIC).flatMap(partitionsOf),
+      topics: selected.map((topic) => ({
+        name: topic.name!,
+        topicId: topic.topicId,
+        replicationFactor: Math.max(1, topic.partitions[0].replicaNodes.length),
+        partitions: partitionsOf(topic),
       })).sort((a, b) => a.name < b.name ? -1 : 1),
     };
   }
