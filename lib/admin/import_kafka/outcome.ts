@@ -9,7 +9,12 @@ export class ImportError extends Error {
   /** Returns an error with a line for each of the first reasons. */
   static listing(what: string, reasons: readonly string[]): ImportError {
     const more = reasons.length > MAX_LISTED ? [`and ${reasons.length - MAX_LISTED} more`] : [];
-    return new ImportError([`${what}:`, ...reasons.slice(0, MAX_LISTED), ...more].join("\n  "));
+    return ImportError.listingAll(what, [...reasons.slice(0, MAX_LISTED), ...more]);
+  }
+
+  /** Returns an error with a line for each reason. Without its dash, a line that begins with "kaas" passes for a command. */
+  static listingAll(what: string, reasons: readonly string[]): ImportError {
+    return new ImportError([`${what}:`, ...reasons].join("\n  - "));
   }
 }
 

@@ -15,7 +15,11 @@ import { type Acl, type AclFilter, matchesAclFilter } from "../../security/autho
 import type { AclStore } from "../../security/authorization/acl_store.ts";
 import { type AclPolicy, superUsersOf } from "../../security/authorization/acl_table.ts";
 import { aclFromWire, aclToWire, filterToWire } from "../../security/authorization/acl_wire.ts";
-import { describeBrokerConfigs } from "./configs.ts";
+import { type BrokerSettings, describeBrokerConfigs } from "./configs.ts";
+
+export interface BrokerPolicy extends AclPolicy {
+  readonly isTrial: boolean;
+}
 
 /** Changes are durable when they resolve. Every method throws {@link BrokerRefusal}. */
 export interface AclSource {
@@ -24,7 +28,7 @@ export interface AclSource {
   /** Returns the removed ACLs. */
   remove(filters: readonly AclFilter[]): Promise<readonly Acl[]>;
   /** Returns the brokers' settings, or null if they cannot be read. */
-  policy(): Promise<(AclPolicy & { readonly isTrial: boolean }) | null>;
+  policy(): Promise<BrokerPolicy | null>;
 }
 
 /** The ACLs of a running cluster. */
@@ -48,18 +52,22 @@ export function servedAcls(client: ClusterClient): AclSource {
     },
     async policy() {
       try {
-        const configs = await describeBrokerConfigs(client);
-        const valueOf = (setting: string) => configs.get(setting)?.value ?? null;
-        return {
-          superUsers: superUsersOf(valueOf("super.users")),
-          allowsWithoutAcl: valueOf("allow.everyone.if.no.acl.found") === "true",
-          isTrial: valueOf("authorizer.trial.enable") === "true",
-        };
+        return policyOf(await describeBrokerConfigs(client));
       } catch (error) {
         if (error instanceof BrokerRefusal) return null;
         throw error;
       }
     },
+  };
+}
+
+/** Returns how a broker with these settings applies the ACLs. */
+export function policyOf(settings: BrokerSettings): BrokerPolicy {
+  const valueOf = (setting: string) => settings.get(setting)?.value ?? null;
+  return {
+    superUsers: superUsersOf(valueOf("super.users")),
+    allowsWithoutAcl: valueOf("allow.everyone.if.no.acl.found") === "true",
+    isTrial: valueOf("authorizer.trial.enable") === "true",
   };
 }
 

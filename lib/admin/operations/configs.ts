@@ -78,9 +78,12 @@ export async function describeConfigs(
   return described;
 }
 
-/** Returns the settings of the broker with the lowest ID, by name. @throws {BrokerRefusal} */
-export async function describeBrokerConfigs(client: ClusterClient): Promise<Map<string, DescribedConfig>> {
-  const [nodeId] = await client.nodeIds();
+/** A broker's settings, by name. */
+export type BrokerSettings = ReadonlyMap<string, DescribedConfig>;
+
+/** Returns the settings of a broker, by default of the one with the lowest ID. @throws {BrokerRefusal} */
+export async function describeBrokerConfigs(client: ClusterClient, nodeId?: number): Promise<BrokerSettings> {
+  nodeId ??= (await client.nodeIds())[0];
   const [{ configs }] = await describeConfigs(client, [{ type: ResourceType.broker, name: String(nodeId) }]);
   return new Map(configs.map((config) => [config.name, config]));
 }

@@ -1,6 +1,7 @@
 /** What `kaas import-kafka --from` finds when it compares source and target, with another kaas as the source. */
 
 import assert from "node:assert/strict";
+import { existsSync } from "node:fs";
 import { refuseIfSecured } from "../../../cli/secure/settings.ts";
 import { sharePositions } from "../../../lib/admin/operations/queues/share_offsets.ts";
 import { RegistryClient } from "../../../lib/admin/schemas/client.ts";
@@ -22,10 +23,25 @@ import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { assertImportFails, imported, keepDoing, tryImport } from "../../support/processes/import_process.ts";
 import { importTest, secured } from "../../support/processes/import_world.ts";
+import { hasOpenssl, Pki } from "../../support/security/pki.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 async function aclsAt(broker: WireBroker): Promise<string[]> {
   return (await admin("acls list", broker)).map(aclText).sort();
+}
+
+/** Like `secured`, but clients of the first listener have only the rights that ACLs give them. */
+const withoutSuperUsers = { ...secured, "super.users": "" };
+
+/** Runs a command with the rights of a broker. */
+function adminOn({ folder }: WireBroker, command: string) {
+  return admin(`${command} --data ${folder}`);
+}
+
+/** Returns the arguments of an import that logs in at a `secured` source. */
+function asAlice({ source, target }: Record<"source" | "target", WireBroker>, flags = "") {
+  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
+  return [ends, `${flags} --username alice --sasl-mechanism PLAIN`, { KAAS_CLIENT_PASSWORD: "secret" }] as const;
 }
 
 importTest(
@@ -219,20 +235,16 @@ importTest(
       { type: "group", name: "team" },
       { type: "cluster", operation: "Describe" },
     );
-    const ends = { port: source.broker.listeners[1].port, folder: target.folder };
-    const asAlice = (flags: string) =>
-      [ends, `${flags} --no-acls --no-quotas --username alice --sasl-mechanism PLAIN`, {
-        KAAS_CLIENT_PASSWORD: "secret",
-      }] as const;
-    assert.match(await imported(...asAlice("--topics team")), /Warning: .* Describe on the group other/);
+    const asTeam = (flags: string) => asAlice(world, `${flags} --no-acls --no-quotas`);
+    assert.match(await imported(...asTeam("--topics team")), /Warning: .* Describe on the group other/);
     assert.deepEqual(await groupOffsetsAt(target.port), ["team team/0 0 m"]);
-    const check = () => imported(...asAlice("--topics team --dry-run"));
+    const check = () => imported(...asTeam("--topics team --dry-run"));
     assert.match(await check(), /shows no topic _schemas/);
     await source.createTopic("_schemas");
     assert.match(await check(), /Warning: .* Read on _schemas/);
     await using _writer = keepDoing(() => write(source, "busy", "b"));
-    await assertImportFails(/busy is still being written[^]*on the group other/, ...asAlice("--exclude other"));
-    assert.match((await tryImport(...asAlice("--topics busy --force"))).out, /Warning: busy is still being written/);
+    await assertImportFails(/busy is still being written[^]*on the group other/, ...asTeam("--exclude other"));
+    assert.match((await tryImport(...asTeam("--topics busy --force"))).out, /Warning: busy is still being written/);
   },
 );
 
@@ -252,42 +264,36 @@ importTest("The topics of a secured source are not served openly", { source: sec
 importTest("A kaas that allows everyone where it has no ACL says so, whatever is known of the source's ACLs", {
   source: { ...secured, "authorizer.class.name": "" },
   target: { ...secured, "allow.everyone.if.no.acl.found": true },
-}, async ({ source, target }) => {
+}, async (world) => {
+  const { source, target } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
-  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
-  const login = "--username alice --sasl-mechanism PLAIN";
-  const env = { KAAS_CLIENT_PASSWORD: "secret" };
   const opened = /the topic t has no ACL, so allow.everyone.*\n.*the group g has no ACL/;
-  await assertImportFails(opened, ends, login, env);
+  await assertImportFails(opened, ...asAlice(world));
   assert.deepEqual(await topicsAt(target.port), []);
-  assert.match(await imported(ends, `${login} --sample`, env), opened);
+  assert.match(await imported(...asAlice(world, "--sample")), opened);
   await source.createTopic("u");
-  const said = await imported(ends, `${login} --topics u --no-acls`, env);
+  const said = await imported(...asAlice(world, "--topics u --no-acls"));
   assert.match(said, /Warning: .*the topic u has no ACL, so allow.everyone/);
 });
 
 importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, or warn with --no-acls", {
   source: { ...secured, "authorizer.class.name": "" },
-  target: secured,
-}, async ({ source, target }) => {
+  target: withoutSuperUsers,
+}, async (world) => {
+  const { source, target } = world;
   await source.createTopic("team-a");
   await source.createTopic("other");
   await commitOffset(source, "g", "team-a", 0);
-  await new LooseClient(target.client).grant(
-    { principal: "User:eve", name: "team-", patternType: "prefix" },
-    { principal: "User:eve", type: "group", name: "*" },
-    { principal: "User:alice", name: "other" },
-  );
-  const ends = { port: source.broker.listeners[1].port, folder: target.folder };
-  const login = "--username alice --sasl-mechanism PLAIN";
-  const env = { KAAS_CLIENT_PASSWORD: "secret" };
-  for (const gain of [/Allow User:eve Read on topic team-a/, /Allow User:eve Read on group g/]) {
-    await assertImportFails(gain, ends, login, env);
+  for (const rule of ["eve --topic team- --prefix", "eve --group *", "alice --topic other"]) {
+    await adminOn(target, `acls allow ${rule} --operation Read`);
   }
-  await imported(ends, `${login} --topics other`, env);
-  assert.deepEqual(await topicsAt(target.port), ["other"]);
-  const said = await imported(ends, `${login} --topics team-a --no-acls`, env);
+  for (const gain of [/Allow User:eve Read on topic team-a/, /Allow User:eve Read on group g/]) {
+    await assertImportFails(gain, ...asAlice(world));
+  }
+  await imported(...asAlice(world, "--topics other"));
+  assert.deepEqual(["other", "team-a"].filter((name) => existsSync(`${target.folder}/${name}`)), ["other"]);
+  const said = await imported(...asAlice(world, "--topics team-a --no-acls"));
   assert.match(said, /Warning: .*Allow User:eve Read on topic team-a/);
 });
 
@@ -300,21 +306,98 @@ importTest("A kaas that ran during a secured import does not restart openly", bo
   await assert.rejects(refuseIfSecured(BrokerConfig.of(), target.folder), /imported from a secured cluster/);
 });
 
-importTest("An ACL for all users does not open a topic to clients without a login", bothSecured, async (world) => {
-  const { source, target } = world;
+importTest("One broker that enforces no ACLs stops a cut-over", bothSecured, async (world) => {
+  const { source, target, ends, cleanup } = world;
+  await source.createTopic("t");
+  const inTrial = { ...secured, "authorizer.trial.enable": true, "log.dir": target.folder, "node.id": 7 };
+  cleanup.use(await WireBroker.start(inTrial));
+  await until(async () => (await admin("brokers list", target)).length === 2, "two brokers");
+  await assertImportFails(/kaas enforces no ACLs on broker 7/, ends, "--force");
+});
+
+/** Lets all users use the topic `t`, and alice import it. */
+async function openToAllUsers(source: WireBroker): Promise<void> {
   await source.createTopic("t");
   await new LooseClient(source.client).grant(
     { principal: "User:*", name: "t", operation: "All" },
     { type: "cluster", operation: "All" },
   );
-  const asAlice = [
-    { port: source.broker.listeners[1].port, folder: target.folder },
-    "--topics t --username alice --sasl-mechanism PLAIN",
-    { KAAS_CLIENT_PASSWORD: "secret" },
-  ] as const;
-  await assertImportFails(/without a login .* listener PLAINTEXT .*Allow User:\* All on topic t/, ...asAlice);
-  await admin("acls deny ANONYMOUS --operation All --topic t", target);
-  await imported(...asAlice);
+}
+
+importTest("An ACL for all users opens nothing to clients without a login", {
+  source: secured,
+  target: withoutSuperUsers,
+}, async (world) => {
+  const { source, target } = world;
+  await openToAllUsers(source);
+  await admin("acls allow * --topic tmp- --prefix --operation Create", source);
+  const opened = /without a login .* listener PLAINTEXT .*Allow User:\* All on topic t/;
+  await assertImportFails(opened, ...asAlice(world, "--topics t"));
+  await adminOn(target, "acls deny ANONYMOUS --operation All --topic t");
+  await assertImportFails(/without a login .*Allow User:\* Create on topic.* tmp-/, ...asAlice(world));
+  await imported(...asAlice(world, "--topics t"));
+  await imported(...asAlice(world, "--topics t --dry-run"));
+  await adminOn(target, "acls remove ANONYMOUS --deny --operation All --topic t");
+  await assertImportFails(opened, ...asAlice(world, "--topics t --dry-run"));
+});
+
+importTest("No denial keeps out clients without a login if they are super users", bothSecured, async (world) => {
+  await openToAllUsers(world.source);
+  await admin("acls deny ANONYMOUS --operation All --topic t", world.target);
+  await assertImportFails(/listener PLAINTEXT .*, where User:ANONYMOUS is a super user/, ...asAlice(world));
+});
+
+importTest("A listener's own ssl.client.auth decides whether its clients need a login", {
+  source: secured,
+  target: { ...withoutSuperUsers, listeners: ["SASL_PLAINTEXT://127.0.0.1:0"] },
+  ignore: !hasOpenssl(),
+}, async (world) => {
+  const { source, target, cleanup } = world;
+  await openToAllUsers(source);
+  const pki = cleanup.use(new Pki());
+  const withTls = (nodeId: number, ofBroker: string, ofListener: string) => {
+    const settings = {
+      ...withoutSuperUsers,
+      "node.id": nodeId,
+      "log.dir": target.folder,
+      "listeners": ["SASL_PLAINTEXT://127.0.0.1:0", "SSL://127.0.0.1:0"],
+      "ssl.keystore.location": pki.path("broker.pem"),
+      "ssl.truststore.location": pki.path("ca.crt"),
+      "ssl.client.auth": ofBroker,
+      "listener.name.ssl.ssl.client.auth": ofListener,
+    };
+    return WireBroker.start(settings);
+  };
+  const join = async (broker: WireBroker) => {
+    const isListed = ({ nodeId }: { nodeId: number }) => nodeId === broker.broker.nodeId;
+    cleanup.use(broker);
+    await until(async () => (await adminOn(target, "brokers list")).some(isListed), "the broker to join");
+  };
+  await join(await withTls(7, "none", "required"));
+  await imported(...asAlice(world, "--dry-run"));
+  await join(await withTls(8, "required", "none"));
+  await assertImportFails(/without a login may reach the listener SSL of kaas's broker 8/, ...asAlice(world));
+});
+
+importTest("A denial of kaas that locks out a user of the source stops a cut-over", bothSecured, async (world) => {
+  const { source, target, ends } = world;
+  for (const name of ["team-a", "team-b", "team-c"]) await source.createTopic(name);
+  await new LooseClient(source.client).grant({ name: "team-", patternType: "prefix" });
+  for (const rule of ["eve --topic *", "alice --topic team-b", "* --topic team-c"]) {
+    await admin(`acls deny ${rule} --operation Read`, target);
+  }
+  await imported(ends, "--topics team-a");
+  await assertImportFails(/Deny User:alice Read on topic team-b\n.*Deny User:\* Read on topic team-c/, ends);
+});
+
+importTest("A refusal that begins with kaas is not rewritten like a command", bothSecured, async (world) => {
+  const { source, target } = world;
+  await source.createTopic("t");
+  await source.createTopic("u");
+  await imported(world.ends, "--topics t");
+  await admin("acls deny eve --topic t --operation Read", source);
+  const args = ["import-kafka", "--from", `127.0.0.1:${source.port}`, "--data", target.folder, "--topics", "t,u"];
+  assert.match((await run(args, { invocation: "npx kaas" })).err, /^ +- kaas lacks a denial/m);
 });
 
 importTest("The users of a group of kaas do not gain the offsets of its namesake", bothSecured, async (world) => {

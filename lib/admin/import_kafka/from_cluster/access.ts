@@ -6,8 +6,6 @@
 import { shellWord } from "../../../base/advice.ts";
 import { isRefusal, KafkaError } from "../../../base/errors.ts";
 import { ANONYMOUS_PRINCIPAL } from "../../../base/principal.ts";
-import { BrokerConfig } from "../../../config/broker_config.ts";
-import { listenerSecurities } from "../../../config/listener_security.ts";
 import { type Acl, aclKey, aclText, EVERY_USER, WILDCARD } from "../../../security/authorization/acl.ts";
 import { AclStore } from "../../../security/authorization/acl_store.ts";
 import { AclTable } from "../../../security/authorization/acl_table.ts";
@@ -29,16 +27,9 @@ import {
 import { groupsIn, type Watch } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
 import type { Quota } from "./source_access.ts";
-import type { Sides } from "./target.ts";
+import type { Sides, TargetBroker } from "./target.ts";
 
 const ALLOW_WITHOUT_ACL = "allow.everyone.if.no.acl.found";
-/** A broker does not describe the `ssl.client.auth` of a single listener, so such a listener can seem to need no login. */
-const LISTENER_SETTINGS = [
-  "listeners",
-  "listener.security.protocol.map",
-  "controller.listener.names",
-  "ssl.client.auth",
-];
 
 export interface AccessComparison {
   /** What a cut-over adds. Without a topic to publish, that is nothing, so a later run restores no revoked ACL. */
@@ -59,6 +50,7 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
   const acls = replacesSource ? wanted : aclsForPendingTopics(sides, { wanted, stored: aclStore.acls });
   const quotas = withQuotas(quotaStore.table, replacesSource ? plan.access.quotas : []);
   const resulting = [...aclStore.acls, ...acls];
+  const added = lackingIn(aclStore.acls, acls);
   const commands = [
     ...withheldAcls(sides, lackingIn(resulting, wanted)).map(aclCommand),
     ...plan.access.quotas.filter((one) => valueIn(quotas.table, one) !== one.value).map(quotaCommand),
@@ -71,7 +63,7 @@ export async function compareAccess(sides: Sides): Promise<AccessComparison> {
       ? [`Not imported: the passwords of ${lackingUsers.join(", ")}. Set them with "kaas users".`]
       : [],
   ];
-  const found = [...openAccess(sides), ...changedAccess(sides, resulting), ...findings("note", notes)];
+  const found = [...openAccess(sides), ...changedAccess(sides, { resulting, added }), ...findings("note", notes)];
   return { acls, quotas: quotas.added, findings: found };
 }
 
@@ -110,28 +102,33 @@ function withheldAcls({ watch }: Sides, lacking: readonly Acl[]): Acl[] {
 /** Finds that kaas would serve the topics of a secured source to anybody. */
 function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
   if (!plan.access.isSecured) return [];
-  const isOpen = running !== null && (!running.settings.get("authorizer.class.name")?.value ||
-    running.settings.get("authorizer.trial.enable")?.value === "true");
+  const open = running?.brokers.find(({ enforcesAcls }) => !enforcesAcls);
+  const unenforced = open && `kaas enforces no ACLs on broker ${open.nodeId}`;
   if (options.mayServeOpenly) {
-    const effect = isOpen
-      ? "kaas enforces no ACLs, so every client can read the topics"
+    const effect = unenforced
+      ? `${unenforced}, so every client can read the topics`
       : "Protect the topics yourself";
     return [{ kind: "note", text: `The source is secured, and its ACLs are left out. ${effect}.` }];
   }
   if (running === null) return [{ kind: "note", text: "The source is secured, so kaas must start with --secure." }];
   const advice = "restart kaas with --secure, or give --no-acls to let every client read the topics";
-  return isOpen ? [{ kind: "obstacle", text: `the source is secured, and kaas enforces no ACLs; ${advice}` }] : [];
+  return unenforced ? [{ kind: "obstacle", text: `the source is secured, and ${unenforced}; ${advice}` }] : [];
 }
 
 /** Compares who may use the topics of a secured source, and their groups, once kaas has the `resulting` ACLs. */
-function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
+function changedAccess(sides: Sides, { resulting, added }: Record<"resulting" | "added", readonly Acl[]>): Finding[] {
   const { options, plan: { access }, watch } = sides;
   if (!access.isSecured) return [];
   const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
-  const gained = access.acls === null
-    ? inheritedAccess(sides, resulting)
-    : gainedAccess(sides, { selected, resulting, ofSource: access.acls });
-  const found = [...accessWithoutAcls(sides, selected, resulting), ...gained, ...anonymousAccess(sides, resulting)];
+  const differences = access.acls === null ? inheritedAccess(sides, resulting) : [
+    ...gainedAccess(sides, { selected, resulting, ofSource: access.acls }),
+    ...lostAccess(sides, { resulting, ofSource: access.acls }),
+  ];
+  const found = [
+    ...accessWithoutAcls(sides, selected, resulting),
+    ...differences,
+    ...anonymousAccess(sides, { selected, resulting, added }),
+  ];
   if (!options.mayServeOpenly) return found;
   // The operator has chosen to protect the topics, and for that must learn who can reach them.
   const risks = found.filter(({ kind }) => kind === "risk");
@@ -145,7 +142,7 @@ function changedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
 function accessWithoutAcls(sides: Sides, selected: readonly Pattern[], resulting: readonly Acl[]): Finding[] {
   const { target } = sides;
   const lacksAcl = (resource: Pattern) => !resulting.some((acl) => contains(acl, resource));
-  if (target.running?.settings.get(ALLOW_WITHOUT_ACL)?.value === "true") {
+  if (target.running?.brokers.some(({ policy }) => policy.allowsWithoutAcl)) {
     const effect = `has no ACL, so ${ALLOW_WITHOUT_ACL} opens it to every user of kaas`;
     return findings("risk", selected.filter(lacksAcl).map(({ type, name }) => `the ${type} ${name} ${effect}`));
   }
@@ -166,21 +163,27 @@ function inheritedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
   return findings("risk", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
 }
 
-/** Finds the ACLs for `User:*` that need a login at the source, but not at every listener of the running kaas. */
-function anonymousAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
-  const { options, target: { running } } = sides;
-  if (!options.hasLogin || running === null) return [];
-  const described = running.settings.values().filter(({ name, value }) => value && LISTENER_SETTINGS.includes(name));
-  const config = BrokerConfig.of(Object.fromEntries(described.map(({ name, value }) => [name, value])));
-  const open = listenerSecurities(config).find(({ admitsAnonymous }) => admitsAnonymous);
-  if (open === undefined) return [];
-  const table = tableOf(resulting);
+/**
+ * Finds what needs a login at the source, but not at every listener of the running kaas: on the selected topics and their
+ * groups, and wherever the `added` ACLs reach.
+ */
+function anonymousAccess(
+  { options, target: { running } }: Sides,
+  { selected, resulting, added }: { selected: readonly Pattern[]; resulting: readonly Acl[]; added: readonly Acl[] },
+): Finding[] {
+  const open = running?.brokers.filter(({ openListener }) => openListener !== null) ?? [];
+  if (!options.hasLogin || open.length === 0) return [];
   const principal = ANONYMOUS_PRINCIPAL.id;
-  const forAll = resulting.filter((acl) => acl.permission === "Allow" && acl.principal === EVERY_USER);
-  const gained = narrowed(forAll, pendingResources(sides))
+  const reachOf = ({ nodeId, openListener }: TargetBroker) =>
+    `clients without a login may reach the listener ${openListener} of kaas's broker ${nodeId}`;
+  const trusting = open.find(({ policy }) => policy.superUsers.includes(principal));
+  if (trusting !== undefined) return findings("risk", [`${reachOf(trusting)}, where ${principal} is a super user`]);
+  const table = tableOf(resulting);
+  const isForAll = (acl: Acl) => acl.permission === "Allow" && acl.principal === EVERY_USER;
+  const gained = [...narrowed(resulting.filter(isForAll), selected), ...added.filter(isForAll)]
     .filter((acl) => allowedOperations(table, { ...acl, principal }) !== 0);
-  const text = `clients without a login may reach the listener ${open.name} of kaas, and no ACL denies ${principal}`;
-  return findings("risk", gained.map((acl) => `${text}: ${aclText(acl)}`));
+  const text = `${reachOf(open[0])}, and no ACL denies ${principal}`;
+  return findings("risk", Array.from(new Set(gained.map(aclText)), (acl) => `${text}: ${acl}`));
 }
 
 /** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */
@@ -205,6 +208,22 @@ function gainedAccess(
     ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
     ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
   ]);
+}
+
+/** Finds the denials of kaas that keep users of the source from the pending topics and their groups. */
+function lostAccess(sides: Sides, { resulting, ofSource }: Record<"resulting" | "ofSource", readonly Acl[]>): Finding[] {
+  // A denial of `User:ANONYMOUS` is how the operator closes a listener without a login.
+  const extra = lackingIn(ofSource, resulting)
+    .filter(({ permission, principal }) => permission === "Deny" && principal !== ANONYMOUS_PRINCIPAL.id);
+  const locksOut = (denial: Acl) => {
+    const matching = ofSource.filter((acl) => contains(acl, denial));
+    const before = tableOf(matching);
+    const after = tableOf([...matching, denial]);
+    const subjects = [denial, ...matching].map(({ principal, host }) => ({ ...denial, principal, host }));
+    return subjects.some((one) => allowedOperations(before, one) !== allowedOperations(after, one));
+  };
+  const denials = narrowed(extra, pendingResources(sides)).filter(locksOut);
+  return findings("risk", denials.map((acl) => `an ACL of kaas denies what the source grants: ${aclText(acl)}`));
 }
 
 function tableOf(acls: readonly Acl[]): AclTable {

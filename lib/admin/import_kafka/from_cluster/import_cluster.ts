@@ -341,8 +341,7 @@ function acceptOrRefuse(options: ClusterImportOptions, comparison: Comparison): 
   if (verdict.problems.length === 0) return verdict;
   const advice = " (remove these causes and run the command again; --force accepts them all)";
   // The list is never cut short, since the user may decide to accept it.
-  const heading = `nothing was published${hasObstacle(comparison) ? "" : advice}:`;
-  throw new ImportError([heading, ...verdict.problems].join("\n  "));
+  throw ImportError.listingAll(`nothing was published${hasObstacle(comparison) ? "" : advice}`, verdict.problems);
 }
 
 function judged(options: ClusterImportOptions, step: Circumstances["step"], found: readonly Finding[]): Verdict {

@@ -1,19 +1,39 @@
 /** What kaas has, as far as a comparison with the source needs it. Only reads. */
 
 import { readJournal } from "../../../backup/snapshots/stored_coordinators.ts";
+import { retry } from "../../../base/async/retry.ts";
+import type { Clock } from "../../../base/clock.ts";
 import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { isTopicFolderName } from "../../../cluster/topics/topic_store.ts";
+import { BrokerConfig } from "../../../config/broker_config.ts";
+import { listenerSecurities } from "../../../config/listener_security.ts";
 import { readEntry } from "../../../coordinator/groups/group_store.ts";
 import type { ClusterClient } from "../../../network/client/cluster_client.ts";
+import { CLIENT_BACKOFF } from "../../../network/client/leaders.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
-import { describeBrokerConfigs, type DescribedConfig } from "../../operations/configs.ts";
+import { type BrokerPolicy, policyOf } from "../../operations/acls.ts";
+import { type BrokerSettings, describeBrokerConfigs } from "../../operations/configs.ts";
 import type { Watch } from "./activity.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
-import type { Volume } from "./topic_copy.ts";
+import { isSourceFailure } from "./source.ts";
+
+/** Matches the settings that decide whether a listener asks for a login. */
+const LOGIN_SETTINGS =
+  /^(listeners|listener\.security\.protocol\.map|controller\.listener\.names|(listener\.name\..+\.)?ssl\.client\.auth)$/;
+
+/** A running broker of kaas. Brokers can differ, for example while a cluster is being secured. */
+export interface TargetBroker {
+  readonly nodeId: number;
+  readonly settings: BrokerSettings;
+  readonly policy: BrokerPolicy;
+  readonly enforcesAcls: boolean;
+  /** The name of a listener that serves clients without a login; null if there is none. */
+  readonly openListener: string | null;
+}
 
 export interface Target {
-  /** Null if no broker runs. The settings are those of one broker, by name. */
-  readonly running: { readonly client: ClusterClient; readonly settings: ReadonlyMap<string, DescribedConfig> } | null;
+  /** Null if no broker runs. The brokers are sorted by ID. */
+  readonly running: { readonly client: ClusterClient; readonly brokers: readonly TargetBroker[] } | null;
   readonly topics: readonly string[];
   /** The IDs of all groups, and of the share groups among them. */
   readonly groups: ReadonlySet<string>;
@@ -29,7 +49,7 @@ export interface Sides {
 }
 
 /** @throws {KafkaError} @throws {CommandFailure} @throws {DiskError} @throws {DamagedFileError} */
-export async function readTarget({ disk, dataFolder }: Volume, client: ClusterClient | null): Promise<Target> {
+export async function readTarget({ disk, dataFolder, clock }: PlanOptions, client: ClusterClient | null): Promise<Target> {
   const foldersIn = async (folder: string) =>
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
   const groups = new Set<string>();
@@ -42,5 +62,25 @@ export async function readTarget({ disk, dataFolder }: Volume, client: ClusterCl
     }
   }
   const topics = (await foldersIn(dataFolder)).filter(isTopicFolderName);
-  return { running: client && { client, settings: await describeBrokerConfigs(client) }, topics, groups, shareGroups };
+  return { running: client && { client, brokers: await readBrokers(client, clock) }, topics, groups, shareGroups };
+}
+
+/** Waits until a broker that has just died is no longer listed. */
+function readBrokers(client: ClusterClient, clock: Clock): Promise<TargetBroker[]> {
+  const readAll = async () => {
+    const { brokers } = await client.metadata([]);
+    const nodeIds = brokers.map(({ nodeId }) => nodeId).sort((a, b) => a - b);
+    return await Promise.all(nodeIds.map((nodeId) => readBroker(client, nodeId)));
+  };
+  return retry(clock, readAll, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isSourceFailure });
+}
+
+async function readBroker(client: ClusterClient, nodeId: number): Promise<TargetBroker> {
+  const settings = await describeBrokerConfigs(client, nodeId);
+  const policy = policyOf(settings);
+  const hasAuthorizer = Boolean(settings.get("authorizer.class.name")?.value);
+  const ofLogins = settings.values().filter(({ name, value }) => value && LOGIN_SETTINGS.test(name));
+  const config = BrokerConfig.of(Object.fromEntries(ofLogins.map(({ name, value }) => [name, value])));
+  const openListener = listenerSecurities(config).find(({ admitsAnonymous }) => admitsAnonymous)?.name ?? null;
+  return { nodeId, settings, policy, enforcesAcls: hasAuthorizer && !policy.isTrial, openListener };
 }
