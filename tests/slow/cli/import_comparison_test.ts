@@ -315,6 +315,15 @@ importTest("One broker that enforces no ACLs stops a cut-over", bothSecured, asy
   await assertImportFails(/kaas enforces no ACLs on broker 7/, ends, "--force");
 });
 
+importTest("A broker that cannot be asked for its settings stops a cut-over", bothSecured, async (world) => {
+  const { source, target, ends, cleanup } = world;
+  await source.createTopic("t");
+  cleanup.use(await WireBroker.start({ "listeners": ["OTHER://127.0.0.1:0"], "log.dir": target.folder, "node.id": 7 }));
+  await until(async () => (await admin("brokers list", target)).length === 2, "two brokers");
+  await assertImportFails(/broker \d is down, or is not advertised on this listener/, ends, "--timeout 6");
+  assert.equal(existsSync(`${target.folder}/t`), false);
+});
+
 /** Lets all users use the topic `t`, and alice import it. */
 async function openToAllUsers(source: WireBroker): Promise<void> {
   await source.createTopic("t");

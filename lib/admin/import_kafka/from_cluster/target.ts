@@ -13,6 +13,7 @@ import { CLIENT_BACKOFF } from "../../../network/client/leaders.ts";
 import { listIfExists } from "../../../volume/disk/list_if_exists.ts";
 import { type BrokerPolicy, policyOf } from "../../operations/acls.ts";
 import { type BrokerSettings, describeBrokerConfigs } from "../../operations/configs.ts";
+import { servedBrokers } from "../../operations/served_cluster.ts";
 import type { Watch } from "./activity.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { isSourceFailure } from "./source.ts";
@@ -65,12 +66,14 @@ export async function readTarget({ disk, dataFolder, clock }: PlanOptions, clien
   return { running: client && { client, brokers: await readBrokers(client, clock) }, topics, groups, shareGroups };
 }
 
-/** Waits until a broker that has just died is no longer listed. */
+/** Waits until a broker that has just died counts as down. */
 function readBrokers(client: ClusterClient, clock: Clock): Promise<TargetBroker[]> {
   const readAll = async () => {
-    const { brokers } = await client.metadata([]);
-    const nodeIds = brokers.map(({ nodeId }) => nodeId).sort((a, b) => a - b);
-    return await Promise.all(nodeIds.map((nodeId) => readBroker(client, nodeId)));
+    // The client takes the brokers' addresses from its latest metadata.
+    await client.metadata([]);
+    // Metadata omits a broker that lacks the client's listener, and such a broker must not pass for a secured one.
+    const live = (await servedBrokers(client)).filter(({ state }) => state === "up");
+    return await Promise.all(live.map(({ nodeId }) => readBroker(client, nodeId)));
   };
   return retry(clock, readAll, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isSourceFailure });
 }

@@ -100,6 +100,23 @@ Deno.test("DescribeConfigs of this broker tells which settings can be altered", 
   }, { "num.partitions": 4 });
 });
 
+Deno.test("DescribeConfigs of this broker lists the settings of single listeners, without secrets", async () => {
+  const settings = {
+    "listener.name.inner.ssl.client.auth": "required",
+    "listener.name.inner.ssl.keystore.password": "secret",
+  };
+  await withTopic(async (broker) => {
+    const { configs } = await describe(broker, 4, { type: BROKER, name: "0" });
+    const [auth, password] = configs.filter(({ name }) => name in settings);
+    assert.deepEqual([auth.value, auth.configSource, auth.readOnly], ["required", 4, true]);
+    assert.deepEqual(auth.synonyms, [
+      { name: "listener.name.inner.ssl.client.auth", value: "required", source: 4 },
+      { name: "ssl.client.auth", value: "none", source: 5 },
+    ]);
+    assert.deepEqual([password.value, password.synonyms[0].value, password.isSensitive], [null, null, true]);
+  }, settings);
+});
+
 Deno.test("DescribeConfigs of all brokers shows what was altered for all of them", async () => {
   await withTopic(async (broker) => {
     assert.deepEqual((await describe(broker, 4, { type: BROKER, name: "" })).configs, []);
