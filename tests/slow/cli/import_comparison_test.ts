@@ -19,7 +19,7 @@ import { commitOffset, succeeds, transactionalAt } from "../../support/clients/w
 import { Queue } from "../../support/groups/share_client.ts";
 import { scrape, withHealth } from "../../support/metrics/scrape.ts";
 import { admin } from "../../support/processes/admin.ts";
-import { until } from "../../support/processes/broker_process.ts";
+import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { assertImportFails, imported, keepDoing, tryImport } from "../../support/processes/import_process.ts";
 import { importTest, secured } from "../../support/processes/import_world.ts";
@@ -322,6 +322,18 @@ importTest("A broker that cannot be asked for its settings stops a cut-over", bo
   await until(async () => (await admin("brokers list", target)).length === 2, "two brokers");
   await assertImportFails(/broker \d is down, or is not advertised on this listener/, ends, "--timeout 6");
   assert.equal(existsSync(`${target.folder}/t`), false);
+});
+
+importTest("A cut-over does not wait for a silent broker of kaas once that counts as down", {}, async (world) => {
+  const { source, target, ends, cleanup } = world;
+  await source.createTopic("t");
+  const other = await startBroker({ dataFolder: target.folder, settings: { "node.id": "7" } });
+  cleanup.defer(() => other.kill());
+  await until(async () => (await admin("brokers list", target)).length === 2, "two brokers");
+  Deno.kill(other.pid(), "SIGSTOP");
+  const cutOver = imported(ends, "--timeout 3600");
+  await until(() => existsSync(`${target.folder}/t`), "the publication", 120_000);
+  await cutOver;
 });
 
 /** Lets all users use the topic `t`, and alice import it. */

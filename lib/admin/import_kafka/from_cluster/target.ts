@@ -2,7 +2,8 @@
 
 import { readJournal } from "../../../backup/snapshots/stored_coordinators.ts";
 import { retry } from "../../../base/async/retry.ts";
-import type { Clock } from "../../../base/clock.ts";
+import { type Clock, within } from "../../../base/clock.ts";
+import { CommandFailure } from "../../../base/command_errors.ts";
 import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { isTopicFolderName } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
@@ -18,6 +19,8 @@ import type { Watch } from "./activity.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { isSourceFailure } from "./source.ts";
 
+/** Applications wait for a cut-over, so a silent broker must not cost them the client's whole timeout. */
+const ANSWER_MS = 5000;
 /** Matches the settings that decide whether a listener asks for a login. */
 const LOGIN_SETTINGS =
   /^(listeners|listener\.security\.protocol\.map|controller\.listener\.names|(listener\.name\..+\.)?ssl\.client\.auth)$/;
@@ -73,7 +76,11 @@ function readBrokers(client: ClusterClient, clock: Clock): Promise<TargetBroker[
     await client.metadata([]);
     // Metadata omits a broker that lacks the client's listener, and such a broker must not pass for a secured one.
     const live = (await servedBrokers(client)).filter(({ state }) => state === "up");
-    return await Promise.all(live.map(({ nodeId }) => readBroker(client, nodeId)));
+    return await Promise.all(live.map(async ({ nodeId }) => {
+      const broker = await within(clock, ANSWER_MS, readBroker(client, nodeId), null);
+      if (broker === null) throw new CommandFailure(`broker ${nodeId} of kaas does not answer`);
+      return broker;
+    }));
   };
   return retry(clock, readAll, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isSourceFailure });
 }
