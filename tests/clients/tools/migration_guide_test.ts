@@ -21,6 +21,7 @@ import { repositoryFolder } from "../../support/source/source_files.ts";
 
 const ignore = !isFullSize || lacksKafka("the migration guide") || clientCommand("kafka-clients-4.4") === null ||
   !hasOpenssl();
+const options = { ignore, sanitizeOps: false, sanitizeResources: false };
 
 /** Users log in at `securePort`, with `kafka-USER.properties`. The other listener is for the test's own setup. */
 async function startSecuredKafka(cleanup: AsyncDisposableStack, pki: Pki, securePort: number) {
@@ -63,11 +64,7 @@ async function startSecuredKafka(cleanup: AsyncDisposableStack, pki: Pki, secure
   return kafka;
 }
 
-Deno.test("Applications move from a secured Kafka to kaas and back, and get each record once", {
-  ignore,
-  sanitizeOps: false,
-  sanitizeResources: false,
-}, async () => {
+Deno.test("Applications move from a secured Kafka to kaas and back, and get each record once", options, async () => {
   await using cleanup = new AsyncDisposableStack();
   const pki = cleanup.use(new Pki());
   const ends = { port: freePort(), folder: pki.path("data") };
@@ -192,11 +189,7 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   assert.deepEqual(commands, []);
 });
 
-Deno.test("A group's first offsets stop a cut-over, in a transaction that the user may not describe", {
-  ignore,
-  sanitizeOps: false,
-  sanitizeResources: false,
-}, async () => {
+Deno.test("A group's first offsets in a hidden transaction stop a cut-over", options, async () => {
   await using cleanup = new AsyncDisposableStack();
   const pki = cleanup.use(new Pki());
   const ends = { port: freePort(), folder: pki.path("data") };
@@ -206,7 +199,7 @@ Deno.test("A group's first offsets stop a cut-over, in a transaction that the us
   for (const keyType of [0, 1]) await new LooseClient(client).call("FindCoordinator", { key: "job", keyType }, 3);
   const producer = await transactionalAt(new WireClient(client), "job");
   await succeeds(() => producer.commitOffset("audit", "orders", 0, 1));
-  // Only the importer may describe `__consumer_offsets`.
+  // Neither user may describe the transaction, and only the importer may describe `__consumer_offsets`.
   for (const user of ["importer", "billing"]) {
     const flags = `--topics orders --no-acls --no-quotas --command-config ${pki.path(`kafka-${user}.properties`)}`;
     await assertImportFails(/the group audit has offsets of orders in an open transaction/, ends, flags);

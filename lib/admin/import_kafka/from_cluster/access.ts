@@ -105,9 +105,7 @@ function openAccess({ options, plan, target: { running } }: Sides): Finding[] {
   const open = running?.brokers.find(({ enforcesAcls }) => !enforcesAcls);
   const unenforced = open && `kaas enforces no ACLs on broker ${open.nodeId}`;
   if (options.mayServeOpenly) {
-    const effect = unenforced
-      ? `${unenforced}, so every client can read the topics`
-      : "Protect the topics yourself";
+    const effect = unenforced ? `${unenforced}, so every client can read the topics` : "Protect the topics yourself";
     return [{ kind: "note", text: `The source is secured, and its ACLs are left out. ${effect}.` }];
   }
   if (running === null) return [{ kind: "note", text: "The source is secured, so kaas must start with --secure." }];
@@ -211,7 +209,10 @@ function gainedAccess(
 }
 
 /** Finds the denials of kaas that keep users of the source from the pending topics and their groups. */
-function lostAccess(sides: Sides, { resulting, ofSource }: Record<"resulting" | "ofSource", readonly Acl[]>): Finding[] {
+function lostAccess(
+  sides: Sides,
+  { resulting, ofSource }: Record<"resulting" | "ofSource", readonly Acl[]>,
+): Finding[] {
   // A denial of `User:ANONYMOUS` is how the operator closes a listener without a login.
   const extra = lackingIn(ofSource, resulting)
     .filter(({ permission, principal }) => permission === "Deny" && principal !== ANONYMOUS_PRINCIPAL.id);

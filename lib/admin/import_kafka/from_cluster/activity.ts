@@ -23,7 +23,12 @@ import {
   unstablePartitions,
 } from "../../operations/groups.ts";
 import { allSharePositions } from "../../operations/queues/share_offsets.ts";
-import { activeProducers, type ListedTransaction, listTransactions, type TransactionFilter } from "../../operations/transactions.ts";
+import {
+  activeProducers,
+  type ListedTransaction,
+  listTransactions,
+  type TransactionFilter,
+} from "../../operations/transactions.ts";
 import { ImportError } from "../outcome.ts";
 import { type Finding, findings } from "./findings.ts";
 import {

@@ -91,7 +91,7 @@ async function brokerNotes({ options: { source }, target: { running } }: Sides):
   if (described === null) return [notCompared("the cluster")];
   return [...described].flatMap(([name, theirs]) => {
     const setting = brokerSetting(name);
-    const own = running?.brokers[0]?.settings.get(name);
+    const own = running?.brokers[0].settings.get(name);
     const isSet = theirs.source !== "default" || (own !== undefined && own.source !== "default");
     if (!isSet || !FOR_CLIENTS.test(name) || setting?.effect !== "applied" || theirs.value === null) return [];
     return difference(`${name} of the brokers`, theirs.value, own ? own.value : formatSetting(setting));

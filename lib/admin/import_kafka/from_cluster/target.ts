@@ -53,7 +53,10 @@ export interface Sides {
 }
 
 /** @throws {KafkaError} @throws {CommandFailure} @throws {DiskError} @throws {DamagedFileError} */
-export async function readTarget({ disk, dataFolder, clock }: PlanOptions, client: ClusterClient | null): Promise<Target> {
+export async function readTarget(
+  { disk, dataFolder, clock }: PlanOptions,
+  client: ClusterClient | null,
+): Promise<Target> {
   const foldersIn = async (folder: string) =>
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
   const groups = new Set<string>();
@@ -72,15 +75,17 @@ export async function readTarget({ disk, dataFolder, clock }: PlanOptions, clien
 /** Waits until a broker that has just died counts as down. */
 function readBrokers(client: ClusterClient, clock: Clock): Promise<TargetBroker[]> {
   const readAll = async () => {
-    // The client takes the brokers' addresses from its latest metadata.
-    await client.metadata([]);
-    // Metadata omits a broker that lacks the client's listener, and such a broker must not pass for a secured one.
-    const live = (await servedBrokers(client)).filter(({ state }) => state === "up");
-    return await Promise.all(live.map(async ({ nodeId }) => {
-      const broker = await within(clock, ANSWER_MS, readBroker(client, nodeId), null);
-      if (broker === null) throw new CommandFailure(`broker ${nodeId} of kaas does not answer`);
-      return broker;
-    }));
+    // Metadata always has the broker that answers, but omits those that lack the client's listener.
+    const { brokers: listed } = await client.metadata([]);
+    const reported = (await servedBrokers(client)).filter(({ state }) => state === "up");
+    const nodeIds = new Set([...listed, ...reported].map(({ nodeId }) => nodeId));
+    return await Promise.all(
+      [...nodeIds].sort((a, b) => a - b).map(async (nodeId) => {
+        const broker = await within(clock, ANSWER_MS, readBroker(client, nodeId), null);
+        if (broker === null) throw new CommandFailure(`broker ${nodeId} of kaas does not answer`);
+        return broker;
+      }),
+    );
   };
   return retry(clock, readAll, { backoff: CLIENT_BACKOFF, timeoutMs: client.timeoutMs, isRetriable: isSourceFailure });
 }
