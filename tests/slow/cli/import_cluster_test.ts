@@ -152,7 +152,7 @@ importTest(
         await succeeds(() => payer.end(true));
         await commitOffset(source, "billing", "read", count);
       });
-      const reasons = /busy is still being written, by the transactional ID payer\n +the group billing still commits/;
+      const reasons = /busy is still being written, by the transactional ID payer\n +- the group billing still commits/;
       await assertImportFails(reasons, ends);
       assert.deepEqual(await topicsAt(target.port), []);
       await imported(ends, "--topics quiet");
@@ -394,7 +394,9 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
     "--username alice --sasl-mechanism PLAIN",
     asAlice[2],
   );
-  const said = await imported(...asAlice);
+  // The test's own clients are anonymous super users of kaas. That is the only problem left.
+  await assertImportFails(/them all\):\n.*ANONYMOUS is a super user\n$/, ...asAlice);
+  const said = await imported(ends, `${asAlice[1]} --force`, asAlice[2]);
   assert.match(said, /kaas quotas alter --user bob --set producer_byte_rate=1000/);
   assert.match(said, /the passwords of dave[^]*Added 8 ACLs and 1 quota/);
   await assertSame("t");
