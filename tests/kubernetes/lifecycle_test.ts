@@ -29,8 +29,6 @@ import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 const options = {
   ignore: !hasKubeTools() || !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
 };
 
 interface World {

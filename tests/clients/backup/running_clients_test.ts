@@ -21,8 +21,6 @@ for (const part of ["kafka-clients-4.4", "confluent"] as const) {
   Deno.test({
     name: `${part}: consumers go on and open transactions fail, across a restore and an undelete`,
     ignore: clientCommand(part) === null,
-    sanitizeOps: false,
-    sanitizeResources: false,
     async fn() {
       await using cleanup = new AsyncDisposableStack();
       const store = cleanup.use(temporaryFolder());

@@ -10,8 +10,6 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 Deno.test({
   name: "kafka-reassign-partitions and kafka-leader-election move leaders and bring them back; no record is lost",
   ignore: clientCommand("kafka-tools") === null || !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const cluster = await TestCluster.start(2);
     using folder = temporaryFolder();

@@ -26,8 +26,6 @@ function assignedOf({ events }: Running<unknown>): number {
 Deno.test({
   name: "Three brokers are restarted in turn: kafka-clients see no error, no loss, no duplicate and no rebalance",
   ignore: clientCommand("kafka-clients-4.4") === null || !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const settings = { ...longSessions, "group.initial.rebalance.delay.ms": "500" };
     const cluster = await TestCluster.start(3, { settings });

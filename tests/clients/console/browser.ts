@@ -23,7 +23,7 @@ function playwright() {
 /** A test with a browser tab. It fails on any script error, policy violation or request to another host. */
 export function browserTest(name: string, test: (tab: Tab, t: Deno.TestContext) => Promise<void>): void {
   const ignore = !isAvailable("chromium", executablePath !== undefined);
-  Deno.test(name, { ignore, sanitizeOps: false, sanitizeResources: false }, async (t) => {
+  Deno.test(name, { ignore }, async (t) => {
     await using browser = await (await playwright()).chromium.launch({
       executablePath,
       args: ["--disable-gpu", "--disable-quic"],

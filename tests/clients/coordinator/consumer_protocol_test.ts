@@ -98,7 +98,7 @@ async function withBroker(fn: (broker: BrokerProcess, client: ClientProcess, wri
 }
 
 function test(name: string, fn: () => Promise<void>): void {
-  Deno.test({ name, fn, ignore: isMissing, sanitizeOps: false, sanitizeResources: false });
+  Deno.test({ name, fn, ignore: isMissing });
 }
 
 for (const [strategy, meanwhile] of [["cooperative-sticky", "the broker dies"], ["range", "they consume"]]) {

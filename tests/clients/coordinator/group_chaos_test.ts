@@ -179,8 +179,6 @@ function chaos(name: string, run: (group: Group) => Promise<void>): void {
   Deno.test({
     name,
     ignore,
-    sanitizeOps: false,
-    sanitizeResources: false,
     fn: async () => {
       const group = await Group.create(name.replaceAll(/[^a-z]+/g, "-").slice(0, 60));
       try {

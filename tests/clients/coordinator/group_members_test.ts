@@ -70,8 +70,6 @@ for (const [part, variants] of kinds) {
     Deno.test({
       name: `${part} members (${how}) share a topic, hand it over and resume`,
       ignore: clientCommand(part) === null || clientCommand("franz-go") === null,
-      sanitizeOps: false,
-      sanitizeResources: false,
       fn: () => shareHandOverAndResume(part, kind),
     });
   }

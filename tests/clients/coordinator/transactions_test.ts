@@ -19,8 +19,6 @@ import {
 import { ClientError, ClientProcess } from "../../support/processes/client_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-const sanitized = { sanitizeOps: false, sanitizeResources: false };
-
 /** Runs `body` with a broker of its own and clients that are closed at the end. */
 async function withBroker(
   body: (broker: BrokerProcess, start: (part: Part) => ClientProcess) => Promise<void>,
@@ -80,7 +78,6 @@ for (const part of ["kafka-clients-4.4", "kafka-clients-2.0"] as const) {
   Deno.test({
     name: `${part}: committed transactions are read, aborted ones are not, and their offsets are skipped`,
     ignore: isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: () =>
       withBroker(async (_, start) => {
         const writer = start(part);
@@ -103,7 +100,6 @@ for (const part of ["confluent", "franz-go", "kafkajs"] as const) {
   Deno.test({
     name: `${part}: committed transactions are read, aborted ones are not`,
     ignore: isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: () =>
       withBroker(async (_, start) => {
         const writer = start(part);
@@ -129,7 +125,6 @@ for (const [part, protocol] of copiers) {
   Deno.test({
     name: `${part}${inGroup}: a copy is exact though the broker and the copying client are killed`,
     ignore: !brokersAreOwned || isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: () =>
       withBroker(
         async (broker, start) => {
@@ -205,7 +200,6 @@ for (const part of ["kafka-clients-4.4", "kafka-clients-2.0", "confluent", "fran
   Deno.test({
     name: `${part}: a second producer of one transactional id fences the first, whose records are never seen`,
     ignore: isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: () =>
       withBroker(async (_, start) => {
         const reader = start("kafka-clients-4.4");
@@ -229,7 +223,6 @@ for (const part of clientsOf<Part>(["confluent", "franz-go"], ["kafka-clients-4.
     name:
       `${part}: a transaction whose client died is aborted at its timeout, also when the broker was killed meanwhile`,
     ignore: !brokersAreOwned || isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: () =>
       withBroker(async (broker, start) => {
         const reader = start("kafka-clients-4.4");
@@ -257,7 +250,6 @@ for (const part of clientsOf<Part>(["confluent", "franz-go"], ["kafka-clients-4.
 Deno.test({
   name: "kafka-transactions lists, describes, finds and aborts",
   ignore: !brokersAreOwned || isMissing("kafka-clients-4.4", "kafka-tools"),
-  ...sanitized,
   fn: () =>
     withBroker(async (broker, start) => {
       const reader = start("kafka-clients-4.4");
@@ -296,7 +288,6 @@ for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-cl
   Deno.test({
     name: `${part}: a copy over three brokers is exact though they are killed one after the other`,
     ignore: !brokersAreOwned || !brokerIsKaas || isMissing(part, "kafka-clients-4.4"),
-    ...sanitized,
     fn: async () => {
       using temporary = temporaryFolder();
       const dataFolder = temporary.path;

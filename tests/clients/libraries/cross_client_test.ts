@@ -49,11 +49,8 @@ Deno.test.afterAll(async () => {
   await broker.stop();
 });
 
-const outliving = { sanitizeOps: false, sanitizeResources: false };
-
 for (const client of present) {
   Deno.test({
-    ...outliving,
     name: `${client.part} writes for the others`,
     fn: async () => {
       const records = canonicalRecords(client.limits);
@@ -70,7 +67,6 @@ for (const client of present) {
 
 for (const reader of present) {
   Deno.test({
-    ...outliving,
     name: `${reader.part} reads what all others wrote, byte for byte`,
     fn: async () => {
       for (const [topic, { client, records }] of written) {
@@ -83,7 +79,6 @@ for (const reader of present) {
 }
 
 Deno.test({
-  ...outliving,
   name: "kcat reads what all others wrote, byte for byte",
   ignore: clientCommand("kcat") === null,
   fn: async () => {

@@ -66,8 +66,6 @@ for (const protocol of ["classic", "streams"]) {
   Deno.test({
     name: `Kafka Streams, ${protocol} protocol: an aggregation is exact though broker and application are killed`,
     ignore: !brokersAreOwned || clientCommand("kafka-streams") === null || clientCommand("kafka-clients-4.4") === null,
-    sanitizeOps: false,
-    sanitizeResources: false,
     fn: async () => {
       const broker = await startBroker({ settings });
       using temporary = temporaryFolder();

@@ -18,7 +18,7 @@ if (installed) {
 }
 
 function test(name: string, fn: () => Promise<void>, ignore = false): void {
-  Deno.test({ name, fn, ignore: ignore || !installed, sanitizeOps: false, sanitizeResources: false });
+  Deno.test({ name, fn, ignore: ignore || !installed });
 }
 
 async function execute(args: string[], input = ""): Promise<string> {

@@ -225,7 +225,7 @@ securityTest(
     ].values();
     await Promise.all([1, 2, 3].map(async () => {
       for (const step of steps) {
-        await t.step({ ...step, sanitizeOps: false, sanitizeResources: false, sanitizeExit: false });
+        await t.step({ ...step, sanitizeExit: false });
       }
     }));
   },

@@ -17,8 +17,6 @@ interface LogDir {
 Deno.test({
   name: "Partitions are spread over data folders and move under load, and an unavailable folder affects only its own",
   ignore: clientCommand("kafka-tools") === null || !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     using temporary = temporaryFolder();
     const root = temporary.path;

@@ -30,7 +30,6 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = lacksKafka("the import") || clientCommand("kcat") === null ||
   clientCommand("kafka-clients-4.4") === null || clientCommand("kafka-streams") === null;
-const options = { ignore, sanitizeOps: false, sanitizeResources: false };
 
 const settings = {
   "offsets.topic.num.partitions": "2",
@@ -213,46 +212,50 @@ async function importUnderLoad(
   return kaas;
 }
 
-Deno.test("Three Kafka brokers under load are imported, through a kill and an unclean election", options, async () => {
-  await using cleanup = new AsyncDisposableStack();
-  const [first, second, third] = await startKafka(cleanup, 3);
-  using client = clientAt(first.port);
-  const becomes = (isWanted: (state: { leaderId: number; isrNodes: number[] }) => boolean) =>
-    until(
-      async () => {
-        const state = (await client.metadata(["unclean"])).topics[0].partitions.at(0);
-        return state !== undefined && isWanted(state);
-      },
-      `${isWanted}`,
-      120_000,
-    );
-  await until(async () => (await client.metadata([])).brokers.length === 3, "three brokers");
+Deno.test(
+  "Three Kafka brokers under load are imported, through a kill and an unclean election",
+  { ignore },
+  async () => {
+    await using cleanup = new AsyncDisposableStack();
+    const [first, second, third] = await startKafka(cleanup, 3);
+    using client = clientAt(first.port);
+    const becomes = (isWanted: (state: { leaderId: number; isrNodes: number[] }) => boolean) =>
+      until(
+        async () => {
+          const state = (await client.metadata(["unclean"])).topics[0].partitions.at(0);
+          return state !== undefined && isWanted(state);
+        },
+        `${isWanted}`,
+        120_000,
+      );
+    await until(async () => (await client.metadata([])).brokers.length === 3, "three brokers");
 
-  const kaas = await importUnderLoad(cleanup, first, async (follower) => {
-    await createOn(first, "unclean", [2, 3], { "unclean.leader.election.enable": "true" });
-    await becomes(({ leaderId }) => leaderId === 2);
-    await produceLines(first, "unclean", ["k:kept"]);
-    await third.kill();
-    await becomes(({ isrNodes }) => isrNodes.length === 1);
-    await produceLines(first, "unclean", ["k:lost", "k:lost"]);
-    const sinceMs = Date.now();
-    await follower.until(
-      "the records to be copied",
-      (one) => one.topics === 7 && one.completeAsOfMs > sinceMs && !one.lag,
-    );
-    await second.kill();
-    await becomes(({ leaderId }) => leaderId < 0);
-    await third.restart();
-    await becomes(({ leaderId }) => leaderId === 3);
-    await produceLines(first, "unclean", ["k:new", "k:new", "k:new"]);
-    await until(() => /unclean\/0: the source no longer has the records/.test(follower.err), "the truncation");
-  });
-  await assertSameTopics({ source: first.port, copy: kaas.port }, ["unclean"]);
-  assert.doesNotMatch((await contentOf(kaas.port, "unclean"))[0].committed.join(), /lost/);
-});
+    const kaas = await importUnderLoad(cleanup, first, async (follower) => {
+      await createOn(first, "unclean", [2, 3], { "unclean.leader.election.enable": "true" });
+      await becomes(({ leaderId }) => leaderId === 2);
+      await produceLines(first, "unclean", ["k:kept"]);
+      await third.kill();
+      await becomes(({ isrNodes }) => isrNodes.length === 1);
+      await produceLines(first, "unclean", ["k:lost", "k:lost"]);
+      const sinceMs = Date.now();
+      await follower.until(
+        "the records to be copied",
+        (one) => one.topics === 7 && one.completeAsOfMs > sinceMs && !one.lag,
+      );
+      await second.kill();
+      await becomes(({ leaderId }) => leaderId < 0);
+      await third.restart();
+      await becomes(({ leaderId }) => leaderId === 3);
+      await produceLines(first, "unclean", ["k:new", "k:new", "k:new"]);
+      await until(() => /unclean\/0: the source no longer has the records/.test(follower.err), "the truncation");
+    });
+    await assertSameTopics({ source: first.port, copy: kaas.port }, ["unclean"]);
+    assert.doesNotMatch((await contentOf(kaas.port, "unclean"))[0].committed.join(), /lost/);
+  },
+);
 
 if (isFullSize) {
-  Deno.test("Kafka 3.9 under load is imported", options, async () => {
+  Deno.test("Kafka 3.9 under load is imported", { ignore }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const [kafka] = await startKafka(cleanup, 1, `${installedFolder("kafka-3.9")}/libs`);
     await importUnderLoad(cleanup, kafka, (follower) => follower.until("a copy", ({ copiedBytes }) => copiedBytes > 0));
@@ -261,7 +264,7 @@ if (isFullSize) {
 
 Deno.test(
   "An exactly-once Streams application moves over with its state, and counts each record once",
-  options,
+  { ignore },
   async () => {
     const half = 20_000;
     await using cleanup = new AsyncDisposableStack();

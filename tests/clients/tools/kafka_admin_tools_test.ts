@@ -23,7 +23,7 @@ if (!ignore) {
 }
 
 function test(name: string, fn: () => Promise<void>): void {
-  Deno.test({ name, fn, ignore, sanitizeOps: false, sanitizeResources: false });
+  Deno.test({ name, fn, ignore });
 }
 
 function at(name: KafkaTool, args: string[], input?: string): Promise<string> {

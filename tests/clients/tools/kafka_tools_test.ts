@@ -31,8 +31,6 @@ function test(name: string, fn: () => Promise<void>, ignore = false): void {
     name,
     fn,
     ignore: ignore || clientCommand("kafka-tools") === null,
-    sanitizeOps: false,
-    sanitizeResources: false,
   });
 }
 

@@ -21,7 +21,6 @@ import { repositoryFolder } from "../../support/source/source_files.ts";
 
 const ignore = !isFullSize || lacksKafka("the migration guide") || clientCommand("kafka-clients-4.4") === null ||
   !hasOpenssl();
-const options = { ignore, sanitizeOps: false, sanitizeResources: false };
 
 /** Users log in at `securePort`, with `kafka-USER.properties`. The other listener is for the test's own setup. */
 async function startSecuredKafka(cleanup: AsyncDisposableStack, pki: Pki, securePort: number) {
@@ -64,7 +63,7 @@ async function startSecuredKafka(cleanup: AsyncDisposableStack, pki: Pki, secure
   return kafka;
 }
 
-Deno.test("Applications move from a secured Kafka to kaas and back, and get each record once", options, async () => {
+Deno.test("Applications move from a secured Kafka to kaas and back, and get each record once", { ignore }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const pki = cleanup.use(new Pki());
   const ends = { port: freePort(), folder: pki.path("data") };
@@ -189,7 +188,7 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   assert.deepEqual(commands, []);
 });
 
-Deno.test("A group's first offsets in a hidden transaction stop a cut-over", options, async () => {
+Deno.test("A group's first offsets in a hidden transaction stop a cut-over", { ignore }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const pki = cleanup.use(new Pki());
   const ends = { port: freePort(), folder: pki.path("data") };

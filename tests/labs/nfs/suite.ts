@@ -90,7 +90,7 @@ export const version4: Cases = {
 export function labTest(name: string, options: LabOptions, cases: Cases, more = {}): void {
   const chosen = chosenCases(cases);
   const ignore = !canRun || chosen.length === 0;
-  Deno.test(name, { ignore, sanitizeOps: false, sanitizeResources: false }, async (test) => {
+  Deno.test(name, { ignore }, async (test) => {
     await using lab = await Lab.up(options);
     const cluster = new LabCluster(lab, { ...settings, ...more });
     for (const [name, run] of chosen) {

@@ -290,7 +290,7 @@ const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
 
 const ignore = !canRunLab() || clientCommand("kafka-clients-4.4") === null;
 
-Deno.test("Kubernetes with real nodes", { ignore, sanitizeOps: false, sanitizeResources: false }, async (test) => {
+Deno.test("Kubernetes with real nodes", { ignore }, async (test) => {
   await using lab = new KubeLab();
   await lab.up();
   await lab.loadImage();

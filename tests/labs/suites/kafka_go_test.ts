@@ -29,8 +29,6 @@ const settings = {
 Deno.test({
   name: "kafka-go's tests pass",
   ignore: folder === null,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn(t) {
     // Throws if another broker has the port. The tests would change its topics and ACLs.
     Deno.listen({ hostname: "127.0.0.1", port: PORT }).close();

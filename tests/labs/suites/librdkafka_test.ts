@@ -66,8 +66,6 @@ for (const [kind, setup] of Object.entries(setups)) {
   Deno.test({
     name: `librdkafka's tests pass on brokers ${kind}`,
     ignore: sources === null,
-    sanitizeOps: false,
-    sanitizeResources: false,
     async fn(t) {
       await using stack = new AsyncDisposableStack();
       const cluster = await TestCluster.start(3, {

@@ -374,8 +374,6 @@ async function leaveTransactionOpen(cluster: TestCluster, name: string, transact
 Deno.test({
   name: "Runbooks for Kafka's tools work on three brokers",
   ignore: clientCommand("kafka-tools") === null,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn(t) {
     await using stack = new AsyncDisposableStack();
     const folder = stack.use(temporaryFolder()).path;

@@ -70,8 +70,6 @@ async function moveBackAndForth(cluster: TestCluster, other: string): Promise<vo
 Deno.test({
   name: "Partitions move between data folders while their leaders change or die, and keep every acknowledged record",
   ignore: !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     using other = temporaryFolder();
     await withCluster(

@@ -18,8 +18,6 @@ const ROUNDS = 20;
 Deno.test({
   name: "A volume that hangs for longer than the session stops no broker, and loses nothing",
   ignore: !brokersAreOwned || !brokerIsKaas || !hasSillyVolumes,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const volume = await sillyVolume();
     const cluster = await TestCluster.start(2, {

@@ -19,8 +19,6 @@ async function statuses(port: number): Promise<(number | null)[]> {
 Deno.test({
   name: "A broker reports its readiness and partition states at startup, after a pause and during shutdown",
   ignore: !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const cluster = await TestCluster.start(2, { settings });
     try {
@@ -91,8 +89,6 @@ Deno.test({
 Deno.test({
   name: "A partition that cannot be opened makes its broker unhealthy, with the reason, but leaves it ready",
   ignore: !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const cluster = await TestCluster.start(1, { settings });
     const [broker] = cluster.brokers;
@@ -132,8 +128,6 @@ Deno.test({
 Deno.test({
   name: "Active and standby controllers report their health",
   ignore: !brokersAreOwned || !brokerIsKaas,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     using dataFolder = temporaryFolder();
     const controllers = [];

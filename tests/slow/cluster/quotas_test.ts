@@ -18,8 +18,6 @@ import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/br
 Deno.test({
   name: "A quota set through one broker is soon described and enforced by the other",
   ignore: !brokerIsKaas || !brokersAreOwned,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const cluster = await TestCluster.start(2, { settings: { "controller.quota.window.num": "1" } });
     const [here, there] = await Promise.all(cluster.brokers.map(({ port }) => RawClient.connect(port)));

@@ -97,8 +97,6 @@ async function write(cluster: TestCluster, topic: string, batches: number): Prom
 Deno.test({
   name: "On a volume like NFS two brokers retain, compact and delete under ten readers, and leave nothing behind",
   ignore: !hasSillyVolumes || !brokerIsKaas || !brokersAreOwned,
-  sanitizeOps: false,
-  sanitizeResources: false,
   async fn() {
     const volume = await sillyVolume();
     const dataFolder = `${volume.folder}/data`;

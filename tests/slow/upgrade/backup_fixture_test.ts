@@ -8,10 +8,7 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { BACKUP_FIXTURES, serveFixture } from "./fixture.ts";
 
 for (const { name } of Deno.readDirSync(BACKUP_FIXTURES)) {
-  Deno.test(`The backup ${name} is verified, restored, and backed up again`, {
-    sanitizeOps: false,
-    sanitizeResources: false,
-  }, async () => {
+  Deno.test(`The backup ${name} is verified, restored, and backed up again`, async () => {
     using folder = temporaryFolder();
     execFileSync("tar", ["-xzf", `${BACKUP_FIXTURES}/${name}`, "-C", folder.path]);
     const url = `${folder.url}/store`;

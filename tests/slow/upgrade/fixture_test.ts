@@ -26,7 +26,7 @@ for (const { name } of Deno.readDirSync(FIXTURES)) {
     !isAvailable("the Git history of 0.3.0", succeeds("git", "cat-file", "-e", COMMIT_OF_0_3_0));
   Deno.test(
     `The data folder ${name} is served, and written to`,
-    { ignore, sanitizeOps: false, sanitizeResources: false },
+    { ignore },
     () =>
       withFolder(async (folder) => {
         execFileSync("tar", ["-xzf", `${FIXTURES}/${name}`, "-C", folder]);

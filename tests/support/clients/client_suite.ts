@@ -63,9 +63,6 @@ export function clientSuite(traits: ClientTraits, settings: Record<string, strin
     Deno.test({
       name: `${traits.part} ${sentence}`,
       ignore: !installed,
-      // The broker and the client live longer than one test.
-      sanitizeOps: false,
-      sanitizeResources: false,
       fn: async () => {
         const opened = await (context ??= open());
         try {

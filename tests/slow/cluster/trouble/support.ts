@@ -18,7 +18,7 @@ export const settings = { "health-listen": "127.0.0.1:0", "group.initial.rebalan
 /** A test that needs broker processes, kcat, and what `canRun` stands for. */
 export function troubleTest(name: string, canRun: boolean, fn: () => Promise<void>): void {
   const ignore = !brokersAreOwned || !brokerIsKaas || clientCommand("kcat") === null || !canRun;
-  Deno.test({ name, ignore, sanitizeOps: false, sanitizeResources: false, fn });
+  Deno.test({ name, ignore, fn });
 }
 
 async function kcatLines({ brokers }: TestCluster, args: string[], input = ""): Promise<string[]> {
