@@ -64,7 +64,7 @@ const strimziSeries = [
 
 /** Starts Prometheus on pods with these ports, as Kubernetes would describe them to the PodMonitor. */
 async function startPrometheus(ports: readonly number[]) {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-prometheus-" });
+  const { path: folder, remove } = temporaryFolder();
   const [{ path, relabelings }] = parse(readSource("deploy/monitoring/pod-monitor.yaml")).spec.podMetricsEndpoints;
   const job = {
     job_name: "pods",
@@ -111,7 +111,7 @@ async function startPrometheus(ports: readonly number[]) {
     async [Symbol.asyncDispose]() {
       child.kill("SIGKILL");
       await child.status;
-      await Deno.remove(folder, { recursive: true });
+      remove();
     },
   };
 }

@@ -9,13 +9,14 @@ import { kaasCommand, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { readSource, repositoryFolder } from "../../support/source/source_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const CLUSTER_ID = "c29tZS1jbHVzdGVyLWlkAA";
 
 /** Services in one temporary folder. */
 class Project implements AsyncDisposable {
-  readonly folder = Deno.makeTempDirSync({ prefix: "kaas-compose-" });
   readonly #cleanup = new AsyncDisposableStack();
+  readonly folder = this.#cleanup.use(temporaryFolder()).path;
 
   /** Starts a service with the usual variables of Kafka. */
   up(nodeId: number, variables: Record<string, string>): Promise<Record<string, string>> {
@@ -68,7 +69,6 @@ class Project implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#cleanup.disposeAsync();
-    await Deno.remove(this.folder, { recursive: true });
   }
 }
 

@@ -10,7 +10,7 @@ import {
   startBroker,
   until,
 } from "../../support/processes/broker_process.ts";
-import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 let broker: BrokerProcess;
 const ignore = !(brokerIsKaas && brokersAreOwned) || clientCommand("kafka-tools") === null;
@@ -105,13 +105,9 @@ test("kafka-configs alters one broker and all brokers, and shows where a value c
 test("kafka-configs takes settings from a file, and knows compression levels with their ranges", async () => {
   await topics("--create", "--topic", "from-file");
   const entity = ["--entity-type", "topics", "--entity-name", "from-file"];
-  const file = await Deno.makeTempFile();
-  try {
-    await Deno.writeTextFile(file, "compression.type=gzip\ncompression.gzip.level=9\n");
-    await configs("--alter", ...entity, "--add-config-file", file);
-  } finally {
-    await Deno.remove(file);
-  }
+  using file = temporaryFile("topic.properties");
+  await Deno.writeTextFile(file.path, "compression.type=gzip\ncompression.gzip.level=9\n");
+  await configs("--alter", ...entity, "--add-config-file", file.path);
   assert.match(await configs("--describe", ...entity), /compression\.gzip\.level=9/);
   for (const wrong of ["compression.gzip.level=10", "compression.zstd.level=23", "compression.lz4.level=0"]) {
     const printed = await failure("kafka-configs", ["--alter", ...entity, "--add-config", wrong]);
@@ -156,20 +152,16 @@ test("kafka-get-offsets takes all its times, of which two are about tiered stora
 test("kafka-delete-records deletes to the end, and says what cannot be", async () => {
   await topics("--create", "--topic", "shrinking", "--partitions", "1");
   await at("kafka-console-producer", ["--topic", "shrinking"], "a\nb\nc\n");
-  const file = await Deno.makeTempFile();
+  using file = temporaryFile("offsets.json");
   const remove = async (offset: number) => {
     await Deno.writeTextFile(
-      file,
+      file.path,
       JSON.stringify({ version: 1, partitions: [{ topic: "shrinking", partition: 0, offset }] }),
     );
-    return await at("kafka-delete-records", ["--offset-json-file", file]);
+    return await at("kafka-delete-records", ["--offset-json-file", file.path]);
   };
-  try {
-    assert.match(await remove(100), /partition: shrinking-0\s+error: .*OffsetOutOfRange/);
-    assert.match(await remove(-1), /partition: shrinking-0\s+low_watermark: 3/);
-  } finally {
-    await Deno.remove(file);
-  }
+  assert.match(await remove(100), /partition: shrinking-0\s+error: .*OffsetOutOfRange/);
+  assert.match(await remove(-1), /partition: shrinking-0\s+low_watermark: 3/);
 });
 
 test("kafka-log-dirs and kafka-cluster know the brokers that are there", async () => {

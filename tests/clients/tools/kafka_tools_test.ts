@@ -11,7 +11,7 @@ import {
   until,
 } from "../../support/processes/broker_process.ts";
 import { assertServed } from "../../support/source/served_apis.ts";
-import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 let broker: BrokerProcess;
 const run = Math.random().toString(36).slice(2, 8);
@@ -216,16 +216,12 @@ test("kafka-log-dirs tells the size of each partition", async () => {
 test("kafka-delete-records moves the start of the log", async () => {
   const topic = await createWithKafkaTopics("delete");
   await writeLines(topic, ["a\t1", "b\t2", "c\t3", "d\t4"]);
-  const file = await Deno.makeTempFile();
-  try {
-    await Deno.writeTextFile(
-      file,
-      JSON.stringify({ version: 1, partitions: [{ topic, partition: 0, offset: 3 }] }),
-    );
-    assert.match(await at("kafka-delete-records", ["--offset-json-file", file]), /low_watermark: 3/);
-  } finally {
-    await Deno.remove(file);
-  }
+  using file = temporaryFile("offsets.json");
+  await Deno.writeTextFile(
+    file.path,
+    JSON.stringify({ version: 1, partitions: [{ topic, partition: 0, offset: 3 }] }),
+  );
+  assert.match(await at("kafka-delete-records", ["--offset-json-file", file.path]), /low_watermark: 3/);
   const earliest = await at("kafka-get-offsets", ["--topic-partitions", `${topic}:0`, "--time", "earliest"]);
   assert.equal(earliest.trim(), `${topic}:0:3`);
   assert.deepEqual(await readLines(topic, "earliest", 1), ["Partition:0\tOffset:3\td\t4"]);

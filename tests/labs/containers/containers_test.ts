@@ -10,6 +10,7 @@ import { compilingDeno } from "../../support/processes/executable.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { commandsIn, sectionOf } from "../../support/source/markdown.ts";
 import { readSource } from "../../support/source/source_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { output } from "../nodes/lab/kube_lab.ts";
 
 const PACKAGES = ["podman", "runc", "netavark", "aardvark-dns", "iptables", "iproute2", "debootstrap", "kcat"];
@@ -31,7 +32,8 @@ function canCompile(): boolean {
 }
 
 class Podman implements AsyncDisposable {
-  readonly folder = Deno.makeTempDirSync();
+  readonly #temporary = temporaryFolder();
+  readonly folder = this.#temporary.path;
   readonly #namespace = `kaas-containers-${Deno.pid}`;
   readonly #environment = [
     `CONTAINERS_CONF=${this.folder}/containers.conf`,
@@ -87,7 +89,7 @@ class Podman implements AsyncDisposable {
     await this.#service?.status;
     await output("ip", "netns", "delete", this.#namespace);
     succeeds("umount", `${this.folder}/storage/overlay`);
-    await Deno.remove(this.folder, { recursive: true });
+    this.#temporary.remove();
   }
 }
 

@@ -48,7 +48,7 @@ class Operator {
 
   /** Returns the path of a new file with this text or JSON. */
   async file(content: string | object): Promise<string> {
-    const path = await Deno.makeTempFile({ dir: this.folder });
+    const path = `${this.folder}/${crypto.randomUUID()}`;
     await Deno.writeTextFile(path, typeof content === "string" ? content : JSON.stringify(content));
     return path;
   }

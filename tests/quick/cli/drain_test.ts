@@ -11,6 +11,7 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { replaceJson } from "../../support/volumes/json_files.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const DRAINED = 1;
 const OTHER = 0;
@@ -20,18 +21,20 @@ const RENEWAL_MS = 50;
 
 /** A volume with two brokers of which one leads all of `orders` and a shard of groups. */
 class World {
+  readonly #temporary = temporaryFolder();
+  readonly folder = this.#temporary.path;
   #renewals = 0;
   #version = 0;
   #entries: PartitionAssignment[];
   #renewing: Promise<void> | null = null;
   #stopped = false;
 
-  private constructor(readonly folder: string, partitionCount: number) {
+  private constructor(partitionCount: number) {
     this.#entries = Array.from({ length: partitionCount }, (_, partition) => entry("orders", partition));
   }
 
   static async make(partitionCount: number, { aliveIds = [OTHER, DRAINED] } = {}): Promise<World> {
-    const world = new World(await Deno.makeTempDir({ prefix: "kaas-drain-" }), partitionCount);
+    const world = new World(partitionCount);
     await Deno.mkdir(`${world.folder}/__cluster/brokers`, { recursive: true });
     for (const nodeId of [OTHER, DRAINED]) await world.#renew(nodeId);
     await world.assign((entry) => entry);
@@ -72,7 +75,7 @@ class World {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stopped = true;
     await this.#renewing;
-    await Deno.remove(this.folder, { recursive: true });
+    this.#temporary.remove();
   }
 
   async #keepAlive(nodeIds: readonly number[]): Promise<void> {

@@ -3,18 +3,13 @@ import { Compression } from "../../../lib/protocol/records/batch.ts";
 import { buildEndTransactionMarker } from "../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { run } from "../../support/processes/command_line.ts";
-import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const time = Date.UTC(2024, 1, 29, 12);
 
 async function dump(bytes: Uint8Array, ...flags: string[]) {
-  const path = await Deno.makeTempFile({ suffix: ".log" });
-  try {
-    await Deno.writeFile(path, bytes);
-    return await run(["admin", "dump-segment", path, ...flags]);
-  } finally {
-    await Deno.remove(path);
-  }
+  using file = temporaryFile("segment.log", bytes);
+  return await run(["admin", "dump-segment", file.path, ...flags]);
 }
 
 function segment(): Uint8Array {

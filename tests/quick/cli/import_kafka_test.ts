@@ -24,8 +24,9 @@ function batch(baseOffset: number, more: Partial<BatchInput> = {}): Uint8Array {
 
 /** Replaces the broker's data folder with an import of the cluster. `files` are added to the brokers' folders. */
 async function importInto(wire: WireBroker, cluster: Cluster, files: Record<string, string>[] = []): Promise<Ran> {
+  using folders = new DisposableStack();
   const sources = cluster.map((partitions, id) => {
-    const folder = Deno.makeTempDirSync({ prefix: "kaas-import-" });
+    const folder = folders.use(temporaryFolder()).path;
     Deno.writeTextFileSync(`${folder}/meta.properties`, `broker.id=${id}\ncluster.id=old`);
     for (const [name, segments] of Object.entries(partitions)) {
       Deno.mkdirSync(`${folder}/${name}`);
@@ -44,7 +45,6 @@ async function importInto(wire: WireBroker, cluster: Cluster, files: Record<stri
     await Deno.remove(wire.folder, { recursive: true });
     ran = await into(wire.folder);
   });
-  for (const folder of sources) await Deno.remove(folder, { recursive: true });
   return ran;
 }
 

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { connectToKubernetes } from "../../../lib/kubernetes/client.ts";
 import { kafkaTopics, parseTopic, settingTexts } from "../../../lib/kubernetes/operator/shared/kinds.ts";
 import { hasOpenssl, Pki } from "../../support/security/pki.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 
 function kubeconfigOf(cluster: object): string {
   return JSON.stringify({
@@ -17,9 +18,8 @@ Deno.test("A 64-bit number in a resource is read and written back exactly", asyn
     `{"metadata":{"name":"t","resourceVersion":"1"},"spec":{"config":{"retention.ms":9223372036854775807}}}`;
   let written = "";
   const realFetch = globalThis.fetch;
-  const kubeconfig = await Deno.makeTempFile();
-  await Deno.writeTextFile(kubeconfig, kubeconfigOf({ server: "https://kube.invalid" }));
-  const api = await connectToKubernetes({ kubeconfig });
+  using kubeconfig = temporaryFile("kubeconfig", kubeconfigOf({ server: "https://kube.invalid" }));
+  const api = await connectToKubernetes({ kubeconfig: kubeconfig.path });
   globalThis.fetch = (_, init) => {
     written = String(init?.body);
     return Promise.resolve(new Response(stored));
@@ -33,7 +33,6 @@ Deno.test("A 64-bit number in a resource is read and written back exactly", asyn
     assert.match(written, /:9223372036854775807}/);
   } finally {
     globalThis.fetch = realFetch;
-    await Deno.remove(kubeconfig);
   }
 });
 

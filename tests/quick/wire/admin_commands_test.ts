@@ -8,6 +8,7 @@ import { describeBackupRequest, describeBackupResponse } from "../../../lib/prot
 import { type WireBroker, withWireBroker } from "../../support/brokers/wire_broker.ts";
 import { commitOffset } from "../../support/clients/offsets.ts";
 import { run as runCommand } from "../../support/processes/command_line.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 
 interface Admin {
   readonly wire: WireBroker;
@@ -230,19 +231,15 @@ Deno.test("Offsets are reset to wherever one says, shown first and done with --e
 
     const csv = await says("groups", "reset-offsets", "billing", "--all-topics", "--to-latest", "--export");
     assert.equal(csv, "orders,0,3\n");
-    const file = await Deno.makeTempFile();
-    try {
-      await Deno.writeTextFile(file, csv);
-      await says("groups", "reset-offsets", "fresh", "--from-file", file, "--execute");
-      assert.equal((await json("groups", "describe", "fresh"))[0].totalLag, 0);
-      await Deno.writeTextFile(file, "orders;0;3\n");
-      assert.match(
-        await complains(2, "groups", "reset-offsets", "fresh", "--from-file", file),
-        /:1: expected TOPIC,PARTITION/,
-      );
-    } finally {
-      await Deno.remove(file);
-    }
+    using file = temporaryFile("offsets.csv");
+    await Deno.writeTextFile(file.path, csv);
+    await says("groups", "reset-offsets", "fresh", "--from-file", file.path, "--execute");
+    assert.equal((await json("groups", "describe", "fresh"))[0].totalLag, 0);
+    await Deno.writeTextFile(file.path, "orders;0;3\n");
+    assert.match(
+      await complains(2, "groups", "reset-offsets", "fresh", "--from-file", file.path),
+      /:1: expected TOPIC,PARTITION/,
+    );
     const wrong = (...args: string[]) => complains(2, "groups", "reset-offsets", "billing", ...args);
     assert.match(await wrong("--topic", "orders"), /no target specified: use one of/);
     assert.match(await wrong("--topic", "orders", "--to-latest", "--to-earliest"), /are mutually exclusive/);
@@ -294,20 +291,16 @@ Deno.test("Records before an offset are deleted, by topic or by Kafka's file", a
     const cut = ["delete-records", "--topic", "orders:0", "--yes"];
     assert.match(await says(...cut, "--before-offset", "2"), /TOPIC +PARTITION +LOG START\norders +0 +2\n/);
     assert.match(await complains(1, ...cut, "--before-offset", "9"), /orders\/0: the offset is not in the log/);
-    const file = await Deno.makeTempFile();
-    try {
-      await Deno.writeTextFile(
-        file,
-        JSON.stringify({ partitions: [{ topic: "orders", partition: 0, offset: -1 }], version: 1 }),
-      );
-      assert.deepEqual(await json("delete-records", "--from-file", file, "--yes"), [
-        { topic: "orders", partition: 0, logStartOffset: 5 },
-      ]);
-      await Deno.writeTextFile(file, "{}");
-      assert.match(await complains(2, "delete-records", "--from-file", file, "--yes"), /expected \{"partitions"/);
-    } finally {
-      await Deno.remove(file);
-    }
+    using file = temporaryFile("offsets.json");
+    await Deno.writeTextFile(
+      file.path,
+      JSON.stringify({ partitions: [{ topic: "orders", partition: 0, offset: -1 }], version: 1 }),
+    );
+    assert.deepEqual(await json("delete-records", "--from-file", file.path, "--yes"), [
+      { topic: "orders", partition: 0, logStartOffset: 5 },
+    ]);
+    await Deno.writeTextFile(file.path, "{}");
+    assert.match(await complains(2, "delete-records", "--from-file", file.path, "--yes"), /expected \{"partitions"/);
     assert.match(
       await complains(1, "delete-records", "--topic", "orders", "--before-offset", "1"),
       /nothing was deleted/,

@@ -27,7 +27,7 @@ function setUp(folder: { path: string; url: string }, bytes: number, sizes = FUL
   const random = { ...systemRandom, uuid: () => String(++count) };
   const content = new Uint8Array(Uint32Array.from({ length: bytes / 4 }, (_, i) => i).buffer);
   Deno.writeFileSync(`${folder.path}/segment`, content);
-  const clusterFolder = Deno.makeTempDirSync({ dir: folder.path });
+  const clusterFolder = temporaryFolder({ dir: folder.path }).path;
   const stores = new StoreWork({ disk, clock: systemClock, random }, {
     environment: {},
     timeoutMs: 60_000,

@@ -17,6 +17,7 @@ import { run } from "../../support/processes/command_line.ts";
 import { succeeds } from "../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../support/volumes/injected_faults.ts";
 import { mayMount, mountImage } from "../../support/volumes/small_volume.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 import { onWire, troubleTest } from "./trouble/support.ts";
 
 const PARTITIONS = 16;
@@ -68,8 +69,8 @@ clusterTest("Undelete finds all records, and purged ones leave the WAL", { broke
 });
 
 troubleTest("Clones, snapshots, backups and repair see the records in the WAL", true, async () => {
-  const store = await Deno.makeTempDir({ prefix: "kaas-store-" });
-  await withCluster({ brokerCount: 1, settings: { "backup.url": `file://${store}` } }, async (cluster) => {
+  using store = temporaryFolder();
+  await withCluster({ brokerCount: 1, settings: { "backup.url": store.url } }, async (cluster) => {
     const [broker] = cluster.brokers;
     const ask = (command: string) => adminText(command, broker);
     const load = await loggedTopic(cluster, "orders");
@@ -90,10 +91,10 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
 
     await load.progress();
     await ask("backup run");
-    const dataFolder = await Deno.makeTempDir({ prefix: "kaas-restored-" });
-    await adminText(`restore file://${store} --drill --data ${dataFolder}`);
+    const dataFolder = temporaryFolder().path;
+    await adminText(`restore ${store.url} --drill --data ${dataFolder}`);
     await withCluster({ brokerCount: 1, dataFolder }, (restored) => load.verify({ cluster: restored }));
-  }).finally(() => Deno.remove(store, { recursive: true }));
+  });
 });
 
 clusterTest("Moves in a large cluster outlast its controller", { brokerCount: 2 }, async (cluster) => {

@@ -1,4 +1,4 @@
-/** Topics and groups come and go on a volume with few inodes. Nobody is refused, and in `test:release` nothing grows for an hour. */
+/** Topics and groups come and go on a volume with few inodes. Nobody is refused, and in `soak` nothing grows for an hour. */
 
 import assert from "node:assert/strict";
 import { statfsSync } from "node:fs";
@@ -11,13 +11,14 @@ import { commit, scrape } from "../../support/metrics/scrape.ts";
 import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { freePort } from "../../support/processes/ports.ts";
 import { mayMount, mountSmallVolume, unmountSmallVolume } from "../../support/volumes/small_volume.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const PARTITIONS = 12;
 const [ROUNDS, ROUND_MS, INODES] = isFullSize ? [3600, 1000, 8192] : [60, 0, 2048];
 
 Deno.test("Topics and groups that come and go wear nothing out", { ignore: !await mayMount() }, async () => {
   await using cleanup = new AsyncDisposableStack();
-  const dataFolder = cleanup.adopt(Deno.makeTempDirSync({ prefix: "kaas-inodes-" }), (path) => Deno.removeSync(path));
+  const dataFolder = cleanup.use(temporaryFolder()).path;
   assert.ok(await mountSmallVolume(dataFolder, 256 << 20, INODES));
   cleanup.defer(() => unmountSmallVolume(dataFolder));
   const healthPort = freePort();
@@ -52,7 +53,6 @@ Deno.test("Topics and groups that come and go wear nothing out", { ignore: !awai
     used.bytes.push(bsize * (blocks - bfree));
     used.inodes.push(files - ffree);
     used.heap.push((await scrape(healthPort)).kaas_heap_used_bytes);
-    // The runner takes a test that prints nothing for hung.
     if (round % 300 === 299) console.log(`${round + 1} of ${ROUNDS} rounds`);
     await pause;
   }

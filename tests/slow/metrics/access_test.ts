@@ -18,6 +18,7 @@ import { commit, scrapes, withHealth } from "../../support/metrics/scrape.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { freePort } from "../../support/processes/ports.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 
 const TOPIC = 2;
 const GROUP = 3;
@@ -46,13 +47,12 @@ async function get(url: string, login?: string, client?: Deno.HttpClient) {
 }
 
 Deno.test("Metrics and details need authentication and Describe on the cluster, also over TLS; probes do not", async () => {
-  const keyStore = await Deno.makeTempFile();
-  await using _file = { [Symbol.asyncDispose]: () => Deno.remove(keyStore) };
+  using keyStore = temporaryFile("broker.pem");
   const renew = async () => {
     const terms = { nowMs: Date.now(), days: 1 };
     const issuer = await issueCertificate({ ...terms, commonName: "ca", issuer: null });
     const { cert, key } = await issueCertificate({ ...terms, commonName: "broker", hosts: ["127.0.0.1"], issuer });
-    await Deno.writeTextFile(keyStore, `${cert}\n${key}`);
+    await Deno.writeTextFile(keyStore.path, `${cert}\n${key}`);
     return Deno.createHttpClient({ caCerts: [issuer.cert] });
   };
   using first = await renew();
@@ -60,7 +60,7 @@ Deno.test("Metrics and details need authentication and Describe on the cluster, 
   await using wire = await WireBroker.start({
     ...withAcls,
     listeners: ["PLAINTEXT://127.0.0.1:0", "SASL_SSL://127.0.0.1:0"],
-    "ssl.keystore.location": keyStore,
+    "ssl.keystore.location": keyStore.path,
     "health.ssl.port": tlsPort,
   }, withHealth);
   const salt = new Uint8Array(16);

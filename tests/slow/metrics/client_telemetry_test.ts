@@ -22,6 +22,7 @@ import { issueCertificate } from "../../../lib/security/tls/issuing.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { startCollector } from "../../support/metrics/collector.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 
 type Push = Partial<InputOf<typeof pushTelemetryRequest>>;
 
@@ -66,13 +67,11 @@ Deno.test("A client gets the union of the subscriptions that select it", async (
 Deno.test("Pushes are forwarded over TLS, are bounded in rate and size, and cannot claim another sender", async () => {
   const terms = { nowMs: Date.now(), days: 1 };
   const issuer = await issueCertificate({ ...terms, commonName: "ca", issuer: null });
-  const ca = await Deno.makeTempFile();
-  await using _ = { [Symbol.asyncDispose]: () => Deno.remove(ca) };
-  await Deno.writeTextFile(ca, issuer.cert);
+  using ca = temporaryFile("ca.crt", issuer.cert);
   await using collector = startCollector(
     await issueCertificate({ ...terms, commonName: "c", hosts: ["127.0.0.1"], issuer }),
   );
-  const otlp = otlpSettingsOf({ ...collector.environment, OTEL_EXPORTER_OTLP_CERTIFICATE: ca }, silentLogger);
+  const otlp = otlpSettingsOf({ ...collector.environment, OTEL_EXPORTER_OTLP_CERTIFICATE: ca.path }, silentLogger);
   await using wire = await WireBroker.start({ "telemetry.max.bytes": 1000 }, { otlp });
   await subscribe(wire, "all", { metrics: "*" });
   const metrics = encodeMetric({ principal: "User:admin", group_id: "g" }, gauge("pushed", "", 1), 0, 0);

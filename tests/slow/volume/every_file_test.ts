@@ -24,6 +24,7 @@ import { TransactionalClient } from "../../support/clients/transactional_client.
 import { commitOf } from "../../support/groups/group_requests.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const PARTITIONS = [0, 1];
 const REFUSED = "refused";
@@ -176,9 +177,9 @@ function oneOfEachKind(root: string): string[] {
 }
 
 Deno.test("Whichever file is removed, truncated or flipped, the broker gives no wrong answer", async (test) => {
-  const root = await Deno.makeTempDir();
-  const live = `${root}/live`;
-  const saved = `${root}/saved`;
+  using root = temporaryFolder();
+  const live = `${root.path}/live`;
+  const saved = `${root.path}/saved`;
   const { logged, logger } = loggedLines();
   const start = () => WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger });
   const hasComplained = () => logged.some(({ level }) => level === "error");
@@ -212,5 +213,4 @@ Deno.test("Whichever file is removed, truncated or flipped, the broker gives no 
       });
     }
   }
-  rmSync(root, { recursive: true });
 });

@@ -4,15 +4,16 @@ import assert from "node:assert/strict";
 import { withCluster } from "../../support/brokers/cluster_case.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
 import { hasSillyVolumes, sillyVolume } from "../../support/volumes/silly_volume.ts";
+import { temporaryFile } from "../../support/volumes/temporary_folder.ts";
 import { beginTransaction, read, settings, troubleTest, write } from "../cluster/trouble/support.ts";
 
 const canTrace = isAvailable("strace", succeeds("strace", "true"));
 
 troubleTest("The serving thread makes no system call on a network volume", canTrace && hasSillyVolumes, async () => {
   const volume = await sillyVolume();
-  const trace = await Deno.makeTempFile({ prefix: "kaas-trace-" });
+  using trace = temporaryFile("trace");
   // Only the main thread, with the path of each descriptor, and without the bytes of log lines.
-  const wrapper = ["strace", "-D", "-y", "-s0", "-A", "-o", trace];
+  const wrapper = ["strace", "-D", "-y", "-s0", "-A", "-o", trace.path];
   const options = { brokerCount: 1, settings, dataFolder: `${volume.folder}/data`, optionsOf: () => ({ wrapper }) };
   try {
     await withCluster(options, async (cluster) => {
@@ -26,11 +27,10 @@ troubleTest("The serving thread makes no system call on a network volume", canTr
       assert.equal((await read(cluster, "orders", "group"))[0], "first");
       assert.equal(await broker.terminate(), 0);
     });
-    const calls = (await Deno.readTextFile(trace)).split("\n");
+    const calls = (await Deno.readTextFile(trace.path)).split("\n");
     assert.ok(calls.some((call) => call.startsWith("accept4(")), "the traced thread serves the clients");
     assert.deepEqual(calls.filter((call) => call.includes(volume.folder)), []);
   } finally {
-    await Deno.remove(trace);
     await volume.unmount();
   }
 });

@@ -8,6 +8,7 @@ import process from "node:process";
 import { installedFolder } from "../clients/toolchain.ts";
 import { until } from "../processes/broker_process.ts";
 import { freePort } from "../processes/ports.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { runTool } from "./tools.ts";
 
 /** The administrator's bearer token. */
@@ -15,7 +16,8 @@ export const ADMIN_TOKEN = "kaas-test-admin";
 
 /** Keeps its state over restarts, and ends with the test file. */
 export class ApiServer {
-  readonly folder = Deno.makeTempDirSync({ prefix: "kaas-kube-" });
+  readonly #temporary = temporaryFolder();
+  readonly folder = this.#temporary.path;
   readonly port = freePort();
   readonly #etcdUrl = `http://127.0.0.1:${freePort()}`;
   readonly #etcd = this.#spawn("etcd", [
@@ -35,7 +37,7 @@ export class ApiServer {
     addEventListener("unload", () => {
       this.#server?.kill("SIGKILL");
       this.#etcd.kill("SIGKILL");
-      Deno.removeSync(this.folder, { recursive: true });
+      this.#temporary.remove();
     });
   }
 

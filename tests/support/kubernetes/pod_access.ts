@@ -4,11 +4,13 @@
  * mount namespace of its own.
  */
 
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
+
 export interface PodAccess {
   readonly environment: Readonly<Record<string, string>>;
   /** The beginning of a command line: what follows is run with the files in place. */
   readonly wrapper: readonly string[];
-  remove(): Promise<void>;
+  remove(): void;
 }
 
 export interface PodAccount {
@@ -24,7 +26,7 @@ const inPlace = "mount -t tmpfs none /run && mkdir -p /run/secrets/kubernetes.io
   'ln -s "$0" /run/secrets/kubernetes.io/serviceaccount && exec "$@"';
 
 export async function givePodAccess({ server, certificate, token, namespace }: PodAccount): Promise<PodAccess> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-pod-" });
+  const { path: folder, remove } = temporaryFolder();
   await Deno.copyFile(certificate, `${folder}/ca.crt`);
   await Deno.writeTextFile(`${folder}/token`, token);
   await Deno.writeTextFile(`${folder}/namespace`, namespace);
@@ -32,6 +34,6 @@ export async function givePodAccess({ server, certificate, token, namespace }: P
   return {
     environment: { KUBERNETES_SERVICE_HOST: hostname, KUBERNETES_SERVICE_PORT: port },
     wrapper: ["unshare", "--user", "--map-root-user", "--mount", "sh", "-c", inPlace, folder],
-    remove: () => Deno.remove(folder, { recursive: true }),
+    remove,
   };
 }

@@ -7,6 +7,7 @@
  */
 
 import { repositoryFolder } from "../source/source_files.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
 /** The Deno whose runtime the executable has. */
 export const compilingDeno = Deno.env.get("DENO") || Deno.execPath();
@@ -22,7 +23,8 @@ export interface Executable {
 
 /** Compiles. Returns null, and says why, if there is no runtime. @throws at any other failure */
 export async function compileExecutable(): Promise<Executable | null> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-binary-" });
+  const temporary = temporaryFolder();
+  const folder = temporary.path;
   const path = `${folder}/kaas`;
   const { success, stdout, stderr } = await new Deno.Command(compilingDeno, {
     args: ["run", "-A", "deploy/build/compile.ts", path],
@@ -36,11 +38,11 @@ export async function compileExecutable(): Promise<Executable | null> {
     await Deno.chmod(folder, 0o555);
     const remove = async () => {
       await Deno.chmod(folder, 0o755);
-      await Deno.remove(folder, { recursive: true });
+      temporary.remove();
     };
     return { path, folder, sources: await bundledSources(), remove };
   }
-  await Deno.remove(folder, { recursive: true });
+  temporary.remove();
   const lacksRuntime = !Deno.env.get("DENORT_BIN") && compilerOutput.includes("Setting up base binary");
   if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
   console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");

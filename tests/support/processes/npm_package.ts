@@ -2,11 +2,13 @@
 
 import assert from "node:assert/strict";
 import { repositoryFolder } from "../source/source_files.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
 const TIMEOUT_S = 600;
 
 export class NpmProject implements Disposable {
-  readonly folder = Deno.makeTempDirSync({ prefix: "kaas package " });
+  readonly #temporary = temporaryFolder({ prefix: "kaas package " });
+  readonly folder = this.#temporary.path;
 
   /** Makes the package, and installs it and `others`. */
   static async install(others: string): Promise<NpmProject> {
@@ -47,6 +49,6 @@ export class NpmProject implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    Deno.removeSync(this.folder, { recursive: true });
+    this.#temporary.remove();
   }
 }

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { dirname } from "node:path";
 import { shellWord } from "../../../lib/base/advice.ts";
 import { repositoryFolder } from "../source/source_files.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 import { brokerCommand, start } from "./broker_task.ts";
 import { isAvailable, succeeds } from "./programs.ts";
 
@@ -22,8 +23,9 @@ export function mayHaveOwnRoot(): boolean {
 }
 
 export class OwnRoot implements Disposable {
+  readonly #temporary = temporaryFolder();
   /** Holds the volumes. Lines see it at the same path. */
-  readonly folder = Deno.makeTempDirSync({ prefix: "kaas-root-" });
+  readonly folder = this.#temporary.path;
   readonly #env: Record<string, string>;
 
   constructor(environment: Readonly<Record<string, string>> = {}) {
@@ -70,6 +72,6 @@ export class OwnRoot implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    Deno.removeSync(this.folder, { recursive: true });
+    this.#temporary.remove();
   }
 }

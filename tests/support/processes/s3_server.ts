@@ -2,6 +2,7 @@
 
 import { AwsClient } from "aws4fetch";
 import { installedFolder } from "../clients/toolchain.ts";
+import { type Temporary, temporaryFolder } from "../volumes/temporary_folder.ts";
 import { until } from "./broker_process.ts";
 import { freePort } from "./ports.ts";
 
@@ -25,10 +26,10 @@ export class S3Server implements AsyncDisposable {
   };
   #child: Deno.ChildProcess | null = null;
 
-  private constructor(private readonly folder: string) {}
+  private constructor(private readonly folder: Temporary) {}
 
   static async start(dir?: string): Promise<S3Server> {
-    const server = new S3Server(await Deno.makeTempDir({ dir, prefix: "kaas-s3-" }));
+    const server = new S3Server(temporaryFolder({ dir }));
     await server.restart().catch(async (error) => {
       await server[Symbol.asyncDispose]();
       throw error;
@@ -42,11 +43,11 @@ export class S3Server implements AsyncDisposable {
     const ports = Object.entries(this.#ports).map(([part, port]) => `-${part}.port=${port}`);
     this.#child = new Deno.Command(s3Tool("weed")!, {
       args: [
-        ...[`-logdir=${this.folder}`, "server", "-s3", "-ip=127.0.0.1", `-dir=${this.folder}`, ...ports],
+        ...[`-logdir=${this.folder.path}`, "server", "-s3", "-ip=127.0.0.1", `-dir=${this.folder.path}`, ...ports],
         ...["-master.peers=none", "-s3.port.iceberg=0", "-volume.max=100", "-volume.minFreeSpace=0"],
       ],
       env: this.environment,
-      ...{ cwd: this.folder, stdin: "null", stdout: "null", stderr: "null" } as const,
+      ...{ cwd: this.folder.path, stdin: "null", stdout: "null", stderr: "null" } as const,
     }).spawn();
     const client = new AwsClient({ ...s3Keys, service: "s3", region: "us-east-1", retries: 0 });
     const put = async (path: string, body?: string) => {
@@ -77,7 +78,7 @@ export class S3Server implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.kill();
-    await Deno.remove(this.folder, { recursive: true });
+    this.folder.remove();
   }
 }
 
@@ -86,7 +87,10 @@ export class S3Server implements AsyncDisposable {
  * its last request in `asked` contains.
  */
 export function roleServices() {
-  const tokenFile = Deno.makeTempFileSync();
+  const folder = temporaryFolder();
+  // The tests of the executable read the token as another user.
+  Deno.chmodSync(folder.path, 0o755);
+  const tokenFile = `${folder.path}/token`;
   Deno.writeTextFileSync(tokenFile, "the-token", { mode: 0o644 });
   const granted = {
     AccessKeyId: s3Keys.accessKeyId,
@@ -115,5 +119,5 @@ export function roleServices() {
     "/container/role": { AWS_CONTAINER_CREDENTIALS_FULL_URI: `${address}/container/role` },
     "/security-credentials/role": { AWS_EC2_METADATA_SERVICE_ENDPOINT: address },
   };
-  return { address, ways, asked, [Symbol.asyncDispose]: () => aws.shutdown().then(() => Deno.remove(tokenFile)) };
+  return { address, ways, asked, [Symbol.asyncDispose]: () => aws.shutdown().then(() => folder.remove()) };
 }

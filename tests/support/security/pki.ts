@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { X509Certificate } from "node:crypto";
 import { membersOf, parseDer, toDer, toPem } from "../../../lib/security/tls/der.ts";
 import { isAvailable, succeeds } from "../processes/programs.ts";
+import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
 export const hasOpenssl = () => isAvailable("openssl", succeeds("openssl", "version"));
 
@@ -13,7 +14,8 @@ const LEAF = ["basicConstraints=CA:FALSE", "subjectAltName=DNS:localhost,IP:127.
 
 /** A folder with `NAME.key`, `NAME.crt` and `NAME.pem` (chain and key), at first for `ca`, `broker` and `alice`. */
 export class Pki implements Disposable {
-  readonly folder = Deno.makeTempDirSync({ prefix: "kaas-pki-" });
+  readonly #temporary = temporaryFolder();
+  readonly folder = this.#temporary.path;
 
   constructor() {
     this.issue("ca", { issuer: "ca", extensions: CA_EXTENSIONS });
@@ -88,6 +90,6 @@ export class Pki implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    Deno.removeSync(this.folder, { recursive: true });
+    this.#temporary.remove();
   }
 }

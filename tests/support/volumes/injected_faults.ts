@@ -2,6 +2,7 @@
 
 import { fileURLToPath } from "node:url";
 import { isAvailable, succeeds } from "../processes/programs.ts";
+import { temporaryFolder } from "./temporary_folder.ts";
 
 const LETTERS = {
   hang: "h",
@@ -22,8 +23,11 @@ export const canInjectFaults = isAvailable("a C compiler", Deno.build.os === "li
 
 /** One fault at a time, shared by all processes that were started with {@link environment}. */
 export class InjectedFaults implements Disposable {
-  readonly #folder = Deno.makeTempDirSync({ prefix: "kaas-faults-" });
-  readonly environment = { LD_PRELOAD: `${this.#folder}/faults.so`, KAAS_TEST_FAULTS: `${this.#folder}/fault` };
+  readonly #folder = temporaryFolder();
+  readonly environment = {
+    LD_PRELOAD: `${this.#folder.path}/faults.so`,
+    KAAS_TEST_FAULTS: `${this.#folder.path}/fault`,
+  };
 
   constructor() {
     const source = fileURLToPath(new URL("faults.c", import.meta.url));
@@ -45,7 +49,7 @@ export class InjectedFaults implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    Deno.removeSync(this.#folder, { recursive: true });
+    this.#folder.remove();
   }
 
   #write(text: string): void {

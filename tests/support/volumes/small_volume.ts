@@ -1,5 +1,6 @@
 /** A volume of its own with room for few bytes, so that it can really be full. */
 import { isAvailable, succeeds } from "../processes/programs.ts";
+import { temporaryFolder } from "./temporary_folder.ts";
 
 /** Mounts one at `folder`, which is made; false where this process may not mount. */
 export async function mountSmallVolume(folder: string, bytes: number, inodes = 1 << 20): Promise<boolean> {
@@ -13,15 +14,15 @@ export function unmountSmallVolume(folder: string): void {
 
 /** Mounts an ext4 image, or a tmpfs where there are no loop devices. Null where this process may not mount. */
 export async function mountImage(bytes: number): Promise<({ readonly folder: string } & Disposable) | null> {
-  const base = await Deno.makeTempDir({ prefix: "kaas-image-" });
-  const image = `${base}/image`;
-  const folder = `${base}/mounted`;
+  const base = temporaryFolder();
+  const image = `${base.path}/image`;
+  const folder = `${base.path}/mounted`;
   await Deno.mkdir(folder);
   const isMounted = succeeds("mkfs.ext4", "-m", "0", "-b", "4096", image, `${bytes / 1024}k`) &&
       succeeds("mount", "-o", "loop", image, folder) || await mountSmallVolume(folder, bytes);
   const remove = () => {
     if (isMounted) unmountSmallVolume(folder);
-    Deno.removeSync(base, { recursive: true });
+    base.remove();
   };
   if (!isMounted) remove();
   return isMounted ? { folder, [Symbol.dispose]: remove } : null;

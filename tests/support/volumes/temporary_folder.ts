@@ -1,9 +1,28 @@
-/** Folders that are removed when their test ends. */
+/** Folders and files that are removed when their test ends. */
 
-/** Creates an empty folder, for `using`. Its path has no symbolic links, so it matches the paths that the system reports. */
-export function temporaryFolder() {
-  const path = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "kaas-test-" }));
-  return { path, url: `file://${path}`, [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }) };
+import { writeFileSync } from "node:fs";
+
+/** Removed at the end of a `using` scope, or by `remove` where the owner has a life of its own. */
+export interface Temporary extends Disposable {
+  /** Has no symbolic links, so it matches the paths that the system reports. */
+  readonly path: string;
+  readonly url: string;
+  remove(): void;
+}
+
+/** Creates an empty folder. */
+export function temporaryFolder(options: Deno.MakeTempOptions = {}): Temporary {
+  const path = Deno.realPathSync(Deno.makeTempDirSync({ prefix: "kaas-test-", ...options }));
+  const remove = () => Deno.removeSync(path, { recursive: true });
+  return { path, url: `file://${path}`, remove, [Symbol.dispose]: remove };
+}
+
+/** Creates a file in a temporary folder of its own. */
+export function temporaryFile(name: string, content: string | Uint8Array = ""): Temporary {
+  const folder = temporaryFolder();
+  const path = `${folder.path}/${name}`;
+  writeFileSync(path, content);
+  return { ...folder, path, url: `file://${path}` };
 }
 
 /** Runs `test` with the path of a temporary folder. */

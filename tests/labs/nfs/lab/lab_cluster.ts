@@ -10,6 +10,7 @@ import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { ZERO_UUID } from "../../../../lib/protocol/schema.ts";
 import { askAny, Cluster } from "../../../support/brokers/cluster_load.ts";
 import { kaasCommand, until } from "../../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { type Guest, type Lab, MOUNT } from "./lab.ts";
 
 export const DATA = `${MOUNT}/data`;
@@ -28,11 +29,12 @@ export function kaasInGuest(): string[] {
     deno("cache", "main.ts");
     const shared = JSON.parse(new TextDecoder().decode(deno("info", "--json"))).denoDir;
     // Guests share no locks with this machine, so they get Deno databases that no other test writes.
-    const own = denoFolder = Deno.makeTempDirSync({ prefix: "kaas-guest-deno-" });
-    for (const name of ["npm", "gen"]) Deno.symlinkSync(`${shared}/${name}`, `${own}/${name}`);
+    const own = temporaryFolder();
+    denoFolder = own.path;
+    for (const name of ["npm", "gen"]) Deno.symlinkSync(`${shared}/${name}`, `${own.path}/${name}`);
     const [program, ...args] = kaasCommand();
-    new Deno.Command(program, { args: [...args, "--help"], env: { DENO_DIR: own } }).outputSync();
-    addEventListener("unload", () => Deno.removeSync(own, { recursive: true }));
+    new Deno.Command(program, { args: [...args, "--help"], env: { DENO_DIR: own.path } }).outputSync();
+    addEventListener("unload", own.remove);
   }
   return ["env", `DENO_DIR=${denoFolder}`, "DENO_NO_UPDATE_CHECK=1", ...kaasCommand().slice(0, -1)];
 }

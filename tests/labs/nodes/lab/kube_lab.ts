@@ -3,7 +3,8 @@
 import { fileURLToPath } from "node:url";
 import { runtimeFlags } from "../../../../deploy/build/bundle.ts";
 import { until } from "../../../support/processes/broker_process.ts";
-import { succeeds } from "../../../support/processes/programs.ts";
+import { isAvailable, succeeds } from "../../../support/processes/programs.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { outputOf } from "../../nfs/lab/lab.ts";
 
 const script = fileURLToPath(new URL("kube-lab", import.meta.url));
@@ -20,9 +21,7 @@ export function canRunLab(): boolean {
     "-c",
     "command -v apt-get && command -v micromamba && grep :memory: /proc/self/cgroup",
   );
-  const canRun = Deno.uid() === 0 && hasTools;
-  if (!canRun) console.error("tests: IGNORED: Kubernetes nodes need root on Debian, cgroup v1 and micromamba");
-  return canRun;
+  return isAvailable("root on Debian with cgroup v1 and micromamba, for the node lab,", Deno.uid() === 0 && hasTools);
 }
 
 /** Three nodes for pods. Taken down on disposal, or when this process dies. */
@@ -91,7 +90,7 @@ export class KubeLab implements AsyncDisposable {
 
   /** Loads an image without a shell, with this Deno and the bundle of kaas. `deno compile` would need a download. */
   async loadImage(): Promise<void> {
-    const work = await Deno.makeTempDir({ dir: this.folder });
+    const work = temporaryFolder({ dir: this.folder }).path;
     const bundling = `import { bundle } from "./deploy/build/bundle.ts"; await bundle("${work}/dist")`;
     await output(Deno.execPath(), "eval", bundling);
     const words = ["deno", "run", ...runtimeFlags, "/usr/local/bin/dist/main.js"].map((word) => `"${word}"`);
@@ -109,9 +108,15 @@ export class KubeLab implements AsyncDisposable {
     await this.helm("upgrade", "kaas", "deploy/helm/kaas", ...flags);
   }
 
-  /** Deletes the namespace, and empties the volume of the brokers. */
+  /** Deletes the namespace, and empties the volume of the brokers. Does nothing in a new lab. */
   async uninstall(): Promise<void> {
-    const volume = await this.kubectl("get", "pvc/kaas-data", "--output=jsonpath={.spec.volumeName}");
+    const volume = await this.kubectl(
+      "get",
+      "pvc/kaas-data",
+      "--ignore-not-found",
+      "--output=jsonpath={.spec.volumeName}",
+    );
+    if (volume === "") return;
     await this.kubectl("delete", "namespace/kaas", `persistentvolume/${volume}`);
     await Deno.remove(`${this.folder}/volumes/${volume}`, { recursive: true });
   }

@@ -12,12 +12,13 @@ import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { HandleRegistry } from "../../../support/volumes/handle_registry.ts";
+import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 import { type DiskUnderTest, openEmpty, testDisk } from "./disk_suite.ts";
 
-async function real(): Promise<DiskUnderTest> {
-  const folder = await Deno.makeTempDir({ prefix: "kaas-disk-" });
-  const dispose = () => Deno.remove(folder, { recursive: true });
-  return { disk: realDisk, folder, openHandles: () => openBelow(folder).length, dispose };
+function real(): Promise<DiskUnderTest> {
+  const { path: folder, remove } = temporaryFolder();
+  const dispose = () => Promise.resolve(remove());
+  return Promise.resolve({ disk: realDisk, folder, openHandles: () => openBelow(folder).length, dispose });
 }
 
 async function simulated(): Promise<DiskUnderTest> {

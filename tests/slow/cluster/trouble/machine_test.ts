@@ -11,6 +11,7 @@ import { until } from "../../../support/processes/broker_process.ts";
 import { clockSetBy, hasMachineClocks } from "../../../support/processes/machine_clock.ts";
 import { isAvailable, succeeds } from "../../../support/processes/programs.ts";
 import { canInjectFaults, InjectedFaults } from "../../../support/volumes/injected_faults.ts";
+import { temporaryFile } from "../../../support/volumes/temporary_folder.ts";
 import { assertSessionsKept, beginTransaction, onWire, read, troubleTest, untilEachWritten, write } from "./support.ts";
 
 const hasPrlimit = isAvailable("prlimit", succeeds("prlimit", "--version"));
@@ -72,27 +73,30 @@ troubleTest(
   "A wall clock that jumps by hours raises no epoch and aborts no transaction",
   hasMachineClocks,
   async () => {
-    const file = await Deno.makeTempFile({ prefix: "kaas-clock-" });
-    const setClock = (offset: string) => replaceFile(realDisk, file, new TextEncoder().encode(offset));
+    using file = temporaryFile("clock");
+    const setClock = (offset: string) => replaceFile(realDisk, file.path, new TextEncoder().encode(offset));
     await setClock("+0h");
-    await withCluster({ brokerCount: 1, optionsOf: () => ({ environment: clockSetBy(file) }) }, async (cluster) => {
-      await cluster.createTopic("orders", 1);
-      await cluster.createTopic("times", 1, { "message.timestamp.type": "LogAppendTime" });
-      await write(cluster, "times", "first");
-      const commit = await beginTransaction(cluster.brokers[0], "orders", "open");
-      const assignment = await lastAssignment(realDisk, cluster.dataFolder);
-      for (const hours of ["+1", "-3", "+5"]) {
-        await setClock(`${hours}h`);
-        await until(async () => {
-          const reply = await onWire(cluster.brokers[0], (wire) => wire.produce("times", batchOf(["x"])));
-          return Math.round((Number(reply.logAppendTimeMs) - Date.now()) / 3_600_000) === Number(hours);
-        }, "the jump");
-      }
-      await commit();
-      assert.deepEqual(await read(cluster, "orders"), ["open"]);
-      assert.deepEqual(await lastAssignment(realDisk, cluster.dataFolder), assignment);
-      assertSessionsKept(cluster);
-    }).finally(() => Deno.remove(file));
+    await withCluster(
+      { brokerCount: 1, optionsOf: () => ({ environment: clockSetBy(file.path) }) },
+      async (cluster) => {
+        await cluster.createTopic("orders", 1);
+        await cluster.createTopic("times", 1, { "message.timestamp.type": "LogAppendTime" });
+        await write(cluster, "times", "first");
+        const commit = await beginTransaction(cluster.brokers[0], "orders", "open");
+        const assignment = await lastAssignment(realDisk, cluster.dataFolder);
+        for (const hours of ["+1", "-3", "+5"]) {
+          await setClock(`${hours}h`);
+          await until(async () => {
+            const reply = await onWire(cluster.brokers[0], (wire) => wire.produce("times", batchOf(["x"])));
+            return Math.round((Number(reply.logAppendTimeMs) - Date.now()) / 3_600_000) === Number(hours);
+          }, "the jump");
+        }
+        await commit();
+        assert.deepEqual(await read(cluster, "orders"), ["open"]);
+        assert.deepEqual(await lastAssignment(realDisk, cluster.dataFolder), assignment);
+        assertSessionsKept(cluster);
+      },
+    );
   },
 );
 

@@ -22,6 +22,7 @@ import { fakeContext } from "../../../../support/kubernetes/fake_context.ts";
 import { FakeKube } from "../../../../support/kubernetes/fake_kube.ts";
 import { until } from "../../../../support/processes/broker_process.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
+import { temporaryFolder } from "../../../../support/volumes/temporary_folder.ts";
 
 const scram = { authentication: { type: "scram-sha-512" } };
 const quotas = { producerByteRate: 10 };
@@ -34,7 +35,8 @@ class World {
   readonly clock = new SimulatedClock();
   readonly api = this.kube.api();
   readonly context = fakeContext(this.api, this.clock);
-  readonly state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: Deno.makeTempDirSync() });
+  readonly #folder = temporaryFolder();
+  readonly state = stateOptions({ disk: realDisk, clock: systemClock, dataFolder: this.#folder.path });
   stop = () => Promise.resolve();
 
   constructor() {
@@ -117,7 +119,7 @@ class World {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.stop();
     await this.state.lock.stop();
-    await Deno.remove(this.state.dataFolder, { recursive: true });
+    this.#folder.remove();
   }
 }
 
