@@ -1,15 +1,41 @@
-/** NFS 4.1 as Linux mounts it by default. kaas is made for this volume, so `test:full` runs the essential cases too. */
+/** NFS 4.1 as Linux mounts it by default: all cases but those of `essentials_test.ts`. */
 
-import { isFullSize } from "../../support/full_size.ts";
-import { survivesLossAmidCommits, survivesLossDuringHandover } from "./failure_cases.ts";
-import { type Cases, essentials, labTest, LONG_LEASE_SECONDS, version4 } from "./suite.ts";
+import { onlySealedSegmentsAreDelegated } from "./delegation_case.ts";
+import {
+  exitsWithoutVolume,
+  keepsSchemaIds,
+  survivesKillOf,
+  survivesLossAmidCommits,
+  survivesLossDuringHandover,
+  survivesLossDuringReplay,
+  survivesLossOf,
+} from "./failure_cases.ts";
+import { queuesMove, topicsComeBack } from "./healthy_cases.ts";
+import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, staleCaches } from "./suite.ts";
 
-const all: Cases = {
-  ...version4,
-  // Without cached attributes, no broker could keep its session at the round trips of these cases.
-  "a leader loses power with several commits in flight": survivesLossAmidCommits,
-  "the old leader loses power during a handover": (cluster) => survivesLossDuringHandover(cluster, "leader"),
-  "the successor loses power during a handover": (cluster) => survivesLossDuringHandover(cluster, "successor"),
-};
-
-labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS }, isFullSize ? all : essentials);
+labTest("NFS with the default mount options", { leaseSeconds: LONG_LEASE_SECONDS }, {
+  ...checkVolumeOnVersion4,
+  "only sealed segments are delegated, and only for a moment": onlySealedSegmentsAreDelegated,
+  ...staleCaches,
+  "an undeleted, restored or cloned topic has the right records": topicsComeBack,
+  "a share group keeps its position when its partition moves to another machine": queuesMove,
+  "no acknowledged record is lost when a leader is killed": async (cluster) =>
+    survivesKillOf(cluster, await cluster.plainBroker()),
+  "no acknowledged record is lost when the controller is killed": async (cluster) =>
+    survivesKillOf(cluster, await cluster.controller()),
+  "no acknowledged record is lost when the controller loses power": async (cluster) =>
+    survivesLossOf(cluster, await cluster.controller(), "off"),
+  "no acknowledged record is lost when a leader loses power, and then its successor during the WAL replay":
+    survivesLossDuringReplay,
+  "no schema ID is used twice when the registry's owner loses power": keepsSchemaIds,
+  "no acknowledged record is lost when a leader is cut off from the volume": async (cluster) =>
+    survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
+  "no acknowledged record is lost when the controller is cut off from the volume": async (cluster) =>
+    survivesLossOf(cluster, await cluster.controller(), "cut"),
+  "a broker that is cut off from the volume exits on SIGTERM": exitsWithoutVolume,
+  "no acknowledged record is lost when a leader loses power with several commits in flight": survivesLossAmidCommits,
+  "no acknowledged record is lost when the old leader loses power during a handover": (cluster) =>
+    survivesLossDuringHandover(cluster, "leader"),
+  "no acknowledged record is lost when the successor loses power during a handover": (cluster) =>
+    survivesLossDuringHandover(cluster, "successor"),
+});

@@ -1,26 +1,11 @@
-/** Three brokers on three machines, on a real NFS server: the cases that every mount must pass. */
+/** Three brokers on three machines, on a real NFS server: the cases that several kinds of mount share. */
 
 import assert from "node:assert/strict";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { isAvailable, succeeds } from "../../support/processes/programs.ts";
-import { chosenCases } from "../cases.ts";
-import { onlySealedSegmentsAreDelegated } from "./delegation_case.ts";
-import {
-  exitsWithoutVolume,
-  keepsSchemaIds,
-  survivesKillOf,
-  survivesLossDuringReplay,
-  survivesLossOf,
-  survivesRevocationOf,
-} from "./failure_cases.ts";
-import {
-  changesReachAllBrokers,
-  checkAsPair,
-  onlyLeadersHoldFiles,
-  queuesMove,
-  recreatedTopicsAgree,
-  topicsComeBack,
-} from "./healthy_cases.ts";
+import { chosenCases, runCases } from "../cases.ts";
+import { survivesLossOf, survivesRevocationOf } from "./failure_cases.ts";
+import { changesReachAllBrokers, checkAsPair, onlyLeadersHoldFiles, recreatedTopicsAgree } from "./healthy_cases.ts";
 import { Lab, type LabOptions } from "./lab/lab.ts";
 import { LabCluster } from "./lab/lab_cluster.ts";
 
@@ -41,40 +26,24 @@ const settings = {
 /** Longer than any test waits, so that a failover that depends on the NFS lease fails. */
 export const LONG_LEASE_SECONDS = 1200;
 
-/** The cases that put little load on the machine, and so can run beside other tests. */
-export const essentials: Cases = {
+export const openHandles: Cases = {
   "only leaders hold files open, and no .nfsXXXX file stays": onlyLeadersHoldFiles,
-  "a leader loses power": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "off"),
 };
 
-const everyMount: Cases = {
-  ...essentials,
+export const powerCut: Cases = {
+  "no acknowledged record is lost when a leader loses power": async (cluster) =>
+    survivesLossOf(cluster, await cluster.plainBroker(), "off"),
+};
+
+/** The cases in which a client could act on cached names or attributes that another machine has changed. */
+export const staleCaches: Cases = {
   "all brokers agree on a topic that is recreated thirty times": recreatedTopicsAgree,
-  "settings, ACLs and users reach all brokers": changesReachAllBrokers,
-  "topics come back from their deletion and from snapshots": topicsComeBack,
-  "a share group goes on where it was, on each machine": queuesMove,
-  "a leader is killed": async (cluster) => survivesKillOf(cluster, await cluster.plainBroker()),
-  "the controller is killed": async (cluster) => survivesKillOf(cluster, await cluster.controller()),
-  "a frozen leader wakes up after its revocation": async (cluster) =>
+  "changed settings, ACLs and users reach all brokers": changesReachAllBrokers,
+  "no acknowledged record is lost when a frozen leader wakes up after its revocation": async (cluster) =>
     survivesRevocationOf(cluster, await cluster.plainBroker()),
-  "the controller loses power": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "off"),
-  "a leader of 200 partitions loses power, and its successor during the replay": survivesLossDuringReplay,
-  "an ID means one schema when the registry's owner loses power": keepsSchemaIds,
-  "a leader is cut off": async (cluster) => survivesLossOf(cluster, await cluster.plainBroker(), "cut"),
-  "the controller is cut off": async (cluster) => survivesLossOf(cluster, await cluster.controller(), "cut"),
-  "a broker that is cut off exits on SIGTERM": exitsWithoutVolume,
 };
 
-export const version3: Cases = {
-  async "check-volume confirms the assumptions of the fence"({ lab }) {
-    const { checks } = await checkAsPair(lab);
-    const judged = checks.filter(({ name }) => name === "folder-removed" || name === "folder-renamed");
-    assert.deepEqual(judged.map(({ verdict }) => verdict), ["pass", "pass"], JSON.stringify(judged));
-  },
-  ...everyMount,
-};
-
-export const version4: Cases = {
+export const checkVolumeOnVersion4: Cases = {
   async "check-volume passes on two machines, with the assumptions of the fence"({ lab }) {
     const { checks, advice } = await checkAsPair(lab);
     // The waits depend on the speed of this machine.
@@ -82,25 +51,20 @@ export const version4: Cases = {
     assert.deepEqual(judged.filter(({ verdict }) => verdict === "fail" || verdict === "not-tested"), []);
     assert.match(advice.join(), /leases-enable/);
   },
-  "only sealed segments are delegated, and only for a moment": onlySealedSegmentsAreDelegated,
-  ...everyMount,
 };
 
 /** Registers a test that starts a lab and runs the cases in turn. `more` holds further settings of the brokers. */
 export function labTest(name: string, options: LabOptions, cases: Cases, more = {}): void {
   const chosen = chosenCases(cases);
   const ignore = !canRun || chosen.length === 0;
-  Deno.test(name, { ignore }, async (test) => {
-    await using lab = await Lab.up(options);
-    const cluster = new LabCluster(lab, { ...settings, ...more });
-    for (const [name, run] of chosen) {
-      const hasPassed = await test.step(name, async () => {
+  Deno.test(name, { ignore }, (test) =>
+    runCases(test, chosen, {
+      start: async (cleanup) => new LabCluster(cleanup.use(await Lab.up(options)), { ...settings, ...more }),
+      async run(cluster, labCase) {
         await cluster.start();
-        await run(cluster);
+        await labCase(cluster);
         for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /unexpected failure|cannot be accepted/);
-      });
-      // A failed case may leave a machine without power.
-      if (!hasPassed) return cluster.printLogs();
-    }
-  });
+      },
+      printLogs: (cluster) => cluster.printLogs(),
+    }));
 }

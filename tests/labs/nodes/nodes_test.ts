@@ -6,7 +6,7 @@ import { goesOn, verifyLog } from "../../support/clients/written_records.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
 import { readSource } from "../../support/source/source_files.ts";
-import { chosenCases } from "../cases.ts";
+import { chosenCases, runCases } from "../cases.ts";
 import { BOOTSTRAP, canRunLab, KubeLab, TIMEOUT_MS } from "./lab/kube_lab.ts";
 
 const PARTITIONS = 12;
@@ -283,19 +283,24 @@ const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
   "a topic stays spread and served through a rolling restart, and while a node is cut off": survivesRestartAndCut,
   "a killed container and a dead node are replaced before their sessions expire": survivesKillAndDeadNode,
   "one upgrade turns on secure and an external listener, and loses no acknowledged record": securesAtOnce,
-  "two upgrades do so without cutting a client off": securesInSteps,
+  "two upgrades turn on secure without cutting a client off": securesInSteps,
   "a Job imports topics into a secure cluster": importsWithJob,
-  "one value restores a lost volume, and an uninstallation leaves no brokers": restores,
+  "backup.restore restores a lost volume, and an uninstallation leaves no brokers": restores,
 };
 
 const ignore = !canRunLab() || clientCommand("kafka-clients-4.4") === null;
 
-Deno.test("Kubernetes with real nodes", { ignore }, async (test) => {
-  await using lab = new KubeLab();
-  await lab.up();
-  await lab.loadImage();
-  for (const [at, [name, run]] of chosenCases(cases).entries()) {
-    if (at > 0) await lab.uninstall();
-    if (!await test.step(name, () => run(lab))) console.error(await lab.describe());
-  }
-});
+Deno.test("Kubernetes with real nodes", { ignore }, (test) =>
+  runCases(test, chosenCases(cases), {
+    async start(cleanup) {
+      const lab = cleanup.use(new KubeLab());
+      await lab.up();
+      await lab.loadImage();
+      return lab;
+    },
+    async run(lab, labCase) {
+      await lab.uninstall();
+      await labCase(lab);
+    },
+    printLogs: async (lab) => console.error(await lab.describe()),
+  }));

@@ -9,7 +9,6 @@ import { LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { succeeds, transactionalAt } from "../../support/clients/wire_transactions.ts";
-import { isFullSize } from "../../support/full_size.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess } from "../../support/processes/client_process.ts";
@@ -19,7 +18,7 @@ import { javaSettings, propertiesOf } from "../../support/security/client_logins
 import { hasOpenssl, Pki } from "../../support/security/pki.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
 
-const ignore = !isFullSize || lacksKafka("the migration guide") || clientCommand("kafka-clients-4.4") === null ||
+const ignore = lacksKafka("the migration guide") || clientCommand("kafka-clients-4.4") === null ||
   !hasOpenssl();
 
 /** Users log in at `securePort`, with `kafka-USER.properties`. The other listener is for the test's own setup. */
