@@ -1,4 +1,5 @@
-# Tests each change. The labs run weekly and for a tag. A tag such as v0.1.0 also makes a draft release.
+# Runs .ci/run for each change, test:full nightly, and the labs and soak weekly.
+# A tag such as v0.1.0 runs test:full and the labs, and makes a draft release.
 name: CI
 
 on:
@@ -8,13 +9,14 @@ on:
     tags: ["v*"]
   schedule:
     - cron: "17 3 * * 0"
+    - cron: "17 3 * * 1-6"
   workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -28,7 +30,14 @@ jobs:
       - run: deno task docs && git diff --exit-code
       - run: deno task test
 
+  # Together with `quick`, this is what .ci/run runs.
+  ci:
+    if: github.event_name == 'pull_request' || (github.event_name == 'push' && github.ref_type == 'branch')
+    uses: ./.github/workflows/task.yaml
+    with: { task: "test:ci" }
+
   full:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     name: full (${{ matrix.name }})
     needs: quick
     strategy:
@@ -37,13 +46,13 @@ jobs:
         include:
           - { name: clients, paths: tests/clients }
           - { name: Kubernetes, paths: tests/kubernetes }
-          - { name: NFS, paths: tests/labs/nfs/default_mount_test.ts }
+          - { name: NFS, paths: tests/labs/nfs/essentials_test.ts }
           - { name: the rest, paths: tests/quick tests/slow }
     uses: ./.github/workflows/task.yaml
-    with: { task: "test:full --rest ${{ matrix.paths }}" }
+    with: { task: "test:full ${{ matrix.paths }}" }
 
   labs:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    if: github.event.schedule == '17 3 * * 0' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     needs: quick
     uses: ./.github/workflows/task.yaml
     with:
@@ -52,13 +61,13 @@ jobs:
       runner: ${{ vars.LAB_RUNNER || 'ubuntu-24.04' }}
 
   soak:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    if: github.event.schedule == '17 3 * * 0' || github.event_name == 'workflow_dispatch'
     needs: quick
     uses: ./.github/workflows/task.yaml
     with: { task: soak --minutes=90 }
 
   outdated:
-    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    if: github.event.schedule == '17 3 * * 0' || github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     steps:

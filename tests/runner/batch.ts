@@ -15,7 +15,7 @@ export async function runBatch(jobs: readonly Job[], options: JobOptions): Promi
   const files = jobs.map(({ file }) => file);
   const name = `${commonFolder(files)}/ (${files.length} files)`;
   const together = await runJob({ ...jobs[0], file: name }, options, [BATCH_MODULE, "--", ...files]);
-  if (together.isComplete && !together.hasUncaughtError) return [together];
+  if (together.hasTimedOut || (together.isComplete && !together.hasUncaughtError)) return [together];
 
   // A crash or an uncaught error names no file, and cancels the tests of the files that follow.
   const alone: Result[] = [];

@@ -1,5 +1,6 @@
 /** Runs one test file with `deno test`. */
 
+import { setTimeout as sleep } from "node:timers/promises";
 import denoJson from "../../deno.json" with { type: "json" };
 import { killAll, pauseAtRandom } from "./signals.ts";
 import { type Outcome, outcomeOf } from "./test_output.ts";
@@ -11,6 +12,10 @@ export interface Job {
   readonly isBackground: boolean;
   /** Whether a test fails if it leaves a file, socket or timer open. */
   readonly checksLeaks?: boolean;
+  /** Runs only the tests whose names contain this text, unless the command line has a filter of its own. */
+  readonly filter?: string;
+  /** After this time, the job and all its processes are killed. */
+  readonly limitMinutes: number;
 }
 
 export interface Result extends Outcome {
@@ -18,6 +23,7 @@ export interface Result extends Outcome {
   readonly file: string;
   readonly seconds: number;
   readonly output: string;
+  readonly hasTimedOut: boolean;
 }
 
 export interface JobOptions {
@@ -30,15 +36,12 @@ export interface JobOptions {
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
 const rights = Object.keys(denoJson.test.permissions).map((right) => `--allow-${right}`);
 
-/** A file that prints nothing for this long is killed, so that the run ends and names the file. */
-const HUNG_MINUTES = 15;
-
 /**
  * Never rejects because of the tests: a process that crashes or hangs counts as one failed test.
  * @param target the module for `deno test`, with its arguments
  */
 export async function runJob(
-  { file, environment, isBackground, checksLeaks }: Job,
+  { file, environment, isBackground, checksLeaks, filter, limitMinutes }: Job,
   options: JobOptions,
   target = [file],
 ): Promise<Result> {
@@ -49,37 +52,48 @@ export async function runJob(
     // `deno task check` checks the types.
     ...[Deno.execPath(), "test", "--no-check", "--no-prompt", ...rights],
     ...checksLeaks ? ["--sanitize-resources"] : [],
+    ...filter && !options.flags.some((flag) => flag.startsWith("--filter")) ? [`--filter=${filter}`] : [],
     ...options.flags.filter((flag) => flag !== "--no-check"),
     ...target,
   ];
   const env = { ...environment, NO_COLOR: "1", KAAS_TEST_JOB: id };
-  const child = new Deno.Command(program, { args, env, stdin: "null", stdout: "piped", stderr: "piped" }).spawn();
+  const killer = new AbortController();
+  const child = new Deno.Command(program, {
+    args,
+    env,
+    signal: killer.signal,
+    stdin: "null",
+    stdout: "piped",
+    stderr: "piped",
+  }).spawn();
 
-  let isHung = false;
-  const watchdog = isBackground || options.showsOutput ? undefined : setTimeout(() => {
-    isHung = true;
-    killAll(child, id);
-  }, HUNG_MINUTES * 60_000);
-  const read = async (stream: ReadableStream<BufferSource>) => {
-    let text = "";
-    for await (const chunk of stream.pipeThrough(new TextDecoderStream())) {
-      text += chunk;
-      watchdog?.refresh();
+  const printed = { stdout: "", stderr: "" };
+  const read = async (stream: keyof typeof printed) => {
+    for await (const chunk of child[stream].pipeThrough(new TextDecoderStream())) {
+      printed[stream] += chunk;
       if (options.showsOutput) process.stdout.write(chunk);
     }
-    return text;
   };
-  const [stdout, stderr, { success, code }] = await Promise.all([
-    read(child.stdout),
-    read(child.stderr),
-    child.status,
+  const ending = Promise.all([
+    // A process that the test has left behind would keep the pipes open, and take CPU time from later jobs.
+    child.status.finally(() => killAll(id)),
+    read("stdout"),
+    read("stderr"),
     options.pauses && !isBackground && pauseAtRandom(child, id),
   ]);
-  clearTimeout(watchdog);
+  const [status] = await Promise.race([ending, sleep(limitMinutes * 60_000, [null], { ref: false })]);
+  const hasTimedOut = status === null;
+  if (hasTimedOut) {
+    // Nothing waits for these processes, because even SIGKILL may not end one that is inside a hung file system.
+    killer.abort();
+    killAll(id);
+  }
 
-  const output = stdout + stderr;
-  const result = { ...outcomeOf(output), file, output, seconds: (performance.now() - startMs) / 1000 };
-  if (result.isComplete && (success || result.failed > 0)) return result;
-  const reason = isHung ? `printed nothing for ${HUNG_MINUTES} minutes` : `exited with ${code}`;
-  return { ...result, failed: 1, failures: [[`${file} ${reason}`, ...output.trim().split("\n").slice(-5)].join("\n")] };
+  const output = `${printed.stdout}\n${printed.stderr}`;
+  const result = { ...outcomeOf(output), file, output, hasTimedOut, seconds: (performance.now() - startMs) / 1000 };
+  if (!hasTimedOut && result.isComplete && (status.success || result.failed > 0)) return result;
+  const reason = hasTimedOut ? `timed out after ${limitMinutes} minutes` : `exited with ${status.code}`;
+  const place = result.running.length > 0 ? `in "${result.running.join(" ... ")}"` : "outside its tests";
+  const failure = [`${file} ${reason} ${place}`, ...output.trim().split("\n").slice(-5)].join("\n");
+  return { ...result, failed: result.failed + 1, failures: [...result.failures, failure] };
 }

@@ -1,13 +1,13 @@
 /** Which test files each task runs, with which seeds, and in which order. CONTRIBUTING.md describes the suites. */
 
 import { importsOf, readSource, sourceFiles } from "../support/source/source_files.ts";
+import { CI_FILES, LONG_JOBS } from "./durations.ts";
 import type { Job } from "./job.ts";
 
-/** `full` is `quick` and `rest`. */
-export type Tier = "quick" | "rest" | "full" | "release" | "soak";
+export type Tier = "quick" | "ci" | "full" | "release" | "soak";
 
-/** The one lab that is also part of `full`, with fewer cases. */
-const DEFAULT_NFS = "tests/labs/nfs/default_mount_test.ts";
+/** The one lab that is part of `full`. */
+const ESSENTIAL_NFS = "tests/labs/nfs/essentials_test.ts";
 
 /** Quick files that are long, use hooks such as `beforeAll`, or measure or change their whole process. */
 export const UNBATCHED = [
@@ -22,7 +22,7 @@ export const UNBATCHED = [
 /** These run with Deno's leak check. */
 export const LEAK_CHECKED = ["tests/quick/storage", "tests/quick/volume", "tests/quick/broker"];
 
-/** The quick tier runs round 0 of each test's seeds. The rest runs round 1 of these simulations. */
+/** `quick` runs round 0 of each test's seeds. `full` also runs round 1 of these simulations. */
 export const SECOND_ROUND = [
   "tests/quick/storage/simulation/storage_swarm_test.ts",
   "tests/quick/storage/simulation/storage_damage_test.ts",
@@ -30,38 +30,16 @@ export const SECOND_ROUND = [
   "tests/quick/coordinator/simulation/transactions/transactions_cluster_test.ts",
 ];
 
-/** At its full size this test takes an hour, and little CPU time, so no other test waits for its end. */
+/** At its full size this test takes an hour, and little CPU time. `soak` runs it once, beside its rounds. */
 export const LONG_USE = "tests/slow/limits/long_use_test.ts";
 
 /** These labs simulate whole machines, which would miss their deadlines if other tests took the CPU. */
 const LABS_OF_MACHINES = ["tests/labs/nfs", "tests/labs/nodes"];
 
-/** These start first, in this order, so that no long file runs alone at the end. */
-export const LONGEST = [
-  "tests/slow/cluster/simulation",
-  "tests/quick/cluster/simulation",
-  "tests/quick/storage/simulation",
-  "tests/quick/coordinator/simulation/transactions",
-  "tests/labs/nfs/other_mounts_test.ts",
-  "tests/labs",
-  "tests/clients/coordinator/transactions_test.ts",
-  "tests/kubernetes/operator_test.ts",
-  "tests/clients/backup",
-  "tests/slow/backup",
-  "tests/clients/protocol",
-  "tests/kubernetes",
-  "tests/clients/packaging",
-  "tests/slow/cluster",
-  "tests/clients",
-  "tests/slow/limits",
-  "tests/slow",
-  "tests/quick/cluster/kafkajs_test.ts",
-  "tests/quick/wire",
-  "tests/quick/cli",
-  "tests/quick/storage",
-  "tests/quick/broker",
-  "tests/quick/kubernetes",
-];
+/** Several times as long as the longest job takes on two busy cores. */
+const LIMIT_MINUTES = 15;
+/** For jobs at their full size, and for simulations that wait for a core while the slow suites run. */
+const LONG_LIMIT_MINUTES = 45;
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
 export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
@@ -69,7 +47,8 @@ export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
   const unknown = paths.find((path) => !files.some((file) => isUnder(file, path)));
   if (unknown !== undefined) throw new Error(`${unknown} has no tests`);
   const isChosen = (file: string) => paths.length > 0 ? paths.some((path) => isUnder(file, path)) : isIn(tier, file);
-  return files.filter(isChosen).flatMap((file) => jobsOf(tier, file)).sort((a, b) => rankOf(a.file) - rankOf(b.file));
+  // The longest start first, so that no long file runs alone at the end.
+  return files.filter(isChosen).sort((a, b) => secondsOf(b) - secondsOf(a)).flatMap((file) => jobsOf(tier, file));
 }
 
 /** Groups the jobs that share a process, in the order of each group's first job. */
@@ -98,36 +77,46 @@ function isIn(tier: Tier, file: string): boolean {
   switch (tier) {
     case "quick":
       return suiteOf(file) === "quick";
-    case "rest":
+    case "ci":
+      return file in CI_FILES;
     case "full":
-      return suiteOf(file) !== "labs" || file === DEFAULT_NFS;
+      return suiteOf(file) !== "labs" || file === ESSENTIAL_NFS;
     case "release":
-      return !isIn("full", file) || imports(file, "tests/support/full_size.ts");
+      return !isIn("full", file) || (hasSizes(file) && file !== LONG_USE);
     case "soak":
-      return imports(file, "tests/support/seeds.ts");
+      return imports(file, "tests/support/seeds.ts") || file === LONG_USE;
   }
 }
 
 function jobsOf(tier: Tier, file: string): Job[] {
+  const isBackground = file.includes("/simulation/");
+  const isLong = tier === "release" || tier === "soak" || (tier === "full" && isBackground);
   const job = (environment = {}): Job => ({
     file,
     environment,
-    isBackground: file.includes("/simulation/"),
+    isBackground,
     checksLeaks: LEAK_CHECKED.some((path) => isUnder(file, path)),
+    limitMinutes: isLong ? LONG_LIMIT_MINUTES : LIMIT_MINUTES,
   });
-  const secondRound = SECOND_ROUND.includes(file) ? [job({ KAAS_TEST_ROUNDS: "1" })] : [];
   switch (tier) {
     case "quick":
+    case "ci":
       return [job()];
-    case "rest":
-      return suiteOf(file) === "quick" ? secondRound : [job()];
     case "full":
-      return [...secondRound, job()];
+      return SECOND_ROUND.includes(file) ? [job({ KAAS_TEST_ROUNDS: "1" }), job()] : [job()];
     case "release":
-      return [job({ KAAS_TEST_SIZE: "full" })];
+      return [{
+        ...job({ KAAS_TEST_SIZE: "full", KAAS_TEST_CLIENTS: "required" }),
+        filter: hasSizes(file) ? "(full size)" : undefined,
+      }];
     case "soak":
+      if (file === LONG_USE) return [{ ...job({ KAAS_TEST_SIZE: "full" }), limitMinutes: 120 }];
       return [job({ KAAS_TEST_ROUNDS: `${Math.floor(Math.random() * 1e6)}`, KAAS_TEST_FUZZ_SECONDS: "120" })];
   }
+}
+
+function hasSizes(file: string): boolean {
+  return imports(file, "tests/support/full_size.ts");
 }
 
 /** Whether a file imports `module`, itself or through helpers outside tests/support. */
@@ -140,9 +129,8 @@ function imports(file: string, module: string): boolean {
   return reached.has(module);
 }
 
-function rankOf(file: string): number {
-  const rank = LONGEST.findIndex((path) => isUnder(file, path));
-  return rank >= 0 ? rank : LONGEST.length;
+function secondsOf(file: string): number {
+  return CI_FILES[file] ?? Object.entries(LONG_JOBS).find(([path]) => isUnder(file, path))?.[1] ?? 0;
 }
 
 function isUnder(file: string, path: string): boolean {

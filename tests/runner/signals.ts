@@ -19,7 +19,7 @@ export async function pauseAtRandom(test: Deno.ChildProcess, jobId: string): Pro
     // The test stops first and continues last, so that it sends no signals of its own in between.
     signal(test.pid, "SIGSTOP");
     const pause = sleep(PAUSE_MS);
-    const others = runningProcesses(jobId).filter(({ pid }) => pid !== test.pid);
+    const others = processesOf(jobId).filter(({ pid, isStopped }) => pid !== test.pid && !isStopped);
     // `script` stops itself when it sees its child stop. Stopped from here, it would see that only after the pause.
     for (const { pid, name } of others) if (name !== "script") signal(pid, "SIGSTOP");
     await pause;
@@ -27,17 +27,22 @@ export async function pauseAtRandom(test: Deno.ChildProcess, jobId: string): Pro
   }
 }
 
-export function killAll(test: Deno.ChildProcess, jobId: string): void {
-  for (const { pid } of [test, ...runningProcesses(jobId)]) signal(pid, "SIGKILL");
+/** Kills the processes of a job, also those that its test has stopped. */
+export function killAll(jobId: string): void {
+  for (const { pid } of processesOf(jobId)) signal(pid, "SIGKILL");
 }
 
-function runningProcesses(jobId: string): { pid: number; name: string }[] {
-  // Deno itself reads /proc only with all rights. A SIGSTOP that is still pending is bit 18 of ShdPnd.
-  const script = `grep -lzxF "KAAS_TEST_JOB=$0" /proc/[0-9]*/environ | sed s/environ/status/ |
-    xargs -r grep -LE '^State:.T|^ShdPnd:.*[4-7c-f]....$' | xargs -r grep -H ^Name:`;
+function processesOf(jobId: string): { pid: number; name: string; isStopped: boolean }[] {
+  if (Deno.build.os !== "linux") return [];
+  // Deno itself reads /proc only with all rights.
+  const script = 'grep -lzxF "KAAS_TEST_JOB=$0" /proc/[0-9]*/environ | sed s/environ/status/ | xargs -r cat';
   const { stdout } = new Deno.Command("sh", { args: ["-c", script, jobId], stderr: "null" }).outputSync();
-  const lines = new TextDecoder().decode(stdout).matchAll(/^\/proc\/(\d+)\/status:Name:\t(.*)/gm);
-  return Array.from(lines, ([, pid, name]) => ({ pid: Number(pid), name }));
+  return new TextDecoder().decode(stdout).split(/^Name:\t/m).slice(1).map((status) => ({
+    pid: Number(/^Pid:\t(\d+)/m.exec(status)![1]),
+    name: status.split("\n")[0],
+    // A SIGSTOP that is still pending is bit 18 of ShdPnd.
+    isStopped: /^State:.T|^ShdPnd:.*[4-7c-f]....$/m.test(status),
+  })).filter(({ pid }) => pid > 0);
 }
 
 function signal(pid: number, name: Deno.Signal): void {

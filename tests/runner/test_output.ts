@@ -12,6 +12,8 @@ export interface Outcome {
   /** For each failure, the name of the test and the first lines of its error. */
   readonly failures: readonly string[];
   readonly tests: readonly { readonly name: string; readonly seconds: number }[];
+  /** The test and the steps that have begun and not ended, outermost first. Empty unless the process ended early. */
+  readonly running: readonly string[];
   /** Why tests were skipped, from lines that begin with `tests: IGNORED: `. */
   readonly missing: readonly string[];
 }
@@ -33,8 +35,19 @@ export function outcomeOf(output: string): Outcome {
       name,
       seconds: 60 * Number(minutes) + Number(seconds) + Number(ms) / 1000,
     })),
+    running: runningIn(output),
     missing: output.match(/(?<=^tests: IGNORED: ).*/gm) ?? [],
   };
+}
+
+/** Deno prints `NAME ...` when a test or step begins, and completes or repeats that line with the verdict. */
+function runningIn(output: string): string[] {
+  const running = new Set<string>();
+  for (const [, name, verdict] of output.matchAll(/^ *(\S.*) \.\.\.(?: (ok|FAILED|ignored|cancelled)\b.*)?$/gm)) {
+    if (verdict === undefined) running.add(name);
+    else running.delete(name);
+  }
+  return [...running];
 }
 
 function failuresOf(output: string): string[] {

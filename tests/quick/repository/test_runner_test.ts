@@ -2,12 +2,13 @@
 
 import assert from "node:assert/strict";
 import { runBatch } from "../../runner/batch.ts";
-import { runJob } from "../../runner/job.ts";
-import { batchesOf, LEAK_CHECKED, LONGEST, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
+import { CI_FILES, LONG_JOBS } from "../../runner/durations.ts";
+import { type Job, runJob } from "../../runner/job.ts";
+import { batchesOf, LEAK_CHECKED, LONG_USE, planJobs, SECOND_ROUND, type Tier, UNBATCHED } from "../../runner/plan.ts";
 import { summaryOf } from "../../runner/report.ts";
 import { outcomeOf } from "../../runner/test_output.ts";
 import { importsOf, readSource, sourceFiles } from "../../support/source/source_files.ts";
-import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { temporaryFile, temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const suite = `
   Deno.test("passes", () => {});
@@ -20,20 +21,17 @@ const suite = `
 const passing = 'Deno.test("passes", () => {});';
 const options = { flags: ["--no-config"], pauses: false, showsOutput: false };
 
+const jobOf = (file: string): Job => ({ file, environment: {}, isBackground: false, limitMinutes: 5 });
+
 async function runSource(source: string) {
-  const file = await Deno.makeTempFile({ suffix: "_test.js" });
-  try {
-    await Deno.writeTextFile(file, source);
-    return await runJob({ file, environment: {}, isBackground: false }, options);
-  } finally {
-    await Deno.remove(file);
-  }
+  using file = temporaryFile("one_test.js", source);
+  return await runJob(jobOf(file.path), options);
 }
 
 /** Runs the sources as the files `0_test.js`, `1_test.js`, … of one batch. */
 async function summaryOfBatch(...sources: string[]): Promise<string> {
   using folder = temporaryFolder();
-  const jobs = sources.map((_, i) => ({ file: `${folder.path}/${i}_test.js`, environment: {}, isBackground: false }));
+  const jobs = sources.map((_, i) => jobOf(`${folder.path}/${i}_test.js`));
   for (const [i, { file }] of jobs.entries()) await Deno.writeTextFile(file, sources[i]);
   return summaryOf(await runBatch(jobs, options), 1);
 }
@@ -51,6 +49,31 @@ Deno.test("A file that does not load, or whose process dies, counts as failed", 
     assert.equal((await runSource(source)).failed, 1, source);
   }
 });
+
+Deno.test("A job that reaches its time limit fails, and names the running test and step", async () => {
+  using file = temporaryFile(
+    "hanging_test.js",
+    `${passing}
+    Deno.test("hangs", async (t) => {
+      await t.step("first", () => console.log("output"));
+      await t.step("second", () => new Promise(() => setInterval(() => console.log("still busy"), 100)));
+    });`,
+  );
+  const { failed, failures } = await runJob({ ...jobOf(file.path), limitMinutes: 0.2 }, options);
+  assert.equal(failed, 1);
+  assert.match(failures[0], /hanging_test.js timed out after 0.2 minutes in "hangs \.\.\. second"\n/);
+});
+
+Deno.test(
+  "A job ends although its test leaves a stopped process behind",
+  { ignore: Deno.build.os !== "linux" },
+  async () => {
+    const { passed, failed } = await runSource(`Deno.test("leaves a process", () => {
+    new Deno.Command("sh", { args: ["-c", "sleep 1000 & kill -STOP $!"], stdout: "inherit", stderr: "inherit" }).outputSync();
+  });`);
+    assert.deepEqual({ passed, failed }, { passed: 1, failed: 0 });
+  },
+);
 
 Deno.test("A test of storage fails if relinquishing leaves a handle open", async () => {
   const [job] = planJobs("quick", ["tests/quick/storage/partition_log_test.ts"]);
@@ -94,14 +117,9 @@ Deno.test("The times of tests are read in each unit, without those of their step
   assert.deepEqual(tests, [{ name: "a", seconds: 0.02 }, { name: "b", seconds: 65 }]);
 });
 
-Deno.test("The quick tests and the rest make up the full run, and nothing runs twice", () => {
-  const jobs = (...tiers: Tier[]) => tiers.flatMap((tier) => planJobs(tier)).map((job) => JSON.stringify(job)).sort();
-  assert.deepEqual(jobs("quick", "rest"), [...new Set(jobs("full"))]);
-});
-
-Deno.test("A path without tests is refused, and the lists of the plan have none", () => {
+Deno.test("planJobs refuses a path without tests, and each path in its own lists has tests", () => {
   assert.throws(() => planJobs("quick", ["tests/uni"]), /tests\/uni has no tests/);
-  planJobs("full", [...LONGEST, ...UNBATCHED, ...SECOND_ROUND, ...LEAK_CHECKED]);
+  planJobs("full", [...Object.keys({ ...CI_FILES, ...LONG_JOBS }), ...UNBATCHED, ...SECOND_ROUND, ...LEAK_CHECKED]);
 });
 
 const testFiles = sourceFiles("tests").filter((file) => file.endsWith("_test.ts"));
@@ -115,11 +133,51 @@ Deno.test("Each test is run by test:full or test:release, and soak only repeats 
   assert.ok(filesOf("soak").has("tests/quick/coordinator/groups/classic/classic_group_model_test.ts"));
 });
 
+Deno.test("test:ci runs exactly the listed files, which are part of test:full and not of test", () => {
+  assert.deepEqual(filesOf("ci"), new Set(Object.keys(CI_FILES)));
+  assert.ok(filesOf("ci").isSubsetOf(filesOf("full").difference(filesOf("quick"))));
+});
+
+Deno.test("test:release repeats only the tests of test:full that have a full size, and each such file has one", () => {
+  const full = filesOf("full");
+  for (const { file, filter } of planJobs("release")) {
+    assert.equal(filter, full.has(file) ? "(full size)" : undefined, file);
+    assert.equal(/\bsized\(/.test(readSource(file)), full.has(file), file);
+  }
+});
+
+Deno.test("The hour of long use runs in soak, and not in test:release", () => {
+  assert.equal(planJobs("soak").find(({ file }) => file === LONG_USE)?.environment.KAAS_TEST_SIZE, "full");
+  assert.ok(!filesOf("release").has(LONG_USE));
+});
+
+Deno.test("test:release fails if the programs of a lab are missing", async () => {
+  const labs = ["tests/labs/nodes", "tests/labs/containers", "tests/labs/nfs/default_mount_test.ts"];
+  for (const job of planJobs("release", labs)) {
+    const environment = { KAAS_TEST_CLIENTS: "", ...job.environment, PATH: "/nowhere" };
+    const { failures } = await runJob({ ...job, environment }, { ...options, flags: [] });
+    assert.match(failures.join(), /is missing, so the tests that need it cannot run/, job.file);
+  }
+});
+
+Deno.test("The cases after a failed case run in a new lab, once the old lab is down", async () => {
+  const { output, failed } = await runSource(`
+    import { runCases } from "${import.meta.resolve("../../labs/cases.ts")}";
+    const events = [];
+    Deno.test("lab", (test) => runCases(test, ["a", "bad", "c", "d"].map((name) => [name, name]), {
+      start(cleanup) { events.push("up"); cleanup.defer(() => events.push("down")); },
+      run(_, name) { events.push(name); if (name === "bad") throw new Error(name); },
+      printLogs: () => events.push("logs"),
+    }).then(() => console.log(events.join(" "))));`);
+  assert.equal(failed, 1);
+  assert.match(output, /^up a bad logs down up c d down$/m);
+});
+
 Deno.test("The jobs of the workflow make up test:full", () => {
   const jobs = [...readSource(".github/workflows/ci.yaml").matchAll(/^ +- \{ name: .*, paths: (.*) \}$/gm)];
-  const planned = jobs.flatMap(([, paths]) => planJobs("rest", paths.split(" ")));
+  const planned = jobs.flatMap(([, paths]) => planJobs("full", paths.split(" ")));
   const sorted = (all: readonly object[]) => all.map((job) => JSON.stringify(job)).sort();
-  assert.deepEqual(sorted(planned), sorted(planJobs("rest")));
+  assert.deepEqual(sorted(planned), sorted(planJobs("full")));
 });
 
 Deno.test("Each test lies in a suite, and none in quick/ or slow/ uses an installed client", () => {
@@ -129,4 +187,11 @@ Deno.test("Each test lies in a suite, and none in quick/ or slow/ uses an instal
     if (!/^tests\/(quick|slow)\//.test(file)) continue;
     for (const { target } of importsOf(file, readSource(file))) assert.doesNotMatch(target, needsClients, file);
   }
+});
+
+Deno.test("Tests create temporary files only with their helper, and turn off no leak check that is not on", () => {
+  const matching = (pattern: RegExp) => sourceFiles("tests").filter((file) => pattern.test(readSource(file)));
+  assert.deepEqual(matching(/\.makeTemp(Dir|File)/), ["tests/support/volumes/temporary_folder.ts"]);
+  const isChecked = (file: string) => LEAK_CHECKED.some((folder) => file.startsWith(folder));
+  assert.deepEqual(matching(/sanitize(Ops|Resources): false/).filter((file) => !isChecked(file)), []);
 });

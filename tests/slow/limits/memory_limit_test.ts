@@ -11,6 +11,7 @@ import { overload } from "../../support/brokers/overload.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { brokerIsKaas, brokersAreOwned, startBroker, until } from "../../support/processes/broker_process.ts";
+import { isAvailable } from "../../support/processes/programs.ts";
 import { Rest, submitted } from "../../support/schemas/rest.ts";
 
 const MIB = 1 << 20;
@@ -36,8 +37,7 @@ function cgroupOf(limit: string) {
 
 function hasCgroups(): boolean {
   using cgroup = cgroupOf("1G");
-  if (cgroup === null) console.error("tests: IGNORED: memory limits need the right to create a memory cgroup");
-  return cgroup !== null;
+  return isAvailable("the right to create a memory cgroup", cgroup !== null);
 }
 
 const ignore = !brokersAreOwned || !brokerIsKaas || !("constrainedMemory" in process) || !hasCgroups();
