@@ -21,7 +21,7 @@ function commitOf(groupId: string, offsets: ReturnType<typeof offsetOf>[]) {
   return { groupId, memberId: "", instanceId: null, generationId: -1, retentionMs: -1, offsets };
 }
 
-/** A round of two members up to where the leader has to assign. */
+/** Brings a group of two members to CompletingRebalance. */
 async function assigning(world: GroupWorld): Promise<[leader: Membership, follower: Membership]> {
   const one = await world.join("g");
   const two = await world.join("g");
@@ -29,7 +29,7 @@ async function assigning(world: GroupWorld): Promise<[leader: Membership, follow
   return [membershipOf(led.reply), membershipOf(two.reply)];
 }
 
-Deno.test("Anybody commits to a group that has no members, under any name, the empty one too", () =>
+Deno.test("OffsetCommit without a member ID succeeds for a group without members, even with an empty group ID", () =>
   withGroups(async (world) => {
     for (const groupId of ["simple", ""]) {
       assert.deepEqual(await world.commit(groupId, { 0: 5, 3: 7 }), [NONE, NONE]);
@@ -46,7 +46,7 @@ Deno.test("Anybody commits to a group that has no members, under any name, the e
     assert.equal(world.groups.list().length, 2);
   }));
 
-Deno.test("A group with members takes commits from them alone", () =>
+Deno.test("OffsetCommit to a group with members is accepted only from a member", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     assert.equal(await world.commit("g", { 0: 1 }), ErrorCode.UNKNOWN_MEMBER_ID);
@@ -59,7 +59,7 @@ Deno.test("A group with members takes commits from them alone", () =>
     assert.equal(world.committed("g"), 3);
   }));
 
-Deno.test("Members commit while a round is joined, not while its assignment is awaited", () =>
+Deno.test("OffsetCommit succeeds in PreparingRebalance, and gets REBALANCE_IN_PROGRESS in CompletingRebalance", () =>
   withGroups(async (world) => {
     const [leader, follower] = await world.stable("g", [{}, {}]);
     const rejoin = await world.join("g", { id: follower.id, protocols: { range: "x" } });
@@ -71,7 +71,7 @@ Deno.test("Members commit while a round is joined, not while its assignment is a
     assert.equal(world.committed("g"), 1);
   }));
 
-Deno.test("A commit shows that its member lives", () =>
+Deno.test("OffsetCommit renews a classic member's session", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ sessionMs: 10_000 }]);
     for (let round = 0; round < 5; round++) {
@@ -81,7 +81,7 @@ Deno.test("A commit shows that its member lives", () =>
     assert.equal(world.beat("g", one), NONE);
   }));
 
-Deno.test("Metadata that is too long is refused by itself, counted in characters", () =>
+Deno.test("OffsetCommit returns OFFSET_METADATA_TOO_LARGE per partition, and counts characters, not bytes", () =>
   withGroups(async (world) => {
     const outcome = await world.groups.commit(commitOf("g", [
       offsetOf(0, 1, "t", "12345678"),
@@ -96,7 +96,7 @@ Deno.test("Metadata that is too long is refused by itself, counted in characters
     assert.equal(world.stateOf("none"), "Empty");
   }, { settings: { offsetMetadataMaxBytes: 8 } }));
 
-Deno.test("An offset is seen when it is durable, and not before", () =>
+Deno.test("A committed offset is visible only once it is durable", () =>
   withGroups(async (world) => {
     const committing = world.commit("g", { 0: 5 });
     assert.equal(world.committed("g"), null);
@@ -112,7 +112,7 @@ Deno.test("Commits to one partition take effect in the order in which they came"
     assert.equal(world.committed("g"), 49);
   }));
 
-Deno.test("Offsets of what members subscribe to stay; others go when they are old enough", () =>
+Deno.test("In a group with members, only the offsets of unsubscribed topics expire", () =>
   withGroups(async (world) => {
     const beats = { sessionMs: 1_800_000, rebalanceMs: 1_800_000 };
     const [one] = await world.stable("g", [{ ...beats, protocols: { range: subscriptionTo("used") } }]);
@@ -126,7 +126,7 @@ Deno.test("Offsets of what members subscribe to stay; others go when they are ol
     assert.equal(world.committed("g", 0, "used"), 1);
   }, { settings: { offsetRetentionMs: DAY_MS } }));
 
-Deno.test("Where it cannot be known what members consume, no offset goes", () =>
+Deno.test("No offset expires in a group whose members' subscriptions cannot be parsed", () =>
   withGroups(async (world) => {
     const patient = { sessionMs: 1_800_000, rebalanceMs: 1_800_000 };
     const [one] = await world.stable("g", [{ ...patient, protocols: { range: "no subscription" } }]);
@@ -144,7 +144,7 @@ Deno.test("Where it cannot be known what members consume, no offset goes", () =>
     assert.deepEqual([world.committed("g"), world.committed("h")], [1, 1]);
   }, { settings: { offsetRetentionMs: DAY_MS } }));
 
-Deno.test("An empty group goes with the last of its offsets, counted from when it became empty", () =>
+Deno.test("An Empty group is deleted when its last offset expires, also across a restart", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ protocols: { range: subscriptionTo("t") } }]);
     await world.commit("g", { 0: 1 }, { as: one });
@@ -160,7 +160,7 @@ Deno.test("An empty group goes with the last of its offsets, counted from when i
     assert.equal(world.groups.offsetsOf("g"), undefined);
   }, { settings: { offsetRetentionMs: DAY_MS } }));
 
-Deno.test("The end that a client gave for its offsets is kept over a restart", () =>
+Deno.test("The retention time of an OffsetCommit request survives a restart", () =>
   withGroups(async (world) => {
     await world.commit("g", { 0: 1 }, { retentionMs: 3_600_000 });
     await world.commit("g", { 1: 1 });
@@ -171,7 +171,7 @@ Deno.test("The end that a client gave for its offsets is kept over a restart", (
     assert.deepEqual([world.committed("g", 0), world.committed("g", 1)], [null, 1]);
   }));
 
-Deno.test("Expiry takes no offset that is being committed", () =>
+Deno.test("An offset does not expire while a new commit for it is being written", () =>
   withGroups(async (world) => {
     await world.commit("g", { 0: 1, 1: 1 });
     await world.pass(2 * DAY_MS);
@@ -184,7 +184,7 @@ Deno.test("Expiry takes no offset that is being committed", () =>
     assert.deepEqual([world.committed("g", 0), world.committed("g", 1)], [2, null]);
   }, { settings: { offsetRetentionMs: DAY_MS, expiryIntervalMs: 9 * DAY_MS } }));
 
-Deno.test("Offsets of topics that members consume cannot be deleted, others can", () =>
+Deno.test("OffsetDelete returns GROUP_SUBSCRIBED_TO_TOPIC for subscribed topics, and deletes other offsets", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ protocols: { range: subscriptionTo("used") } }]);
     await world.commit("g", { 0: 1 }, { as: one, topic: "used" });
@@ -200,7 +200,7 @@ Deno.test("Offsets of topics that members consume cannot be deleted, others can"
     assert.deepEqual([world.committed("g", 0, "used"), world.committed("g", 0, "left")], [1, null]);
   }));
 
-Deno.test("Offsets of a group with members of another kind cannot be deleted; those of an empty group can", () =>
+Deno.test("OffsetDelete returns NON_EMPTY_GROUP for a Connect group until its members have left", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ type: "connect" }]);
     await world.commit("g", { 0: 1 }, { as: one });
@@ -213,7 +213,7 @@ Deno.test("Offsets of a group with members of another kind cannot be deleted; th
     assert.equal(await world.groups.deleteOffsets("", partitions), ErrorCode.INVALID_GROUP_ID);
   }));
 
-Deno.test("A group is deleted with its offsets, for good, unless it has members", () =>
+Deno.test("DeleteGroups durably deletes a group and its offsets, or returns NON_EMPTY_GROUP if it has members", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     await world.commit("g", { 0: 1 }, { as: one });
@@ -231,7 +231,7 @@ Deno.test("A group is deleted with its offsets, for good, unless it has members"
     assert.equal(await world.groups.deleteGroup(""), NONE, "the empty name too");
   }));
 
-Deno.test("Who joins or commits while a group is being deleted has a group afterwards, also after a restart", () =>
+Deno.test("JoinGroup or OffsetCommit during DeleteGroups durably recreates the group, without its old offsets", () =>
   withGroups(async (world) => {
     await world.commit("g", { 0: 1, 1: 1 });
     const deleting = world.groups.deleteGroup("g");
@@ -252,7 +252,7 @@ Deno.test("Who joins or commits while a group is being deleted has a group after
     assert.deepEqual([world.committed("h", 0), world.committed("h", 1)], [null, 2]);
   }));
 
-Deno.test("The offsets of a deleted topic go, in every group", () =>
+Deno.test("Deleting a topic deletes its offsets in every group", () =>
   withGroups(async (world) => {
     await world.commit("g", { 0: 1, 1: 1 }, { topic: "gone" });
     await world.commit("h", { 0: 1 }, { topic: "gone" });
@@ -265,7 +265,7 @@ Deno.test("The offsets of a deleted topic go, in every group", () =>
     }
   }));
 
-Deno.test("A coordinator that hears late of a deletion keeps the offsets of the next topic of that name", () =>
+Deno.test("A coordinator that learns late of a topic's deletion keeps the offsets of the recreated topic", () =>
   withGroups(async (world) => {
     const ids = [crypto.randomUUID(), crypto.randomUUID(), undefined];
     const offsets = ids.map((topicId, partition) => ({
@@ -289,7 +289,7 @@ Deno.test("A coordinator that hears late of a deletion keeps the offsets of the 
     assert.deepEqual([0, 1, 2].map((partition) => world.committed("g", partition)), [null, 1, null]);
   }));
 
-Deno.test("Offsets of groups with very long ids stay apart", () =>
+Deno.test("Groups whose very long IDs differ only at the end keep separate offsets after a restart", () =>
   withGroups(async (world) => {
     const ids = ["a", "b"].map((end) => "g".repeat(20_000) + end);
     for (const [at, id] of ids.entries()) await world.commit(id, { 0: at, 1: at + 2 });
@@ -303,7 +303,7 @@ Deno.test("A member id fits into a response, however long the client's id is", (
     assert.ok(id.length <= 32_767);
   }));
 
-Deno.test("A stable group is stable after a restart: same generation, same members, same parts", () =>
+Deno.test("A Stable classic group keeps its generation, members and assignments through a restart", () =>
   withGroups(async (world) => {
     const members = await world.stable("g", [{}, { instance: "b" }, {}]);
     const before = world.groups.describe("g");
@@ -329,7 +329,7 @@ Deno.test("Members that do not come back after a restart are dropped when their 
     assert.equal((await world.join("g", { id: one.id })).reply.members.length, 1);
   }));
 
-Deno.test("An assignment is answered only when it is durable, and a crash before that leaves the generation before", () =>
+Deno.test("A coordinator crash before SyncGroup restores the group's previous generation", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     const joined = await world.join("g", { id: one.id });
@@ -340,7 +340,7 @@ Deno.test("An assignment is answered only when it is durable, and a crash before
     assert.equal(world.beat("g", one), NONE);
   }));
 
-Deno.test("A commit that cannot be made durable is refused, and so is everything from then on", () =>
+Deno.test("After a failed journal sync, all group requests get COORDINATOR_NOT_AVAILABLE until a restart", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     await world.commit("g", { 0: 1 }, { as: one });
@@ -360,7 +360,7 @@ Deno.test("A commit that cannot be made durable is refused, and so is everything
     assert.ok([1, 2].includes(world.committed("g") ?? 0));
   }));
 
-Deno.test("An assignment that cannot be made durable is given to nobody", () =>
+Deno.test("SyncGroup returns COORDINATOR_NOT_AVAILABLE to all members if the assignment cannot be synced", () =>
   withGroups(async (world) => {
     const [leader, follower] = await assigning(world);
     const waiting = await world.sync("g", follower);
@@ -375,7 +375,7 @@ Deno.test("An assignment that cannot be made durable is given to nobody", () =>
     ]);
   }));
 
-Deno.test("While the state is read everything is refused, with a word to try again", () =>
+Deno.test("Heartbeat and OffsetCommit return COORDINATOR_LOAD_IN_PROGRESS while the coordinator loads", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     const restarting = world.crash();
@@ -394,7 +394,7 @@ Deno.test("While the state is read everything is refused, with a word to try aga
     assert.equal(world.beat("g", one), NONE);
   }));
 
-Deno.test("A coordinator that stops answers everybody who waits", () =>
+Deno.test("A stopping coordinator answers pending JoinGroup and SyncGroup requests with NOT_COORDINATOR", () =>
   withGroups(async (world) => {
     const [leader, follower] = await assigning(world);
     const syncing = await world.sync("g", follower);
@@ -409,7 +409,7 @@ Deno.test("A coordinator that stops answers everybody who waits", () =>
     await world.crash();
   }));
 
-Deno.test("Names of groups that come to nothing leave nothing", () =>
+Deno.test("Groups that only ever had pending members are removed when those members expire", () =>
   withGroups(async (world) => {
     for (let index = 0; index < 2_000; index++) {
       const groupId = `g${index}`;
@@ -435,7 +435,7 @@ Deno.test("Names of groups that come to nothing leave nothing", () =>
     assert.equal(world.groups.list().length, 0);
   }));
 
-Deno.test("A very large commit is written in many rounds, and a later commit still wins", () =>
+Deno.test("A very large OffsetCommit is split into many writes, and a later commit still wins", () =>
   withGroups(async (world) => {
     const offsets = Array.from({ length: 120_000 }, (_, partition) => offsetOf(partition, 1));
     const before = world.disk.operations;
@@ -449,7 +449,7 @@ Deno.test("A very large commit is written in many rounds, and a later commit sti
     );
   }));
 
-Deno.test("Changes are refused while too many wait for the journal", () =>
+Deno.test("OffsetCommit and JoinGroup return COORDINATOR_NOT_AVAILABLE while the journal's queue is full", () =>
   withGroups(async (world) => {
     const commits = Array.from({ length: 40_000 }, (_, offset) => world.commit("g", { 0: offset }));
     const joined = await world.join("h");

@@ -6,7 +6,7 @@ import { JournalState } from "../../../../lib/storage/journal/journal_state.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 
 for (const groupId of ["g", "long".repeat(200)]) {
-  Deno.test(`With an id of length ${groupId.length}, offsets come back as they were, and free all their memory`, () => {
+  Deno.test(`DurableOffsets returns what was set, and frees its memory (group ID length ${groupId.length})`, () => {
     const random = new SeededRandom(1);
     const journal = new JournalState(() => true);
     let offsets = new DurableOffsets(groupId, journal);

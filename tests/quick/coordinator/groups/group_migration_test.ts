@@ -1,4 +1,4 @@
-/** Groups between the two protocols: members of the classic one as guests, and the ways up and down. */
+/** Upgrades and downgrades between the group protocols, and classic members ("guests") of consumer groups. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../lib/base/errors.ts";
@@ -61,7 +61,7 @@ async function rejoin(world: GroupWorld, { id, instance }: Membership, has: read
   return membershipOf(await enter(world, has, { id, instance }), instance);
 }
 
-test("A member of the consumer protocol takes a classic group up, and what classic members have stays theirs", async (world) => {
+test("A consumer-protocol member upgrades a classic group, and waits for classic members to revoke", async (world) => {
   const old = await classicGroup(world);
   const newMember = await join(world, "new");
   assert.equal(told(world, newMember), "");
@@ -82,7 +82,7 @@ test("A member of the consumer protocol takes a classic group up, and what class
   assert.equal(described(world).phase, "Stable");
 });
 
-test("The last member of the consumer protocol takes the group down, and the others begin a round", async (world) => {
+test("A group is downgraded and rebalances when its last consumer-protocol member leaves", async (world) => {
   const old = await classicGroup(world);
   await join(world, "new");
   await rejoin(world, old, [0, 1]);
@@ -94,7 +94,7 @@ test("The last member of the consumer protocol takes the group down, and the oth
   assert.equal(after.id, old.id);
 });
 
-test("It goes down also when the last such member is silent for too long", async (world) => {
+test("A group is downgraded when the session of its last consumer-protocol member expires", async (world) => {
   const old = await classicGroup(world, { sessionMs: 100_000 });
   await join(world, "new");
   await enter(world, [0, 1], { id: old.id, sessionMs: 100_000 });
@@ -104,7 +104,7 @@ test("It goes down also when the last such member is silent for too long", async
   assert.equal(lost.errorCode, ErrorCode.UNKNOWN_MEMBER_ID, "it may join again");
 });
 
-test("Where the policy forbids it, groups stay what they are", async (world) => {
+test("A group is upgraded or downgraded only if group.consumer.migration.policy allows it", async (world) => {
   policy(world, "disabled");
   const old = await classicGroup(world);
   assert.equal((await join(world, "new")).errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
@@ -136,7 +136,7 @@ test("An empty group takes the protocol of its first member, and keeps its offse
   assert.equal(world.committed("g"), 7);
 });
 
-test("Members of another protocol type, or without a subscription, have no way up", async (world) => {
+test("A Connect group is not upgraded, and a consumer group rejects members that are no consumers", async (world) => {
   await world.stable("g", [{ type: "connect" }]);
   assert.equal((await join(world, "new")).errorCode, ErrorCode.GROUP_ID_NOT_FOUND);
   await join(world, "a", {}, "other");
@@ -146,7 +146,7 @@ test("Members of another protocol type, or without a subscription, have no way u
   assert.equal((await joined("consumer", new Uint8Array(1))).reply.errorCode, INCONSISTENT_GROUP_PROTOCOL);
 });
 
-test("Classic members of a consumer group must share a protocol, as they may be among themselves one day", async (world) => {
+test("A consumer group rejects a classic member that shares no protocol with the other classic ones", async (world) => {
   await join(world, "a");
   const metadata = subscribing(["t"], []);
   const joined = async (...names: string[]) => {
@@ -158,7 +158,7 @@ test("Classic members of a consumer group must share a protocol, as they may be 
   assert.equal(await joined("range"), ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
 });
 
-test("A guest that must know its id is given one; one that claims partitions but is nobody is sent away", async (world) => {
+test("JoinGroup to a consumer group gets MEMBER_ID_REQUIRED, or UNKNOWN_MEMBER_ID for an unknown owner of partitions", async (world) => {
   await join(world, "a");
   const first = await enter(world, [], { needsKnownId: true });
   assert.equal(first.errorCode, ErrorCode.MEMBER_ID_REQUIRED);
@@ -166,7 +166,7 @@ test("A guest that must know its id is given one; one that claims partitions but
   assert.equal((await enter(world, [1], { id: "ghost" })).errorCode, ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("Guests are held to their generation, protocol and instance", async (world) => {
+test("A consumer group checks the generation, protocol and instance ID of its classic members", async (world) => {
   await join(world, "a");
   const guest = membershipOf(await enter(world, [], { instance: "i" }), "i");
   const codeOf = async (member: Membership, name: string | null = null) =>
@@ -181,7 +181,7 @@ test("Guests are held to their generation, protocol and instance", async (world)
   assert.equal(world.beat("g", guest), ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("A guest that does not join or sync in its time goes, however much alive it is", async (world) => {
+test("A consumer group removes a classic member that heartbeats but sends no SyncGroup in time", async (world) => {
   await join(world, "a");
   const guest = membershipOf(await enter(world, [], { rebalanceMs: 10_000 }));
   for (let second = 0; second < 10; second += 2) {
@@ -192,7 +192,7 @@ test("A guest that does not join or sync in its time goes, however much alive it
   assert.equal(world.beat("g", guest), ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("A static member may come back with the other protocol", async (world) => {
+test("A static member can switch between the classic and the consumer protocol", async (world) => {
   const old = await classicGroup(world, { instance: "i" });
   const up = await join(world, "new", { instanceId: "i" });
   assert.equal(told(world, up), "t: 0,1,2,3");
@@ -203,7 +203,7 @@ test("A static member may come back with the other protocol", async (world) => {
   assert.equal(world.groups.list()[0].type, "classic");
 });
 
-test("Commits and reads of members are held to their epochs", async (world) => {
+test("OffsetCommit and OffsetFetch in a mixed group check the member's epoch or generation", async (world) => {
   await join(world, "a");
   const guest = membershipOf(await enter(world, []));
   const commit = (memberId: string, generationId: number, knowsEpochs = true) =>
@@ -232,7 +232,7 @@ test("Commits and reads of members are held to their epochs", async (world) => {
   assert.equal(groups.fetchProblem("none", "x", 1), NONE);
 });
 
-test("Offsets of what the group consumes stay; others can be deleted; the group only when it is empty", async (world) => {
+test("A consumer group's subscribed offsets cannot be deleted, nor the group until it is empty", async (world) => {
   world.topics.set("u", 1);
   await join(world, "a", { topicNames: [], regex: "t" });
   const as = { id: "a", instance: null, generation: 2 };
@@ -260,7 +260,7 @@ test("Offsets of what the group consumes stay; others can be deleted; the group 
   assert.deepEqual(world.groups.list(), []);
 });
 
-test("What a classic member may still have is nobody else's when the group goes up between its steps", async (world) => {
+test("An upgrade in a cooperative rebalance leaves unrevoked partitions with their classic member", async (world) => {
   const old = await classicGroup(world);
   // It is told to keep two of four, and has not joined again without the others.
   const again = await rejoin(world, old, [0, 1, 2, 3]);
@@ -289,13 +289,13 @@ test("A static member that changes its protocol causes no rebalance, unless it c
   assert.equal(world.stateOf("g"), "PreparingRebalance");
 });
 
-test("Partitions that a classic group had not assigned get a reader when it goes up", async (world) => {
+test("An upgrade assigns the partitions that the classic group had left unassigned", async (world) => {
   await classicGroup(world, { instance: "i" });
   world.topics.set("t", 5);
   assert.equal(told(world, await join(world, "new", { instanceId: "i" })), "t: 0,1,2,3,4");
 });
 
-test("A guest whose protocol is not elected in a downgrade is told to rejoin", async (world) => {
+test("A classic member whose protocol is not selected in a downgrade gets REBALANCE_IN_PROGRESS", async (world) => {
   await join(world, "a");
   await enter(world, []);
   const metadata = subscribing(["t"], []);
@@ -304,7 +304,7 @@ test("A guest whose protocol is not elected in a downgrade is told to rejoin", a
   assert.equal((await world.sync("g", guest, {}, { name: "range" })).reply.errorCode, ErrorCode.REBALANCE_IN_PROGRESS);
 });
 
-test("Where migration is disabled, a consumer group takes no guests", async (world) => {
+test("With migration disabled, JoinGroup to a consumer group gets INCONSISTENT_GROUP_PROTOCOL", async (world) => {
   policy(world, "disabled");
   await join(world, "a");
   assert.equal((await enter(world, [])).errorCode, ErrorCode.INCONSISTENT_GROUP_PROTOCOL);

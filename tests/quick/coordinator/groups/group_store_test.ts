@@ -52,7 +52,7 @@ const offset: CommittedOffset = {
   sequence: 2 ** 40,
 };
 
-Deno.test("A group comes back from its entry with all its members", () => {
+Deno.test("A classic group round-trips through its journal entry, with all its members", () => {
   const made = group();
   const stored = readEntry(groupEntry(made));
   assert.ok(stored?.kind === "group");
@@ -71,7 +71,7 @@ Deno.test("A group comes back from its entry with all its members", () => {
   });
 });
 
-Deno.test("An empty group keeps what is null null", () => {
+Deno.test("An empty classic group's null fields round-trip through its journal entry", () => {
   const stored = readEntry(groupEntry(new ClassicGroup("", effects, 5)));
   assert.ok(stored?.kind === "group");
   const { protocolType, protocolName, leaderId, members, emptySinceMs } = stored.group;
@@ -85,27 +85,27 @@ Deno.test("An empty group keeps what is null null", () => {
   ]);
 });
 
-Deno.test("An offset comes back from its entry, negative numbers and all", () => {
+Deno.test("A committed offset round-trips through its journal entry, also with negative values", () => {
   for (const one of [offset, { ...offset, offset: -1, leaderEpoch: -1, metadata: "", expiresAtMs: 2 ** 53 - 1 }]) {
     const stored = readEntry(offsetEntry("g", "topic", 2 ** 31 - 1, one));
     assert.deepEqual(stored, { kind: "offset", groupId: "g", topic: "topic", partition: 2 ** 31 - 1, offset: one });
   }
 });
 
-Deno.test("A pending offset comes back from its entry, and its removal has the same key", () => {
+Deno.test("A pending transactional offset round-trips through its entry, and its tombstone has the same key", () => {
   const place = { topic: "t", partition: 3 };
   const entry = pendingOffsetEntry("g", 2 ** 41, { ...place, ...offset });
   assert.deepEqual(readEntry(entry), { kind: "pending-offset", groupId: "g", producerId: 2 ** 41, ...place, offset });
   assert.deepEqual(pendingOffsetRemoval("g", 2 ** 41, place), { key: entry.key, value: null });
 });
 
-Deno.test("An entry is read back even if it has more elements than a request may have", () => {
+Deno.test("A group journal entry is readable even with more elements than a request may have", () => {
   const leftAtMs = new Map(Array.from({ length: MAX_REQUEST_ELEMENTS + 1 }, (_, at) => [`t${at}`, at]));
   const stored = readEntry(departuresEntry("g", leftAtMs));
   assert.equal(stored?.kind === "departures" && stored.leftAtMs.size, leftAtMs.size);
 });
 
-Deno.test("Different things have different keys, and a removal the key of what it removes", () => {
+Deno.test("Groups and offsets have distinct journal keys, and a tombstone has the key of its entry", () => {
   const keyOf = ({ key }: { key: Uint8Array }) => text.decode(key);
   const keys = [
     ...[["a", "bc"], ["ab", "c"], ["abc", ""], ["", "abc"]].map(([groupId, topic]) =>
@@ -120,7 +120,7 @@ Deno.test("Different things have different keys, and a removal the key of what i
   assert.deepEqual(groupRemoval("a"), { key: groupEntry(new ClassicGroup("a", effects, 0)).key, value: null });
 });
 
-Deno.test("Entries of a layout or kind from the future are passed over", () => {
+Deno.test("Group journal entries of an unknown version or type are skipped", () => {
   const { key, value } = offsetEntry("g", "t", 0, offset);
   const with0 = (bytes: Uint8Array, at: number, byte: number) => bytes.with(at, byte);
   assert.equal(readEntry({ key: with0(key, 0, 9), value }), null);
@@ -128,7 +128,7 @@ Deno.test("Entries of a layout or kind from the future are passed over", () => {
   assert.equal(readEntry({ key: with0(key, 1, 9), value }), null);
 });
 
-Deno.test("An entry that is cut, or not one at all, is a MalformedFrame and nothing else", () => {
+Deno.test("Reading a truncated or corrupt group journal entry throws only MalformedFrame", () => {
   for (const { key, value } of [groupEntry(group()), offsetEntry("g", "t", 0, offset)]) {
     for (let length = 0; length < value!.length; length++) {
       assert.throws(

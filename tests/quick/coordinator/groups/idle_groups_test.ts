@@ -54,7 +54,7 @@ Deno.test("Idle groups keep their epochs, offsets and retention", async () => {
   await world.stop();
 });
 
-Deno.test("Offsets that nobody uses are small, and leave room for a group with members", async () => {
+Deno.test("Over 1,500 idle groups fit in 1 MiB, and leave room for groups with members", async () => {
   const world = await GroupWorld.start();
   world.memory = new MemoryPool(1 << 20);
   await world.crash();
@@ -98,7 +98,7 @@ Deno.test("Idle offsets expire by elapsed time, each after its own retention", a
   await world.stop();
 });
 
-Deno.test("While very many groups lose a topic and expire, other groups commit", async () => {
+Deno.test("OffsetCommit succeeds while a topic deletion or an expiry check goes through 35,000 groups", async () => {
   const world = await GroupWorld.start();
   for (let round = 0; round < 35; round++) {
     await Promise.all(Array.from({ length: 1000 }, (_, at) => world.commit(`idle-${round}-${at}`, { 0: 1 })));
@@ -126,7 +126,7 @@ Deno.test("Groups that once had a member free their memory when their topic is d
   await world.stop();
 });
 
-Deno.test("A share group is small again after a reset", async () => {
+Deno.test("An empty share group takes less than 1,000 bytes of memory after an offset reset", async () => {
   const world = await GroupWorld.start();
   await world.groups.shareTopics.whileEmpty("queue", { creates: true }, ({ setTopics }) => setTopics(new Set(["t"])));
   assert.ok(world.memory.usedBytes < 1000, `${world.memory.usedBytes} bytes`);

@@ -47,7 +47,7 @@ function groupOf(member: ConsumerMember): { group: ConsumerGroup; entries: Journ
   return { group, entries: changeEntries(group, group.takeChanges()) };
 }
 
-Deno.test("Everything of a group and its members comes back from its entries", () => {
+Deno.test("A consumer group and its members round-trip through their journal entries", () => {
   const member = new Member<ConsumerMetadata>("m", metadata);
   member.target = partitions(0, 5, 300, 100_000);
   const assigned = partitions(2);
@@ -75,13 +75,13 @@ Deno.test("Everything of a group and its members comes back from its entries", (
   ]);
 });
 
-Deno.test("A user's name may be longer than a string of the protocol", () => {
+Deno.test("A member's journal entry holds a user name of more than 32,767 bytes", () => {
   const user = "ü".repeat(40_000);
   const stored = readEntry(groupOf(new Member<ConsumerMetadata>("m", { ...metadata, user })).entries[0])!;
   assert.equal("metadata" in stored && (stored.metadata as ConsumerMetadata).user, user);
 });
 
-Deno.test("Nulls stay nulls", () => {
+Deno.test("A consumer group member's null fields round-trip through its journal entries", () => {
   const plain = { ...metadata, instanceId: null, rackId: null, regex: null, assignor: null, classic: null };
   const [said, , current] = groupOf(new Member<ConsumerMetadata>("m", plain)).entries.map(
     readEntry,
@@ -90,14 +90,14 @@ Deno.test("Nulls stay nulls", () => {
   assert.deepEqual("current" in current && current.current, INITIAL_ASSIGNMENT);
 });
 
-Deno.test("A target takes four bytes for each partition, as in Kafka", () => {
+Deno.test("A stored target assignment takes four bytes for each partition, as in Kafka", () => {
   const member = new Member<ConsumerMetadata>("m", metadata);
   member.target = partitions(...Array.from({ length: 1000 }, (_, index) => index));
   const target = groupOf(member).entries[1];
   assert.ok(target.value!.length < 4050, String(target.value!.length));
 });
 
-Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
+Deno.test("Reading a truncated journal entry of a consumer group throws MalformedFrame", () => {
   for (const { key, value } of groupOf(new Member<ConsumerMetadata>("m", metadata)).entries) {
     for (let length = 0; length < value!.length; length++) {
       assert.throws(() => readEntry({ key, value: value!.slice(0, length) }), MalformedFrame);
@@ -105,7 +105,7 @@ Deno.test("An entry that is cut is a MalformedFrame and nothing else", () => {
   }
 });
 
-Deno.test("Removals have the keys of what they remove", () => {
+Deno.test("A consumer group's tombstones have the keys of its journal entries", () => {
   const { group, entries } = groupOf(new Member<ConsumerMetadata>("m", metadata));
   const keys = (some: readonly JournalEntry[]) => some.map(({ key }) => String(key)).sort();
   assert.deepEqual(keys(membershipRemovals(group, ["m"])), keys(entries));
@@ -122,7 +122,7 @@ async function storedToo(world: GroupWorld, entries: readonly JournalEntry[]): P
   await world.crash();
 }
 
-Deno.test("Of a group that is stored under both protocols the classic form holds, for good", () =>
+Deno.test("A group stored as both a classic and a consumer group loads as classic, and the other is deleted", () =>
   withGroups(async (world) => {
     world.topics.set("t", 1);
     const [member] = await world.stable("g", [{}]);
@@ -135,7 +135,7 @@ Deno.test("Of a group that is stored under both protocols the classic form holds
     assert.deepEqual(world.groups.list(), [], "nothing of the other form comes back when it has gone");
   }));
 
-Deno.test("Where two members claim one partition, one of them is left out and must join again", () =>
+Deno.test("If two stored members own the same partition, loading drops one and reports it", () =>
   withGroups(async (world) => {
     world.topics.set("t", 2);
     await join(world, "a");
@@ -150,7 +150,7 @@ Deno.test("Where two members claim one partition, one of them is left out and mu
   }));
 
 for (const [what, other] of [["leave", null], ["join", new Member<ConsumerMetadata>("b", metadata)]] as const) {
-  Deno.test(`A group is assigned anew if only a part of a ${what} was saved`, () => {
+  Deno.test(`A consumer group loads in state Assigning if a ${what} was only partly saved`, () => {
     const topics = new ToyTopics();
     const { topicId } = topics.set("t", 2);
     const state = new ConsumerGroup("g", topics, 0, String);

@@ -16,7 +16,7 @@ import { soleOwner } from "../../../support/volumes/no_session.ts";
 const TIMEOUT_MS = 60_000;
 const one = [{ topic: "t", partition: 0 }];
 
-/** A coordinator whose environment note what they are told, and may be out of reach. */
+/** A coordinator whose marker writes are recorded, and can be made to fail. */
 class World {
   memory: MemoryPool | undefined;
   readonly clock = new SimulatedClock();
@@ -129,7 +129,7 @@ class World {
   }
 }
 
-Deno.test("A transaction is ended in its partitions and groups before its producer is told", async () => {
+Deno.test("EndTxn writes the transaction's markers before it responds", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   const ended = await world.end(producer, true);
@@ -148,7 +148,7 @@ Deno.test("A new transaction may begin as soon as the last one has ended", async
   }
 });
 
-Deno.test("What was answered survives a crash, and nothing is answered before it would", async () => {
+Deno.test("An Ongoing transaction survives a crash, and InitProducerId then gets CONCURRENT_TRANSACTIONS", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   await world.crash();
@@ -162,7 +162,7 @@ Deno.test("What was answered survives a crash, and nothing is answered before it
   assert.equal((await asked).errorCode, ErrorCode.CONCURRENT_TRANSACTIONS);
 });
 
-Deno.test("Nothing may be written to what joins before that is durable", async () => {
+Deno.test("Verification returns CONCURRENT_TRANSACTIONS until AddPartitionsToTxn is durable", async () => {
   const world = await World.start();
   const { producerId, producerEpoch } = await world.init();
   const producer = { producerId, producerEpoch };
@@ -173,7 +173,7 @@ Deno.test("Nothing may be written to what joins before that is durable", async (
   assert.equal(world.coordinator.add("x", producer, one), ErrorCode.NONE, "what has joined is answered at once");
 });
 
-Deno.test("A prepared end is carried out after a crash", async () => {
+Deno.test("A transaction in PrepareCommit or PrepareAbort is completed after a crash", async () => {
   for (const commits of [true, false]) {
     const world = await World.start();
     const producer = await world.ongoing();
@@ -197,7 +197,7 @@ Deno.test("A prepared end is carried out after a crash", async () => {
   }
 });
 
-Deno.test("What cannot be ended everywhere at once is tried again, only where it is missing, and said once", async () => {
+Deno.test("A failed transaction marker is retried until it is written, and reported once", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   world.outOfReach = true;
@@ -226,7 +226,7 @@ Deno.test("An open transaction is aborted at its timeout with a raised epoch, an
   }
 });
 
-Deno.test("The timeout goes on over a crash, whether it ran out before or runs out after", async () => {
+Deno.test("A transaction times out whether its timeout expires during a coordinator's outage or after it", async () => {
   const before = await World.start();
   await before.ongoing(2_000);
   before.disk.crash();
@@ -243,7 +243,7 @@ Deno.test("The timeout goes on over a crash, whether it ran out before or runs o
   assert.equal(after.state, "CompleteAbort");
 });
 
-Deno.test("A wall clock that jumps neither hastens nor prevents timeouts and expiry, also over a takeover", async () => {
+Deno.test("Wall clock jumps affect neither transaction timeouts nor ID expiry, also across a takeover", async () => {
   for (const [hours, crashes] of [[5, false], [5, true], [-5, false], [-5, true]] as const) {
     const world = await World.start();
     await world.ongoing(2_000);
@@ -261,7 +261,7 @@ Deno.test("A wall clock that jumps neither hastens nor prevents timeouts and exp
   }
 });
 
-Deno.test("An id with a transaction does not expire", async () => {
+Deno.test("A transactional ID with an Ongoing transaction does not expire", async () => {
   const world = await World.start();
   world.settings = { ...world.settings, idExpirationMs: 1 };
   await world.ongoing();
@@ -270,7 +270,7 @@ Deno.test("An id with a transaction does not expire", async () => {
   assert.equal(world.state, "Ongoing");
 });
 
-Deno.test("An ended transaction does not time out, nor does the next one by the first one's time", async () => {
+Deno.test("A transaction's timeout counts from its own start, not from that of the previous one", async () => {
   const world = await World.start();
   const producer = await world.ongoing(2_000);
   await world.end(producer, true);
@@ -282,7 +282,7 @@ Deno.test("An ended transaction does not time out, nor does the next one by the 
   assert.equal(world.state, "CompleteAbort");
 });
 
-Deno.test("A new producer of the id aborts the open transaction, waits, and gets a raised epoch of the same id", async () => {
+Deno.test("InitProducerId gets CONCURRENT_TRANSACTIONS until the open transaction is aborted, then a higher epoch", async () => {
   const world = await World.start();
   const zombie = await world.ongoing();
   world.outOfReach = true;
@@ -296,7 +296,7 @@ Deno.test("A new producer of the id aborts the open transaction, waits, and gets
   assert.deepEqual([errorCode, producerId, producerEpoch], [ErrorCode.NONE, zombie.producerId, 2]);
 });
 
-Deno.test("A stranger that names another epoch does not abort the open transaction", async () => {
+Deno.test("InitProducerId with a wrong epoch gets PRODUCER_FENCED, and does not abort the transaction", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   const stranger = { ...producer, producerEpoch: 9 };
@@ -304,7 +304,7 @@ Deno.test("A stranger that names another epoch does not abort the open transacti
   assert.equal(world.state, "Ongoing");
 });
 
-Deno.test("Timeouts that are none, or longer than allowed, are refused", async () => {
+Deno.test("InitProducerId returns INVALID_TRANSACTION_TIMEOUT for a timeout out of range", async () => {
   const world = await World.start();
   for (const timeoutMs of [0, -1, 900_001]) {
     assert.equal((await world.init(null, timeoutMs)).errorCode, ErrorCode.INVALID_TRANSACTION_TIMEOUT);
@@ -312,7 +312,7 @@ Deno.test("Timeouts that are none, or longer than allowed, are refused", async (
   assert.equal((await world.init(null, 900_000)).errorCode, ErrorCode.NONE);
 });
 
-Deno.test("Ids that nobody has initialised are unknown, the empty one is invalid", async () => {
+Deno.test("An unknown transactional ID gets INVALID_PRODUCER_ID_MAPPING, an empty one INVALID_REQUEST", async () => {
   const world = await World.start();
   const producer = { producerId: 1, producerEpoch: 0 };
   assert.equal(await world.coordinator.add("x", producer, one), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
@@ -321,7 +321,7 @@ Deno.test("Ids that nobody has initialised are unknown, the empty one is invalid
   assert.equal(await world.coordinator.add("", producer, one), ErrorCode.INVALID_REQUEST);
 });
 
-Deno.test("Two that initialise one id at the same time get epochs of the same producer id", async () => {
+Deno.test("Concurrent InitProducerId requests for one ID get one producer ID and successive epochs", async () => {
   const world = await World.start();
   const both = await Promise.all([world.init(), world.init()]);
   assert.equal(both[0].producerId, both[1].producerId);
@@ -331,14 +331,14 @@ Deno.test("Two that initialise one id at the same time get epochs of the same pr
   assert.equal(world.coordinator.describe("x")?.producerEpoch, 1);
 });
 
-Deno.test("Without producer ids a new transactional id is refused, and no trace is left of it", async () => {
+Deno.test("InitProducerId gets COORDINATOR_NOT_AVAILABLE and stores nothing if producer ID allocation fails", async () => {
   const world = await World.start();
   world.noProducerIds = true;
   assert.equal((await world.init()).errorCode, ErrorCode.COORDINATOR_NOT_AVAILABLE);
   assert.equal(world.coordinator.describe("x"), undefined);
 });
 
-Deno.test("While the state is read everything is refused as loading, and once the journal fails as not available", async () => {
+Deno.test("The transaction coordinator rejects requests when stopped, loading, or after a journal error", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   await world.coordinator.stop();
@@ -355,7 +355,7 @@ Deno.test("While the state is read everything is refused as loading, and once th
   assert.equal(world.state, "Ongoing");
 });
 
-Deno.test("An id that was not used for long is forgotten, durably, and its producer id is never seen again", async () => {
+Deno.test("An idle transactional ID expires durably, and gets a new producer ID when it is used again", async () => {
   const world = await World.start();
   const before = await world.init();
   await world.ongoing();
@@ -374,7 +374,7 @@ Deno.test("An id that was not used for long is forgotten, durably, and its produ
   assert.notEqual(anew.producerId, before.producerId + 1);
 });
 
-Deno.test("An unreadable entry is passed over and reported, the others are served", async () => {
+Deno.test("The transaction coordinator skips and reports an unreadable entry, and loads the others", async () => {
   const world = await World.start();
   await world.ongoing();
   await world.coordinator.stop();
@@ -392,7 +392,7 @@ Deno.test("An unreadable entry is passed over and reported, the others are serve
   assert.equal(world.state, "Ongoing");
 });
 
-Deno.test("A marker that hangs does not keep the shard from its next owner, who sends it again", async () => {
+Deno.test("A hung marker write does not block a coordinator's stop, and the next coordinator resends it", async () => {
   const world = await World.start();
   const producer = await world.ongoing();
   world.hangs = true;
@@ -421,7 +421,7 @@ Deno.test("A coordinator that loses its session while it loads sends no marker",
   assert.equal(world.markers.length, 1);
 });
 
-Deno.test("A crowd of smaller clients cannot expire the ids of a modest client", async () => {
+Deno.test("Many clients that fill the memory do not evict the transactional IDs of a client with few", async () => {
   const world = await World.start();
   world.memory = new MemoryPool(100_000);
   world.settings = { ...world.settings, idExpirationMs: 1e9, timeoutIntervalMs: 1e9 };
@@ -434,7 +434,7 @@ Deno.test("A crowd of smaller clients cannot expire the ids of a modest client",
   assert.notEqual(world.coordinator.describe("first"), undefined);
 });
 
-Deno.test("When memory is short, the oldest ids of the largest client expire after an hour", async () => {
+Deno.test("When memory is short, the largest client's oldest transactional IDs expire after an hour", async () => {
   const world = await World.start();
   world.memory = new MemoryPool(100_000);
   world.settings = { ...world.settings, idExpirationMs: 1e9, timeoutIntervalMs: 1e9 };

@@ -37,20 +37,20 @@ Deno.test("A transaction is read back as it was saved, in every state", () => {
   assert.deepEqual(readTransaction(transactionEntry(empty)), empty);
 });
 
-Deno.test("A removal has the key of what it removes", () => {
+Deno.test("A transaction's tombstone has the key of its journal entry", () => {
   const removal = transactionRemoval("id with ünïcode");
   assert.deepEqual(removal.key, transactionEntry(example()).key);
   assert.equal(removal.value, null);
 });
 
-Deno.test("Entries of later layouts and kinds are passed over", () => {
+Deno.test("Transaction journal entries of an unknown version or type are skipped", () => {
   const { key, value } = transactionEntry(example());
   assert.equal(readTransaction({ key, value: Uint8Array.of(2, ...value!.slice(1)) }), null);
   assert.equal(readTransaction({ key: Uint8Array.of(2, ...key.slice(1)), value }), null);
   assert.equal(readTransaction({ key: Uint8Array.of(1, 9, ...key.slice(2)), value }), null);
 });
 
-Deno.test("A cut entry is a MalformedFrame wherever it is cut, and so is a state that there is not", () => {
+Deno.test("Reading a transaction entry that is truncated or has an unknown state throws MalformedFrame", () => {
   const { key, value } = transactionEntry(example());
   for (let end = 1; end < value!.length; end++) {
     assert.throws(() => readTransaction({ key, value: value!.slice(0, end) }), MalformedFrame);
@@ -58,7 +58,7 @@ Deno.test("A cut entry is a MalformedFrame wherever it is cut, and so is a state
   assert.throws(() => readTransaction({ key, value: Uint8Array.of(0, 0, 6, ...value!.slice(3)) }), MalformedFrame);
 });
 
-Deno.test("An entry keeps its layout", () => {
+Deno.test("A transaction's journal entry has the expected bytes", () => {
   const { key, value } = transactionEntry(Object.assign(new Transaction("x"), { producerId: 3, producerEpoch: 1 }));
   const hex = (bytes: Uint8Array) => Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join("");
   assert.equal(hex(key), "0000000178");

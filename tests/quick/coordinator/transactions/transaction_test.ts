@@ -47,7 +47,7 @@ function code(outcome: TransitionOutcome): ErrorCode | string {
   return outcome.kind === "refused" ? outcome.errorCode : outcome.kind;
 }
 
-Deno.test("A new id asks for a producer id and begins with epoch 0, whatever the producer says it was", () => {
+Deno.test("InitProducerId gives a new transactional ID a new producer ID and epoch 0, whatever it is sent", () => {
   for (const expected of [null, { producerId: 5, producerEpoch: 3 }]) {
     const transaction = new Transaction("x");
     assert.equal(init(transaction, expected).kind, "needs-producer-id");
@@ -58,13 +58,13 @@ Deno.test("A new id asks for a producer id and begins with epoch 0, whatever the
   }
 });
 
-Deno.test("Initialising raises the epoch of the same producer id", () => {
+Deno.test("InitProducerId for a known transactional ID bumps the epoch and keeps the producer ID", () => {
   const transaction = ready();
   assert.equal(init(transaction, null).kind, "changed");
   assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 1 });
 });
 
-Deno.test("With the present epoch it is raised, with the last one it stays, with any other the producer is fenced", () => {
+Deno.test("InitProducerId bumps the current epoch, takes the previous one as a retry, and fences any other", () => {
   const transaction = ready(4);
   const as = (producerEpoch: number, producerId = ID) => init(transaction, { producerId, producerEpoch });
   assert.equal(code(as(4)), "changed");
@@ -78,7 +78,7 @@ Deno.test("With the present epoch it is raised, with the last one it stays, with
   assert.equal(transaction.producerEpoch, 6);
 });
 
-Deno.test("When the epochs are used up a new producer id begins at 0, and the repeated request gets it too", () => {
+Deno.test("InitProducerId at the maximum epoch returns a new producer ID with epoch 0, and accepts a retry", () => {
   const transaction = ready(LAST_EPOCH);
   const own = { producerId: ID, producerEpoch: LAST_EPOCH };
   assert.equal(init(transaction, own).kind, "needs-producer-id");
@@ -91,7 +91,7 @@ Deno.test("When the epochs are used up a new producer id begins at 0, and the re
   assert.equal(code(init(other, own)), ErrorCode.PRODUCER_FENCED);
 });
 
-Deno.test("Nobody initialises while a transaction is open or being ended", () => {
+Deno.test("InitProducerId returns CONCURRENT_TRANSACTIONS while a transaction is Ongoing or prepared", () => {
   const transaction = ongoing();
   assert.equal(code(init(transaction, null)), ErrorCode.CONCURRENT_TRANSACTIONS);
   assert.equal(code(init(transaction, { producerId: ID, producerEpoch: 7 })), ErrorCode.PRODUCER_FENCED);
@@ -104,7 +104,7 @@ Deno.test("Nobody initialises while a transaction is open or being ended", () =>
   }
 });
 
-Deno.test("A transaction that its own producer has aborted by reinitialising gives it the raised epoch", () => {
+Deno.test("A producer whose InitProducerId aborts its own transaction gets the bumped epoch on its retry", () => {
   const transaction = ongoing();
   const own = { producerId: ID, producerEpoch: 0 };
   assert.ok(transaction.mayInit({ expected: own, timeoutMs: 1 }));
@@ -130,7 +130,7 @@ Deno.test("A fenced producer can neither write nor commit, and cannot recover on
   assert.equal(code(init(transaction, own)), ErrorCode.PRODUCER_FENCED);
 });
 
-Deno.test("A producer that is fenced at its last epoch recovers under a new id, also on a retry", () => {
+Deno.test("A producer that is fenced at the maximum epoch recovers with a new producer ID, also on a retry", () => {
   const own = { producerId: ID, producerEpoch: LAST_EPOCH };
   for (const aborts of [true, false]) {
     const transaction = ongoing(LAST_EPOCH);
@@ -144,7 +144,7 @@ Deno.test("A producer that is fenced at its last epoch recovers under a new id, 
   }
 });
 
-Deno.test("Adding begins a transaction, adding the same again changes nothing, adding more does", () => {
+Deno.test("AddPartitionsToTxn begins a transaction, and changes it only for new partitions", () => {
   const transaction = ready();
   const own = transaction.identity;
   assert.equal(transaction.startedAtMs, -1);
@@ -162,7 +162,7 @@ Deno.test("Adding begins a transaction, adding the same again changes nothing, a
   ]);
 });
 
-Deno.test("Adding is refused to other ids and epochs, and while a transaction is being ended", () => {
+Deno.test("AddPartitionsToTxn is rejected for a wrong producer ID or epoch, and in PrepareCommit", () => {
   const transaction = ongoing(3);
   const as = (producerId: number, producerEpoch: number) =>
     code(transaction.add({ producerId, producerEpoch }, participants, 1));
@@ -176,7 +176,7 @@ Deno.test("Adding is refused to other ids and epochs, and while a transaction is
   assert.equal(as(ID, 3), "changed");
 });
 
-Deno.test("Only what was added may be written to, and only until the end", () => {
+Deno.test("Transaction verification passes only for added partitions, and only until EndTxn", () => {
   const transaction = ongoing();
   const own = transaction.identity;
   assert.equal(transaction.verify(own, participants), ErrorCode.NONE);
@@ -192,7 +192,7 @@ Deno.test("Only what was added may be written to, and only until the end", () =>
 
 for (const commits of [true, false]) {
   const word = commits ? "commit" : "abort";
-  Deno.test(`Protocol 1: a repeated ${word} is done, the other end is not, and the epoch stays`, () => {
+  Deno.test(`Transaction version 1: a completed ${word} can be retried but not reversed, and keeps the epoch`, () => {
     const transaction = ongoing();
     assert.equal(code(end(transaction, 0, commits, 1)), "changed");
     assert.equal(transaction.state, commits ? "PrepareCommit" : "PrepareAbort");
@@ -205,7 +205,7 @@ for (const commits of [true, false]) {
     assert.equal(transaction.producerEpoch, 0);
   });
 
-  Deno.test(`Protocol 2: a ${word} raises the epoch; repeated with the old one it gives the same`, () => {
+  Deno.test(`Transaction version 2: EndTxn (${word}) bumps the epoch, and accepts a retry with the old one`, () => {
     const transaction = ongoing(6);
     assert.equal(code(end(transaction, 6, commits, 2)), "changed");
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
@@ -219,7 +219,7 @@ for (const commits of [true, false]) {
     assert.deepEqual(transaction.identity, { producerId: ID, producerEpoch: 7 });
   });
 
-  Deno.test(`Protocol 2: with the epochs used up a ${word} goes on with a new producer id`, () => {
+  Deno.test(`Transaction version 2: EndTxn (${word}) at the maximum epoch returns a new producer ID`, () => {
     const transaction = ongoing(LAST_EPOCH);
     assert.equal(code(end(transaction, LAST_EPOCH, commits, 2)), "needs-producer-id");
     assert.equal(transaction.state, "Ongoing");
@@ -236,7 +236,7 @@ for (const commits of [true, false]) {
   });
 }
 
-Deno.test("An end of nothing is an invalid state; under protocol 2 an abort of nothing raises the epoch all the same", () => {
+Deno.test("EndTxn without a transaction gets INVALID_TXN_STATE, except an abort in transaction version 2", () => {
   const empty = ready();
   assert.equal(code(end(empty, 0, true, 1)), ErrorCode.INVALID_TXN_STATE);
   assert.equal(code(end(empty, 0, false, 1)), ErrorCode.INVALID_TXN_STATE);
@@ -255,7 +255,7 @@ Deno.test("An end of nothing is an invalid state; under protocol 2 an abort of n
   }
 });
 
-Deno.test("Aborting nothing with the last epoch goes on with a new producer id", () => {
+Deno.test("An abort without a transaction at the maximum epoch returns a new producer ID", () => {
   const transaction = ready(LAST_EPOCH);
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2)), "needs-producer-id");
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2, { freshId: 2000 })), "changed");
@@ -263,12 +263,12 @@ Deno.test("Aborting nothing with the last epoch goes on with a new producer id",
   assert.equal(code(end(transaction, LAST_EPOCH, false, 2)), "unchanged");
 });
 
-Deno.test("Ends of other producer ids are refused", () => {
+Deno.test("EndTxn with a wrong producer ID gets INVALID_PRODUCER_ID_MAPPING", () => {
   assert.equal(code(end(ongoing(), 0, true, 1, { producerId: 7 })), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
   assert.equal(code(end(ongoing(), 0, true, 2, { producerId: 7 })), ErrorCode.INVALID_PRODUCER_ID_MAPPING);
 });
 
-Deno.test("The repeated end of one transaction does not end the next one", () => {
+Deno.test("A late retry of EndTxn gets PRODUCER_FENCED, and does not end the next transaction", () => {
   const transaction = ongoing(6);
   end(transaction, 6, true, 2);
   transaction.complete(1);

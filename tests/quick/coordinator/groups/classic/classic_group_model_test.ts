@@ -9,5 +9,5 @@ import { runModel } from "../../simulation/groups/model_seeds.ts";
 const SEEDS = 250;
 const STEPS = 300;
 
-Deno.test("Whatever six clients do, a generation has one assignment, and everybody is answered in time", () =>
+Deno.test("A classic group under random requests has one assignment per generation, and answers each in time", () =>
   runModel(SEEDS, STEPS, GroupModel.start));

@@ -7,7 +7,7 @@ import { assignmentIn, membershipOf, withGroups } from "../../../../support/grou
 const { NONE } = ErrorCode;
 const FENCED = ErrorCode.FENCED_INSTANCE_ID;
 
-Deno.test("A static member needs no second join to be known", () =>
+Deno.test("JoinGroup admits a new static member without MEMBER_ID_REQUIRED", () =>
   withGroups(async (world) => {
     const joined = (await world.join("g", { instance: "i", needsKnownId: true })).reply;
     assert.equal(joined.errorCode, NONE);
@@ -15,7 +15,7 @@ Deno.test("A static member needs no second join to be known", () =>
     assert.equal(joined.members[0].groupInstanceId, "i");
   }));
 
-Deno.test("A static member that comes back within its session goes on with its part, and nobody notices", () =>
+Deno.test("A static member that rejoins within its session keeps its assignment, without a rebalance", () =>
   withGroups(async (world) => {
     const [leader, old] = await world.stable("g", [{ instance: "a" }, { instance: "b" }]);
     await world.pass(9_000);
@@ -30,7 +30,7 @@ Deno.test("A static member that comes back within its session goes on with its p
     assert.equal(world.beat("g", now), NONE, "its session began anew");
   }));
 
-Deno.test("The id that a static member had before is fenced in every request", () =>
+Deno.test("A static member's former member ID gets FENCED_INSTANCE_ID from every group API", () =>
   withGroups(async (world) => {
     const [, old] = await world.stable("g", [{ instance: "a" }, { instance: "b" }]);
     const now = membershipOf((await world.join("g", { instance: "b" })).reply, "b");
@@ -44,7 +44,7 @@ Deno.test("The id that a static member had before is fenced in every request", (
     assert.deepEqual(await world.commit("g", { 0: 1 }, { as: now }), [NONE]);
   }));
 
-Deno.test("A request that waits under the old id of a static member is fenced when it comes back", () =>
+Deno.test("A pending JoinGroup or SyncGroup gets FENCED_INSTANCE_ID when its static member is replaced", () =>
   withGroups(async (world) => {
     const [leader, old] = await world.stable("g", [{ instance: "a" }, { instance: "b" }]);
     const waiting = await world.join("g", { id: old.id, instance: "b", protocols: { range: "news" } });
@@ -63,7 +63,7 @@ Deno.test("A request that waits under the old id of a static member is fenced wh
     assert.equal(again.reply.generationId, 3);
   }));
 
-Deno.test("A static leader that comes back is told to leave the assignment alone, where it understands that", () =>
+Deno.test("A restarted static leader gets SkipAssignment, or a follower's response in older JoinGroup versions", () =>
   withGroups(async (world) => {
     const [leader, other] = await world.stable("g", [{ instance: "a" }, { instance: "b" }]);
     const back = (await world.join("g", { instance: "a", knowsSkipAssignment: true })).reply;
@@ -87,7 +87,7 @@ Deno.test("A static leader that comes back is told to leave the assignment alone
     assert.equal(rejoined.reply.leader, older.memberId, "it leads all the same");
   }));
 
-Deno.test("A static member that comes back with what changes the choice of protocol starts a round", () =>
+Deno.test("A static member that rejoins without the group's selected protocol starts a rebalance", () =>
   withGroups(async (world) => {
     const both = { range: "r", sticky: "s" };
     const [leader] = await world.stable("g", [{ instance: "a", protocols: both }, { instance: "b", protocols: both }]);
@@ -98,7 +98,7 @@ Deno.test("A static member that comes back with what changes the choice of proto
     assert.equal(back.reply.protocolName, "sticky");
   }));
 
-Deno.test("A static member that is away keeps its place over a round, until its session ends", () =>
+Deno.test("An absent static member stays in the group through a rebalance, until its session expires", () =>
   withGroups(async (world) => {
     const [leader, away] = await world.stable("g", [
       { instance: "a", sessionMs: 30_000, rebalanceMs: 5_000 },
@@ -122,7 +122,7 @@ Deno.test("A static member that is away keeps its place over a round, until its 
     assert.equal(world.beat("g", now), ErrorCode.REBALANCE_IN_PROGRESS);
   }));
 
-Deno.test("A round in which only absent static members are left waits for one of them, or for the end of their sessions", () =>
+Deno.test("A group with only an absent static member stays in PreparingRebalance until that member rejoins", () =>
   withGroups(async (world) => {
     const [, away] = await world.stable("g", [{ rebalanceMs: 5_000 }, {
       instance: "b",
@@ -139,7 +139,7 @@ Deno.test("A round in which only absent static members are left waits for one of
     assert.equal(world.stateOf("g"), "Empty");
   }));
 
-Deno.test("A static member leaves by its instance, with or without its id", () =>
+Deno.test("LeaveGroup removes a static member by its instance ID, with or without its member ID", () =>
   withGroups(async (world) => {
     const [, two, three] = await world.stable("g", [{ instance: "a" }, { instance: "b" }, { instance: "c" }]);
     assert.equal(await world.leave("g", "", "b"), NONE);
@@ -151,7 +151,7 @@ Deno.test("A static member leaves by its instance, with or without its id", () =
     assert.equal(await world.leave("g", "", null), ErrorCode.UNKNOWN_MEMBER_ID);
   }));
 
-Deno.test("Several members leave at once, each with its own answer", () =>
+Deno.test("LeaveGroup for several members returns an error code for each", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}, { instance: "b" }]);
     const outcome = world.groups.leave("g", [
@@ -163,7 +163,7 @@ Deno.test("Several members leave at once, each with its own answer", () =>
     assert.equal(world.stateOf("g"), "Empty");
   }));
 
-Deno.test("A static member takes its place again in a group that is full", () =>
+Deno.test("A static member can rejoin a classic group that has reached group.max.size", () =>
   withGroups(async (world) => {
     await world.stable("g", [{ instance: "a" }, { instance: "b" }]);
     assert.equal((await world.join("g", { instance: "c" })).reply.errorCode, ErrorCode.GROUP_MAX_SIZE_REACHED);
@@ -176,7 +176,7 @@ Deno.test("A dynamic member is not taken for a static one whose instance id is e
     assert.equal((await world.join("g")).reply.errorCode, ErrorCode.GROUP_MAX_SIZE_REACHED);
   }, { settings: { maxSize: 1 } }));
 
-Deno.test("A static member that leaves its instance unsaid when it joins again stays one", () =>
+Deno.test("A static member that rejoins without its instance ID stays static", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ instance: "a" }]);
     assert.equal((await world.join("g", { id: one.id })).reply.generationId, 2);

@@ -1,4 +1,4 @@
-/** Rounds of a classic group: who is let in, who is waited for, who is dropped when. */
+/** Rebalances of a classic group: which members are admitted, waited for and removed. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
@@ -6,7 +6,7 @@ import { assignmentIn, membershipOf, withGroups } from "../../../../support/grou
 
 const { NONE } = ErrorCode;
 
-Deno.test("A new member that can must come again with the id it is given, until when the id lapses", () =>
+Deno.test("JoinGroup returns MEMBER_ID_REQUIRED with a member ID that expires after the session timeout", () =>
   withGroups(async (world) => {
     const first = (await world.join("g", { needsKnownId: true, clientId: "me" })).reply;
     assert.equal(first.errorCode, ErrorCode.MEMBER_ID_REQUIRED);
@@ -23,7 +23,7 @@ Deno.test("A new member that can must come again with the id it is given, until 
     assert.equal(world.stateOf("other"), undefined, "nothing is left of a group nobody joined");
   }));
 
-Deno.test("An id that was given out counts as a member to come: the round waits for it, and goes on when it lapses", () =>
+Deno.test("A rebalance waits for a pending member until its ID expires or it leaves", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     const pending = (await world.join("g", { needsKnownId: true, sessionMs: 10_000 })).reply;
@@ -42,7 +42,7 @@ Deno.test("An id that was given out counts as a member to come: the round waits 
     assert.equal(await world.leave("g", pending.memberId), ErrorCode.UNKNOWN_MEMBER_ID);
   }));
 
-Deno.test("An id given to a dynamic member makes no static one", () =>
+Deno.test("JoinGroup rejects a pending dynamic member's ID that comes with an instance ID", () =>
   withGroups(async (world) => {
     const [holder] = await world.stable("g", [{ instance: "i" }]);
     const { memberId } = (await world.join("g", { needsKnownId: true })).reply;
@@ -53,7 +53,7 @@ Deno.test("An id given to a dynamic member makes no static one", () =>
     assert.equal(world.beat("g", holder), NONE);
   }));
 
-Deno.test("A session time-out outside the limits is refused, and so is a group without a name", () =>
+Deno.test("A session timeout out of range gets INVALID_SESSION_TIMEOUT, an empty group ID INVALID_GROUP_ID", () =>
   withGroups(async (world) => {
     for (const sessionMs of [5_999, 1_800_001, -1, 0]) {
       const { errorCode } = (await world.join("g", { sessionMs })).reply;
@@ -71,7 +71,7 @@ Deno.test("A session time-out outside the limits is refused, and so is a group w
     assert.equal(await world.leave("", "m"), ErrorCode.INVALID_GROUP_ID);
   }));
 
-Deno.test("Members agree on type and on a protocol that all can do, by the most votes", () =>
+Deno.test("JoinGroup selects the common protocol with most votes, and rejects incompatible members", () =>
   withGroups(async (world) => {
     const refused = async (options: Parameters<typeof world.join>[1]) =>
       assert.equal((await world.join("g", options)).reply.errorCode, ErrorCode.INCONSISTENT_GROUP_PROTOCOL);
@@ -96,7 +96,7 @@ Deno.test("Members agree on type and on a protocol that all can do, by the most 
     assert.equal(world.stateOf("g"), "Stable", "who is refused disturbs nobody");
   }));
 
-Deno.test("What all can do follows those who come, change their minds and go", () =>
+Deno.test("A group's common protocols are updated when members join, leave or change their protocols", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [
       { protocols: { a: "", b: "" } },
@@ -118,7 +118,7 @@ Deno.test("What all can do follows those who come, change their minds and go", (
     );
   }));
 
-Deno.test("An empty group takes another protocol type", () =>
+Deno.test("An empty classic group accepts a member of another protocol type", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     await world.leave("g", one.id);
@@ -127,7 +127,7 @@ Deno.test("An empty group takes another protocol type", () =>
     assert.deepEqual([joined.errorCode, joined.protocolType, joined.generationId], [NONE, "connect", 3]);
   }));
 
-Deno.test("The first round waits for new members: each delay in which one came is followed by another", () =>
+Deno.test("The initial rebalance delay is repeated if a member joined during it", () =>
   withGroups(async (world) => {
     const one = await world.join("g", { rebalanceMs: 10_000 });
     await world.pass(2_999);
@@ -143,7 +143,7 @@ Deno.test("The first round waits for new members: each delay in which one came i
     assert.equal(two.reply.members.length, 0, "only the leader is told who is there");
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("New members prolong the first round to the rebalance time-out at most", () =>
+Deno.test("New members extend the initial rebalance up to the rebalance timeout at most", () =>
   withGroups(async (world) => {
     const joins = [await world.join("g", { rebalanceMs: 8_000 })];
     for (let passed = 0; passed < 8_000; passed += 1_000) {
@@ -154,7 +154,7 @@ Deno.test("New members prolong the first round to the rebalance time-out at most
     assert.deepEqual(joins.map(({ reply }) => reply.generationId), joins.map(() => 1));
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("Without new members the first round ends after one delay, and later rounds know no delay", () =>
+Deno.test("Without new members the initial rebalance ends after one delay, and later rebalances have none", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     await world.pass(3_000);
@@ -170,7 +170,7 @@ Deno.test("Without new members the first round ends after one delay, and later r
     assert.equal(two.reply.generationId, 2);
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("Without a configured delay, a lone member waits 100 ms, and one that comes much later not at all", () =>
+Deno.test("Without a configured initial rebalance delay, the first member waits 100 ms, a late one not at all", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     await world.pass(100);
@@ -197,7 +197,7 @@ for (const [gapMs, generationId] of [[50, 1], [900, 2]]) {
     }, { settings: { initialDelayMs: null } }));
 }
 
-Deno.test("A first round whose members have all gone ends empty", () =>
+Deno.test("A group becomes Empty if all members leave during its initial rebalance", () =>
   withGroups(async (world) => {
     const one = await world.join("g", { needsKnownId: true });
     const { memberId } = one.reply;
@@ -208,7 +208,7 @@ Deno.test("A first round whose members have all gone ends empty", () =>
     assert.equal(world.stateOf("g"), "Empty");
   }, { settings: { initialDelayMs: 3_000 } }));
 
-Deno.test("A round that is over goes on without those who did not come again", () =>
+Deno.test("Members that have not rejoined are removed when the longest rebalance timeout expires", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [
       { sessionMs: 60_000, rebalanceMs: 20_000 },
@@ -225,7 +225,7 @@ Deno.test("A round that is over goes on without those who did not come again", (
     assert.equal(three.reply.leader, two.id, "the leader did not come: another one leads");
   }));
 
-Deno.test("A silent member's session ends, and the others are told to join again", () =>
+Deno.test("A classic member is removed when its session expires, and the others get REBALANCE_IN_PROGRESS", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [{ sessionMs: 10_000 }, { sessionMs: 10_000 }]);
     for (let passed = 0; passed < 9_000; passed += 3_000) {
@@ -243,7 +243,7 @@ Deno.test("A silent member's session ends, and the others are told to join again
     assert.equal(rejoined.reply.members.length, 1);
   }));
 
-Deno.test("Who waits for the round to end stays a member however long it takes; who does not, goes", () =>
+Deno.test("A member's session does not expire while its JoinGroup is pending, and restarts with the response", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [{ sessionMs: 30_000 }, { sessionMs: 10_000 }]);
     const waiting = await world.join("g", { id: two.id, sessionMs: 10_000, protocols: { range: "new" } });
@@ -256,7 +256,7 @@ Deno.test("Who waits for the round to end stays a member however long it takes; 
     assert.equal(world.beat("g", membershipOf(waiting.reply)), NONE, "its session began with the answer");
   }));
 
-Deno.test("A member lost between join and sync ends the generation; who waits for it has its whole session to come again", () =>
+Deno.test("If the leader expires before SyncGroup, a follower gets REBALANCE_IN_PROGRESS and a fresh session", () =>
   withGroups(async (world) => {
     const [leader, follower] = await world.stable("g", [{ sessionMs: 10_000 }, { sessionMs: 10_000 }]);
     const joins = [
@@ -276,7 +276,7 @@ Deno.test("A member lost between join and sync ends the generation; who waits fo
     assert.equal(rejoined.reply.generationId, next.generation + 1);
   }));
 
-Deno.test("A leader that beats but never assigns is dropped when the rebalance time-out is over", () =>
+Deno.test("A leader that heartbeats but sends no SyncGroup is removed after the rebalance timeout", () =>
   withGroups(async (world) => {
     const joins = [await world.join("g", { rebalanceMs: 20_000 })];
     const two = await world.join("g", { rebalanceMs: 20_000 });
@@ -293,7 +293,7 @@ Deno.test("A leader that beats but never assigns is dropped when the rebalance t
     assert.equal((await world.join("g", { id: follower.id })).reply.leader, follower.id);
   }));
 
-Deno.test("A follower that beats but never asks for its part is dropped when the rebalance time-out is over", () =>
+Deno.test("A follower that heartbeats but sends no SyncGroup is removed after the rebalance timeout", () =>
   withGroups(async (world) => {
     const one = await world.join("g", { rebalanceMs: 20_000 });
     const two = await world.join("g", { rebalanceMs: 20_000 });
@@ -310,7 +310,7 @@ Deno.test("A follower that beats but never asks for its part is dropped when the
     assert.equal(world.beat("g", leader), ErrorCode.REBALANCE_IN_PROGRESS);
   }));
 
-Deno.test("A member that has not had its first answer may stay silent for five minutes", () =>
+Deno.test("A new member's pending JoinGroup gets UNKNOWN_MEMBER_ID after five minutes", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{ sessionMs: 1_800_000, rebalanceMs: 1_800_000 }]);
     const waiting = await world.join("g", { sessionMs: 6_000 });
@@ -321,7 +321,7 @@ Deno.test("A member that has not had its first answer may stay silent for five m
     assert.equal(world.beat("g", one), ErrorCode.REBALANCE_IN_PROGRESS);
   }));
 
-Deno.test("Followers get their part whether they ask before the leader or after, and nobody gets another's", () =>
+Deno.test("SyncGroup returns a follower's own assignment, whether it arrives before or after the leader's", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     const two = await world.join("g");
@@ -341,7 +341,7 @@ Deno.test("Followers get their part whether they ask before the leader or after,
     assert.deepEqual(ids?.toSorted(), [leader.id, early.id, late.id].sort(), "no stranger is a member");
   }));
 
-Deno.test("JoinGroup sent again while the first one waits: the new one gets the answer", () =>
+Deno.test("A repeated JoinGroup replaces the pending one, which gets REBALANCE_IN_PROGRESS", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [{}, {}]);
     const first = await world.join("g", { id: two.id, protocols: { range: "x" } });
@@ -352,7 +352,7 @@ Deno.test("JoinGroup sent again while the first one waits: the new one gets the 
     assert.equal(second.reply.generationId, 2);
   }));
 
-Deno.test("SyncGroup sent again while the first one waits: the new one gets the answer", () =>
+Deno.test("A repeated SyncGroup replaces the pending one, which gets REBALANCE_IN_PROGRESS", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     const two = await world.join("g");
@@ -365,7 +365,7 @@ Deno.test("SyncGroup sent again while the first one waits: the new one gets the 
     assert.equal(assignmentIn(second.reply), "F");
   }));
 
-Deno.test("A follower that joins again with nothing new is told the generation; the leader, or news, starts a round", () =>
+Deno.test("A follower's JoinGroup in a Stable group starts a rebalance only if its metadata has changed", () =>
   withGroups(async (world) => {
     const [leader, follower] = await world.stable("g", [{}, {}]);
     const same = (await world.join("g", { id: follower.id })).reply;
@@ -382,7 +382,7 @@ Deno.test("A follower that joins again with nothing new is told the generation; 
     assert.ok(!waiting.isWaiting);
   }));
 
-Deno.test("News of a member while the leader assigns makes a new round", () =>
+Deno.test("JoinGroup with changed metadata in CompletingRebalance starts a new rebalance", () =>
   withGroups(async (world) => {
     const one = await world.join("g");
     const two = await world.join("g");
@@ -397,7 +397,7 @@ Deno.test("News of a member while the leader assigns makes a new round", () =>
     assert.equal(rejoin.reply.generationId, 3);
   }));
 
-Deno.test("Unknown members and other generations are told apart, in every request", () =>
+Deno.test("Group APIs return UNKNOWN_MEMBER_ID for an unknown member, ILLEGAL_GENERATION for a wrong generation", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     const stranger = { ...one, id: "nobody" };
@@ -425,7 +425,7 @@ Deno.test("Unknown members and other generations are told apart, in every reques
     assert.equal(world.groups.list().length, 1, "nothing of this made a group");
   }));
 
-Deno.test("A SyncGroup that names another protocol than the group's is refused", () =>
+Deno.test("SyncGroup with a wrong protocol type or name returns INCONSISTENT_GROUP_PROTOCOL", () =>
   withGroups(async (world) => {
     const [one] = await world.stable("g", [{}]);
     const code = async (protocol: { type?: string; name?: string }) =>
@@ -435,7 +435,7 @@ Deno.test("A SyncGroup that names another protocol than the group's is refused",
     assert.equal(await code({ type: "consumer", name: "range" }), NONE);
   }));
 
-Deno.test("A group takes no more members than allowed, and keeps those it has", () =>
+Deno.test("A full classic group returns GROUP_MAX_SIZE_REACHED to new members, and lets its own rejoin", () =>
   withGroups(async (world) => {
     const members = await world.stable("g", [{}, {}]);
     assert.equal((await world.join("g")).reply.errorCode, ErrorCode.GROUP_MAX_SIZE_REACHED);
@@ -452,7 +452,7 @@ Deno.test("A group takes no more members than allowed, and keeps those it has", 
     assert.equal(newMember.reply.errorCode, NONE);
   }, { settings: { maxSize: 2 } }));
 
-Deno.test("What members say of themselves has a bound over the whole group", () =>
+Deno.test("JoinGroup and SyncGroup are rejected when a group's metadata or assignments exceed the size limit", () =>
   withGroups(async (world) => {
     const many = "x".repeat(20 << 20);
     await world.stable("g", [{ protocols: { range: many } }, { protocols: { range: many } }, {
@@ -475,7 +475,7 @@ Deno.test("What members say of themselves has a bound over the whole group", () 
     assert.equal(assignmentIn((await world.sync("h", alone, { [alone.id]: "less" })).reply), "less");
   }));
 
-Deno.test("The last member that leaves ends the generation at once, and the group is empty", () =>
+Deno.test("A classic group becomes Empty and bumps its generation as soon as its last member leaves", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [{}, {}]);
     assert.equal(await world.leave("g", one.id), NONE);
@@ -487,7 +487,7 @@ Deno.test("The last member that leaves ends the generation at once, and the grou
     assert.equal(joined.generationId, 3);
   }));
 
-Deno.test("A member that leaves while others wait for it lets them go on", () =>
+Deno.test("A rebalance completes when the only member that has not rejoined leaves", () =>
   withGroups(async (world) => {
     const [one, two] = await world.stable("g", [{}, {}]);
     const waiting = await world.join("g", { id: two.id, protocols: { range: "x" } });
@@ -497,7 +497,7 @@ Deno.test("A member that leaves while others wait for it lets them go on", () =>
     assert.equal(waiting.reply.leader, two.id);
   }));
 
-Deno.test("A new member that sends its JoinGroup again is as patiently waited for", () =>
+Deno.test("A new member that repeats its JoinGroup keeps its five-minute join timeout", () =>
   withGroups(async (world) => {
     await world.stable("g", [{ sessionMs: 1_800_000, rebalanceMs: 1_800_000 }]);
     const { memberId } = (await world.join("g", { needsKnownId: true, sessionMs: 6_000 })).reply;
@@ -507,7 +507,7 @@ Deno.test("A new member that sends its JoinGroup again is as patiently waited fo
     assert.ok(again.isWaiting);
   }));
 
-Deno.test("Without an initial delay, members that have their ids form one generation, and a missing one costs little", () =>
+Deno.test("Without an initial delay, the first rebalance waits for pending members, for 500 ms at most", () =>
   withGroups(async (world) => {
     for (const [groupId, joining] of [["all", 3], ["some", 2]] as const) {
       const ids = await Array.fromAsync(

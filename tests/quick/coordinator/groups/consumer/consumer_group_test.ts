@@ -31,7 +31,7 @@ function codeOf({ errorCode }: { readonly errorCode: ErrorCode }): ErrorCode {
   return errorCode;
 }
 
-test("The first member gets everything, and is told only what is new to it", async (world) => {
+test("ConsumerGroupHeartbeat returns the assignment only when it has changed, or for a full request", async (world) => {
   const reply = await join(world, "a");
   assert.deepEqual([reply.memberId, reply.memberEpoch, told(world, reply)], ["a", 2, "t: 0,1,2,3"]);
   const next = await beat(world, "g", { memberId: "a", memberEpoch: 2 });
@@ -41,7 +41,7 @@ test("The first member gets everything, and is told only what is new to it", asy
   assert.equal(told(world, full), "t: 0,1,2,3", "who says everything is told everything");
 });
 
-test("A partition goes to its new owner when the old one has confirmed that it gave it up", async (world) => {
+test("A consumer group reassigns a partition only after its former owner acknowledges the revocation", async (world) => {
   await join(world, "a");
   const newMember = await join(world, "b");
   assert.deepEqual([newMember.memberEpoch, told(world, newMember)], [3, ""]);
@@ -57,7 +57,7 @@ test("A partition goes to its new owner when the old one has confirmed that it g
   assert.equal(described(world).phase, "Stable");
 });
 
-test("What a member has that goes is free at once", async (world) => {
+test("A consumer group reassigns the partitions of a member that leaves at once", async (world) => {
   await twoMembers(world);
   const gone = await beat(world, "g", { memberId: "a", memberEpoch: -1 });
   assert.deepEqual([codeOf(gone), gone.memberEpoch], [NONE, -1]);
@@ -69,7 +69,7 @@ test("What a member has that goes is free at once", async (world) => {
   assert.equal(codeOf(await beat(world, "g", { memberId: "b", memberEpoch: -1 })), ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("Epochs above or below are fenced; the one before is good where its answer may be lost", async (world) => {
+test("A wrong member epoch gets FENCED_MEMBER_EPOCH, except the previous one after a lost response", async (world) => {
   await twoMembers(world);
   await beat(world, "g", { memberId: "b", memberEpoch: -1 });
   const moved = await beat(world, "g", { memberId: "a", memberEpoch: 3 });
@@ -85,7 +85,7 @@ test("Epochs above or below are fenced; the one before is good where its answer 
   assert.deepEqual([again.memberEpoch, told(world, again)], [4, "t: 0,1,2,3"], "who begins anew is told all again");
 });
 
-test("Unknown groups and members are told so", async (world) => {
+test("ConsumerGroupHeartbeat returns GROUP_ID_NOT_FOUND or UNKNOWN_MEMBER_ID for unknown IDs", async (world) => {
   assert.equal(codeOf(await beat(world, "none", { memberId: "a", memberEpoch: 2 })), ErrorCode.GROUP_ID_NOT_FOUND);
   assert.equal(codeOf(await beat(world, "none", { memberId: "a", memberEpoch: -1 })), ErrorCode.GROUP_ID_NOT_FOUND);
   await join(world, "a");
@@ -94,7 +94,7 @@ test("Unknown groups and members are told so", async (world) => {
   assert.equal(codeOf(asStatic), ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("Before version 1 the server finds a member's id", async (world) => {
+test("ConsumerGroupHeartbeat v0 generates a missing member ID, and v1 returns INVALID_REQUEST", async (world) => {
   const reply = await beat(world, "g", {
     memberEpoch: 0,
     rebalanceTimeoutMs: 1000,
@@ -105,7 +105,7 @@ test("Before version 1 the server finds a member's id", async (world) => {
   assert.equal(codeOf(await join(world, "")), ErrorCode.INVALID_REQUEST);
 });
 
-test("A full group takes nobody in, but lets a static member come back", async (world) => {
+test("A full consumer group returns GROUP_MAX_SIZE_REACHED, except to a returning static member", async (world) => {
   world.settings = { ...world.settings, consumer: { ...world.settings.consumer, maxSize: 1 } };
   await join(world, "a", { instanceId: "i" });
   assert.equal(codeOf(await join(world, "b")), ErrorCode.GROUP_MAX_SIZE_REACHED);
@@ -113,7 +113,7 @@ test("A full group takes nobody in, but lets a static member come back", async (
   assert.equal(codeOf(await join(world, "c", { instanceId: "i" })), NONE);
 });
 
-test("A silent member goes when its session is over, and what it had goes to others", async (world) => {
+test("A consumer group removes a member whose session expires, and reassigns its partitions", async (world) => {
   await twoMembers(world);
   await world.pass(30_000);
   await beat(world, "g", { memberId: "b", memberEpoch: 3 });
@@ -123,7 +123,7 @@ test("A silent member goes when its session is over, and what it had goes to oth
   assert.equal(codeOf(await beat(world, "g", { memberId: "a", memberEpoch: 3 })), ErrorCode.UNKNOWN_MEMBER_ID);
 });
 
-test("Who does not give up what it is asked for goes after its rebalance time, heartbeats or not", async (world) => {
+test("A member that heartbeats but does not revoke is removed after its rebalance timeout", async (world) => {
   await join(world, "a", { rebalanceTimeoutMs: 20_000 });
   await join(world, "b");
   for (let second = 0; second < 20; second += 5) {
@@ -135,7 +135,7 @@ test("Who does not give up what it is asked for goes after its rebalance time, h
   assert.equal(told(world, await beat(world, "g", { memberId: "b", memberEpoch: 3 })), "t: 0,1,2,3");
 });
 
-test("A static member that comes back within its session has what it had, under a new id", async (world) => {
+test("A static member that rejoins a consumer group keeps its partitions, and its old ID is fenced", async (world) => {
   await twoMembers(world, { a: { instanceId: "i" } });
   const beatOfA = { memberId: "a", instanceId: "i" };
   assert.equal((await beat(world, "g", { ...beatOfA, memberEpoch: -2 })).memberEpoch, -2);
@@ -153,7 +153,7 @@ test("A static member that comes back within its session has what it had, under 
   assert.equal(codeOf(await beat(world, "g", { ...beatOfA, memberEpoch: -2 })), ErrorCode.FENCED_INSTANCE_ID);
 });
 
-test("An instance that is in use is not given to another; one that stays away goes with its session", async (world) => {
+test("An instance ID in use gets UNRELEASED_INSTANCE_ID, and an absent static member expires", async (world) => {
   await join(world, "a", { instanceId: "i" });
   assert.equal(codeOf(await join(world, "b", { instanceId: "i" })), ErrorCode.UNRELEASED_INSTANCE_ID);
   assert.equal(codeOf(await join(world, "a", { instanceId: "i" })), NONE, "it may begin anew itself");
@@ -163,7 +163,7 @@ test("An instance that is in use is not given to another; one that stays away go
   assert.equal(codeOf(await join(world, "b", { instanceId: "i" })), NONE);
 });
 
-test("Topics that come, grow and go change the target", async (world) => {
+test("The target assignment changes when a subscribed topic is created, expanded or deleted", async (world) => {
   await join(world, "a", { topicNames: ["t", "u"] });
   const next = (memberEpoch: number, owned: ReturnType<typeof partsOf> | null = null) =>
     beat(world, "g", { memberId: "a", memberEpoch, owned });
@@ -179,7 +179,7 @@ test("Topics that come, grow and go change the target", async (world) => {
   assert.equal((await next(4, partsOf(world, [0], "u"))).memberEpoch, 5);
 });
 
-test("A pattern is held against all topics but internal ones, whenever they come", async (world) => {
+test("A regex subscription matches existing and new topics, and can be cleared", async (world) => {
   world.topics.set("__consumer_offsets", 1);
   const reply = await join(world, "a", { topicNames: [], regex: "(t|v.*|__.*)" });
   assert.equal(told(world, reply), "t: 0,1,2,3");
@@ -191,7 +191,7 @@ test("A pattern is held against all topics but internal ones, whenever they come
   assert.equal(codeOf(invalid), ErrorCode.INVALID_REGULAR_EXPRESSION);
 });
 
-test("A changed subscription gives others what a member does not consume any more", async (world) => {
+test("The partitions of a topic that a member unsubscribes from go to other members", async (world) => {
   world.topics.set("u", 2);
   await join(world, "a", { topicNames: ["t", "u"] });
   await join(world, "b", { topicNames: ["u"] });
@@ -201,7 +201,7 @@ test("A changed subscription gives others what a member does not consume any mor
   assert.equal(told(world, await beat(world, "g", { memberId: "b", memberEpoch: 3 })), "u: 0,1");
 });
 
-test("Most votes choose the assignor, and no vote the first one offered", async (world) => {
+test("A consumer group uses the assignor that most members name, or else the first configured one", async (world) => {
   await join(world, "a");
   assert.equal(described(world).assignor, "uniform");
   await join(world, "b", { assignor: "range" });
@@ -210,7 +210,7 @@ test("Most votes choose the assignor, and no vote the first one offered", async 
   assert.equal(described(world).assignor, "range");
 });
 
-test("A large group gets a new target for new members from time to time only, for subscriptions at once", async (world) => {
+test("A large group delays a new target assignment for joins, but not for a changed subscription", async (world) => {
   world.topics.set("t", 300);
   for (let index = 0; index < 202; index++) await join(world, `m${index}`);
   const { targetEpoch } = described(world);
@@ -224,7 +224,7 @@ test("A large group gets a new target for new members from time to time only, fo
   assert.equal(described(world).phase, "Reconciling");
 });
 
-test("After a crash everybody goes on in its epoch, with what it had", async (world) => {
+test("A consumer group keeps its epochs, assignments and pending revocations through a crash", async (world) => {
   await twoMembers(world, { a: { instanceId: "i", assignor: "uniform", rackId: "r" } });
   await join(world, "c");
   const asked = await beat(world, "g", { memberId: "a", memberEpoch: 3, instanceId: "i" });
@@ -242,14 +242,14 @@ test("After a crash everybody goes on in its epoch, with what it had", async (wo
   assert.equal(shownParts(world, first.assigned), "t: 0");
 });
 
-test("A heartbeat that cannot be saved is refused", async (world) => {
+test("ConsumerGroupHeartbeat returns COORDINATOR_NOT_AVAILABLE if the journal cannot be synced", async (world) => {
   await join(world, "a");
   world.disk.faults = { ...world.disk.faults, sync: 1 };
   const code = codeOf(await join(world, "b"));
   assert.equal(code, ErrorCode.COORDINATOR_NOT_AVAILABLE);
 });
 
-test("A commit with an earlier epoch is refused as a whole if one of its partitions was assigned since", async (world) => {
+test("A commit with an earlier epoch gets STALE_MEMBER_EPOCH if any partition was assigned since", async (world) => {
   await twoMembers(world);
   const committing = (memberId: string, generationId: number, producerId?: number, knowsEpochs = true) =>
     world.groups.commit({
@@ -284,7 +284,7 @@ async function regexMembers(world: GroupWorld): Promise<Set<string>> {
   return denied;
 }
 
-test("A regex member that loses its rights while the coordinator is away loses its partitions", async (world) => {
+test("A regex subscriber loses a topic whose access was revoked while the coordinator was down", async (world) => {
   const denied = await regexMembers(world);
   const b = { memberId: "b", clientHost: "/b" };
   const { memberEpoch } = await beat(world, "g", { ...b, memberEpoch: 3 });
@@ -293,7 +293,7 @@ test("A regex member that loses its rights while the coordinator is away loses i
   assert.equal(told(world, await beat(world, "g", { ...b, memberEpoch })), "");
 });
 
-test("A regex member that comes from a host without rights loses its partitions", async (world) => {
+test("A regex subscriber loses a topic when it heartbeats from a host that may not describe it", async (world) => {
   (await regexMembers(world)).add("/b");
   const moved = await beat(world, "g", { memberId: "b", memberEpoch: 3, clientHost: "/other" });
   assert.equal(moved.memberEpoch, 3, "a host with the same rights changes nothing");

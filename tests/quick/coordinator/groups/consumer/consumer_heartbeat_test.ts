@@ -1,4 +1,4 @@
-/** What a heartbeat may not say. */
+/** Validation of ConsumerGroupHeartbeat requests. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
@@ -18,7 +18,7 @@ function problemOf(beat: ConsumerHeartbeat, needsMemberId = true): ErrorCode | u
   return problem?.errorCode;
 }
 
-Deno.test("Heartbeats of every kind may be right", () => {
+Deno.test("ConsumerGroupHeartbeat validation accepts well-formed joins, heartbeats and leaves", () => {
   const right: ConsumerHeartbeat[] = [
     JOINING,
     { ...JOINING, topicNames: null, regex: "a.*" },
@@ -32,7 +32,7 @@ Deno.test("Heartbeats of every kind may be right", () => {
   assert.equal(problemOf({ ...JOINING, memberId: "" }, false), undefined);
 });
 
-Deno.test("Who joins says everything, and has nothing", () => {
+Deno.test("A joining ConsumerGroupHeartbeat gets INVALID_REQUEST if it lacks a field or owns partitions", () => {
   const has = new PartitionsBuilder().add("t", 0).build();
   const lacks = [{ rebalanceTimeoutMs: -1 }, { owned: null }, { owned: has }, { topicNames: null }, { memberId: "" }];
   for (const lack of lacks) {
@@ -40,7 +40,7 @@ Deno.test("Who joins says everything, and has nothing", () => {
   }
 });
 
-Deno.test("Epochs below all meanings, empty names and leaving without an instance are refused", () => {
+Deno.test("ConsumerGroupHeartbeat returns INVALID_REQUEST for an invalid epoch or an empty ID", () => {
   const wrong = [
     { memberEpoch: -3 },
     { memberEpoch: -2 },
@@ -54,7 +54,7 @@ Deno.test("Epochs below all meanings, empty names and leaving without an instanc
   }
 });
 
-Deno.test("An assignor that is not offered and a pattern that is none have errors of their own", () => {
+Deno.test("An unknown assignor gets UNSUPPORTED_ASSIGNOR, and a malformed regex INVALID_REGULAR_EXPRESSION", () => {
   assert.equal(problemOf({ ...JOINING, assignor: "sticky" }), ErrorCode.UNSUPPORTED_ASSIGNOR);
   assert.equal(problemOf({ ...JOINING, regex: "(a" }), ErrorCode.INVALID_REGULAR_EXPRESSION);
 });

@@ -25,19 +25,19 @@ function shown({ epoch, previousEpoch, state, assigned, revoking }: CurrentAssig
   return [epoch, previousEpoch, state, list(assigned), list(revoking)];
 }
 
-Deno.test("A member at its target stays as it is, whatever it says it has", () => {
+Deno.test("Reconciliation leaves a member at its target unchanged, whatever partitions it reports", () => {
   const before = current(5, of(1));
   for (const owned of [null, of(), of(1), of(9)]) {
     assert.equal(reconcile(before, { epoch: 5, partitions: of(1) }, owned, free), before);
   }
 });
 
-Deno.test("What is free is assigned with the new epoch at once", () => {
+Deno.test("Reconciliation assigns unowned partitions and the target epoch at once", () => {
   const after = reconcile(current(5, of(1)), { epoch: 7, partitions: of(1, 2) }, null, free);
   assert.deepEqual(shown(after), [7, 5, "stable", [1, 2], []]);
 });
 
-Deno.test("What is to be given up comes first: until that is confirmed the epoch stays and nothing is gained", () => {
+Deno.test("Reconciliation keeps the member epoch and assigns nothing until a revocation is acknowledged", () => {
   const goal = { epoch: 7, partitions: of(2, 3) };
   const before = current(5, of(1, 2));
   const told = reconcile(before, goal, null, free);
@@ -52,14 +52,14 @@ Deno.test("A member that has already released its revoked partitions advances at
   assert.deepEqual(shown(after), [6, 5, "stable", [3], []]);
 });
 
-Deno.test("A target that has changed meanwhile counts when the last revocation is confirmed", () => {
+Deno.test("Reconciliation applies a changed target once the pending revocation is acknowledged", () => {
   const told = current(5, of(2), { state: "unrevoked", revoking: of(1) });
   const again = reconcile(told, { epoch: 8, partitions: of(1) }, of(2), free);
   assert.deepEqual(shown(again), [5, 5, "unrevoked", [], [2]]);
   assert.deepEqual(shown(reconcile(again, { epoch: 8, partitions: of(1) }, of(), free)), [8, 5, "stable", [1], []]);
 });
 
-Deno.test("What others still have is waited for, and gained piece by piece within the epoch", () => {
+Deno.test("Reconciliation assigns partitions as other members release them, within one member epoch", () => {
   const goal = { epoch: 6, partitions: of(1, 2, 3) };
   const taken = new Set([2, 3]);
   const isTaken = (_: string, partition: number) => taken.has(partition);
@@ -74,13 +74,13 @@ Deno.test("What others still have is waited for, and gained piece by piece withi
   assert.deepEqual(shown(reconcile(second, goal, null, isTaken)), [6, 6, "stable", [1, 2, 3], []]);
 });
 
-Deno.test("A member that waits can be told to give up what it has", () => {
+Deno.test("Reconciliation can revoke partitions from a member that waits for unreleased ones", () => {
   const waiting = current(6, of(1), { state: "unreleased" });
   const after = reconcile(waiting, { epoch: 7, partitions: of(2) }, null, free);
   assert.deepEqual(shown(after), [6, 6, "unrevoked", [], [1]]);
 });
 
-Deno.test("A second revocation forgets since when the partitions of the first were owned", () => {
+Deno.test("A second revocation drops the assignment epochs of the partitions that the first one revoked", () => {
   const first = reconcile(
     reconcile(INITIAL_ASSIGNMENT, { epoch: 2, partitions: of(1, 2, 3) }, null, free),
     { epoch: 3, partitions: of(1, 2) },

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { SubscribedTopics } from "../../../../../lib/coordinator/groups/membership/subscribed_topics.ts";
 import { ToyTopics } from "../../../../support/groups/group_world.ts";
 
-Deno.test("A slow regex is resolved over several renewals, and loses no topic meanwhile", () => {
+Deno.test("SubscribedTopics resolves a slow regex in several steps, and loses no topic meanwhile", () => {
   let nowMs = 0;
   const topics = Object.assign(new ToyTopics(), { monotonicMs: () => nowMs += 100 });
   const names = [..."abcdefgh"];

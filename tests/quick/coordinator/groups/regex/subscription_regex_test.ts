@@ -60,14 +60,14 @@ const examples: [expression: string, matching: string[], other: string[]][] = [
 ];
 
 for (const [expression, matching, other] of examples) {
-  Deno.test(`The expression ${expression} matches what it should as a whole, and nothing else`, () => {
+  Deno.test(`The subscription regex /${expression}/ matches exactly the expected topic names`, () => {
     const compiled = regex(expression);
     for (const name of matching) assert.ok(compiled.matches(name), name);
     for (const name of other) assert.ok(!compiled.matches(name), name);
   });
 }
 
-Deno.test("What RE2 does not know, or what is no expression, is a problem that is told", () => {
+Deno.test("SubscriptionRegex rejects an expression that is not valid RE2, with a reason", () => {
   const wrong = [
     ...["(", ")", "(a", "a)", "[a", "[", "*", "+a", "?", "a**", "a+*", "a{2}{3}", "a{1001}", "a{2,1}", "[b-a]", "\\"],
     ...["(?=a)", "(?!a)", "(?<=a)b", "(a)\\1", "\\k<a>", "[[:nope:]]", "\\p{Nope}", "\\pQ", "(?x)a", "(?P<>a)"],
@@ -79,7 +79,7 @@ Deno.test("What RE2 does not know, or what is no expression, is a problem that i
   }
 });
 
-Deno.test("An expression has a bound in length, depth and size", () => {
+Deno.test("SubscriptionRegex rejects an expression that is too long, too deeply nested or too costly", () => {
   const large = [
     "a".repeat(40_000),
     "(".repeat(1001) + ")".repeat(1001),
@@ -94,14 +94,14 @@ Deno.test("An expression has a bound in length, depth and size", () => {
   }
 });
 
-Deno.test("Expressions that make other matchers run for ever are matched in steps that the name's length bounds", () => {
+Deno.test("SubscriptionRegex finishes on expressions that cause catastrophic backtracking", () => {
   const name = "a".repeat(249);
   for (const expression of ["(a+)+$b", "(a|aa)+c", "(a*)*b", "(.*)*.*[b]", "(a?){200}a{200}b"]) {
     assert.equal(regex(expression).matches(name), false, expression);
   }
 });
 
-Deno.test("Random expressions match what JavaScript's own matcher matches", () => {
+Deno.test("SubscriptionRegex agrees with JavaScript's RegExp on random expressions", () => {
   const random = new SeededRandom(7);
   const make = (depth: number): string => {
     if (depth === 0) return random.pick(["a", "b", ".", "[ab]", "[^a]", "\\w", "-"]);

@@ -17,7 +17,7 @@ async function beat(world: GroupWorld, memberId: string, memberEpoch = 0, groupI
   return await reply;
 }
 
-Deno.test("Members share a partition, also after a crash, and get new partitions without waiting for each other", () =>
+Deno.test("Share group members share a partition, also after a crash, and are reassigned without revocation", () =>
   withGroups(async (world) => {
     world.topics.set("t", 1);
     for (const id of ["a", "b"]) assert.equal(told(world, await beat(world, id)), "t: 0");

@@ -4,7 +4,7 @@ import { seeds } from "../../../../support/seeds.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
 import { loadOf, member, randomTopics, shown, withTargets } from "../consumer/assignors/assignors_world.ts";
 
-Deno.test("Partitions have equally many members, loads differ by one at most, and a balanced group stays as it is", () => {
+Deno.test("The simple assignor balances members and partitions, and leaves a balanced share group unchanged", () => {
   for (const seed of seeds(100)) {
     const random = new SeededRandom(seed);
     const topics = randomTopics(random).set("t", 1);
@@ -29,7 +29,7 @@ Deno.test("Partitions have equally many members, loads differ by one at most, an
   }
 });
 
-Deno.test("With different subscriptions, each member gets a part of each of its topics", () => {
+Deno.test("The simple assignor gives members with different subscriptions partitions of each of their topics", () => {
   const assignment = assignSimply([member("a", ["t", "u"]), member("b", ["t"])], new Map([["t", 1], ["u", 2]]));
   assert.deepEqual(Array.from(assignment.values(), shown), [{ t: [0], u: [0, 1] }, { t: [0] }]);
 });

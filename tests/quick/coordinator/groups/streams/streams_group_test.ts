@@ -21,7 +21,7 @@ function test(name: string, run: (world: GroupWorld, a: ToyThread, b: ToyThread)
 const statusOf = async (thread: ToyThread) =>
   (await thread.send()).details?.status?.map(({ statusCode }) => statusCode);
 
-test("A task changes between active and standby without being closed", async (_, a, b) => {
+test("A streams group switches a member's task between active and standby in one step", async (_, a, b) => {
   assert.deepEqual([await b.beat(), await a.beat(), await b.beat()], ["s0_0", "a0_0 s0_1", "s0_0"]);
   await a.beat();
   assert.equal(await b.beat(), "a0_1 s0_0");
@@ -30,7 +30,7 @@ test("A task changes between active and standby without being closed", async (_,
 });
 
 test(
-  "An earlier epoch may commit for a task that the member has had since, even while it is revoked",
+  "A streams member may commit with an earlier epoch for a task until it has revoked that task",
   async (world, a, b) => {
     const commit = ({ memberId: id }: ToyThread, generation: number, partition: number) =>
       world.groups.commit({
@@ -54,7 +54,7 @@ test(
   },
 );
 
-Deno.test("A member with an older topology is not made to create the topics of the group's", () =>
+Deno.test("A streams member with an older topology epoch does not trigger the creation of internal topics", () =>
   withGroups(async (world) => {
     world.topics.set("t", 2);
     const missingFor = async (id: string, epoch: number) =>
@@ -62,34 +62,42 @@ Deno.test("A member with an older topology is not made to create the topics of t
     assert.deepEqual([await missingFor("a", 1), await missingFor("b", 0)], [1, 0]);
   }));
 
-test("A known member may join again", async (_, a) => {
+test("A streams member that rejoins with epoch 0 gets its tasks again", async (_, a) => {
   assert.equal(await a.beat({ memberEpoch: 0, owned: NO_PARTITIONS }), "a0_0 a0_1");
 });
 
-test("A group is stable right after a reload, with its description, and leaves nothing behind", async (world, a) => {
-  const topologyDescription = { subtopologies: [{ subtopologyId: "0", nodes: [] }], globalStores: [] };
-  assert.equal(
-    await world.groups.setTopologyDescription({ groupId: "g", memberId: "a", topologyEpoch: 0, topologyDescription }),
-    null,
-  );
-  await world.crash();
-  assert.deepEqual(world.groups.list(), [{ groupId: "g", protocolType: "streams", type: "streams", state: "Stable" }]);
-  const { memberEpoch, assignment, details } = await a.send();
-  assert.deepEqual([memberEpoch, assignment, details?.topologyDescriptionRequired], [a.epoch, null, false]);
-  await a.beat({ memberEpoch: -1 });
-  assert.equal(await world.groups.deleteGroup("g"), NONE);
-  await world.crash();
-  assert.deepEqual(world.groups.list(), []);
-});
+test(
+  "A streams group reloads as Stable with its topology description, and not at all once deleted",
+  async (world, a) => {
+    const topologyDescription = { subtopologies: [{ subtopologyId: "0", nodes: [] }], globalStores: [] };
+    assert.equal(
+      await world.groups.setTopologyDescription({ groupId: "g", memberId: "a", topologyEpoch: 0, topologyDescription }),
+      null,
+    );
+    await world.crash();
+    assert.deepEqual(world.groups.list(), [{
+      groupId: "g",
+      protocolType: "streams",
+      type: "streams",
+      state: "Stable",
+    }]);
+    const { memberEpoch, assignment, details } = await a.send();
+    assert.deepEqual([memberEpoch, assignment, details?.topologyDescriptionRequired], [a.epoch, null, false]);
+    await a.beat({ memberEpoch: -1 });
+    assert.equal(await world.groups.deleteGroup("g"), NONE);
+    await world.crash();
+    assert.deepEqual(world.groups.list(), []);
+  },
+);
 
-test("Tasks are taken away while the topics do not fit", async (world, a) => {
+test("A streams group is NotReady and revokes its tasks while partition counts do not match", async (world, a) => {
   world.topics.set("t", 3);
   assert.deepEqual([await a.beat(), world.groups.list()[0].state], ["", "NotReady"]);
   world.topics.set("log", 3);
   assert.equal(await a.beat(), "a0_0 a0_1 a0_2");
 });
 
-test("Another topology, an invalid one, and unknown tasks change nothing", async (world, a, b) => {
+test("StreamsGroupHeartbeat rejects a different or invalid topology, and unknown tasks", async (world, a, b) => {
   assert.equal((await b.send({ topology: topologyOf({ sourceTopics: ["u"] }) })).errorCode, INVALID_REQUEST);
   assert.equal(
     (await b.send({ groupId: "new", topology: topologyOf({}) })).errorCode,
@@ -103,21 +111,24 @@ test("Another topology, an invalid one, and unknown tasks change nothing", async
   ]);
 });
 
-test("A shutdown lasts until the group is empty, which then waits for its members", async (world, a, b) => {
-  await b.beat();
-  await a.beat({ memberEpoch: -1, shutdownApplication: true });
-  assert.deepEqual(await statusOf(b), [StreamsStatusCode.SHUTDOWN_APPLICATION]);
-  await b.beat({ memberEpoch: -1 });
-  world.settings = { ...world.settings, streams: { ...NO_DELAY.streams, initialDelayMs: 3000 } };
-  assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["", "", [
-    StreamsStatusCode.ASSIGNMENT_DELAYED,
-  ]]);
-  await world.pass(3000);
-  assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["a0_0", "a0_1", []]);
-});
+test(
+  "SHUTDOWN_APPLICATION lasts until the group is empty; then the initial delay applies again",
+  async (world, a, b) => {
+    await b.beat();
+    await a.beat({ memberEpoch: -1, shutdownApplication: true });
+    assert.deepEqual(await statusOf(b), [StreamsStatusCode.SHUTDOWN_APPLICATION]);
+    await b.beat({ memberEpoch: -1 });
+    world.settings = { ...world.settings, streams: { ...NO_DELAY.streams, initialDelayMs: 3000 } };
+    assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["", "", [
+      StreamsStatusCode.ASSIGNMENT_DELAYED,
+    ]]);
+    await world.pass(3000);
+    assert.deepEqual([await a.beat(), await b.beat(), await statusOf(a)], ["a0_0", "a0_1", []]);
+  },
+);
 
 test(
-  "Offsets outlast the members by the retention time, and pass to and from the classic protocol",
+  "A streams group's offsets survive a switch to classic and back, and expire once it is empty",
   async (world, a) => {
     world.settings = { ...world.settings, offsetRetentionMs: 1000 };
     await world.commit("g", { 0: 5 }, { producerId: 1 });

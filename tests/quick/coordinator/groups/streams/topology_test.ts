@@ -16,7 +16,7 @@ const joining = {
   copartitionGroups: [{ sourceTopics: [0], sourceTopicRegex: [], repartitionSourceTopics: [0] }],
 };
 
-Deno.test("Internal topics get the size of their writer, of the topic that they are joined with, or the demanded one", () => {
+Deno.test("An internal topic's partition count is the requested one, a copartitioned topic's, or its writer's", () => {
   const topics = new ToyTopics();
   const sizes = (reader: Partial<Subtopology>) => {
     const { missing, obstacle } = configureTopology(topologyOf(reader, writing), topics);
@@ -34,7 +34,7 @@ Deno.test("Internal topics get the size of their writer, of the topic that they 
   assert.equal(sizes({ ...joining, ...demanding }), StreamsStatusCode.INCORRECTLY_PARTITIONED_TOPICS);
 });
 
-Deno.test("A topology that could never run is invalid", () => {
+Deno.test("Topology validation rejects a streams topology that could never run, with the reason", () => {
   const cases: [RegExp, ...Partial<Subtopology>[]][] = [
     [/no source/, {}],
     [/neither given/, reading],

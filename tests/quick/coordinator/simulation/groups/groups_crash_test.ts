@@ -58,7 +58,7 @@ const steps: readonly Step[] = [
   async (world) => isDone(await world.groups.deleteOffsets("simple", [{ topic: "t", partition: 1 }])),
   async (world, { members }) => {
     for (const { instance } of members) await world.leave("g", "", instance);
-    // Leaving is answered at once; behind a commit it has lasted.
+    // LeaveGroup is answered before it is durable. It is durable once a later commit is.
     return isDone(await world.commit("g", { 0: 12 }));
   },
   async (world) => isDone(await world.groups.deleteGroup("simple")),
@@ -82,7 +82,7 @@ async function run(world: GroupWorld, after: () => void): Promise<number> {
   return steps.length;
 }
 
-Deno.test("A crash after any disk call of a history loses nothing that was answered and leaves nothing half done", async () => {
+Deno.test("The group coordinator loses no acknowledged change in a crash after any disk call", async () => {
   const world = await begin(1);
   const pictures = [picture(world)];
   const before = world.disk.operations;
@@ -109,7 +109,7 @@ Deno.test("A crash after any disk call of a history loses nothing that was answe
   }
 });
 
-Deno.test("Whatever the moment of a crash, each group has the last offset that was acknowledged, or one that was on its way", async () => {
+Deno.test("After a random crash, each group has its last acknowledged offset or the one in flight", async () => {
   for (let seed = 0; seed < 100; seed++) {
     const random = new SeededRandom(seed);
     const world = await begin(seed);

@@ -87,5 +87,5 @@ class OrderModel implements Model {
   }
 }
 
-Deno.test("The offset that was written last wins, whenever transactions end and machines stop", () =>
+Deno.test("The last written offset wins under random commits, transaction markers, deletions and crashes", () =>
   runModel(200, 30, async (random) => new OrderModel(await GroupWorld.start({ seed: random.below(2 ** 31) }), random)));

@@ -65,7 +65,7 @@ class StreamsModel implements Model {
   }
 }
 
-Deno.test("A task has one active thread, and one thread in each process", () =>
+Deno.test("Under random failures, a streams task is never active twice, nor assigned twice to one process", () =>
   runModel(20, 100, async (random) => {
     const settings = { streams: { ...NO_DELAY.streams, standbyReplicas: 1 } };
     return new StreamsModel(await GroupWorld.start({ seed: random.below(2 ** 31), settings }), random);

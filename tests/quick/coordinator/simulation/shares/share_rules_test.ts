@@ -33,7 +33,7 @@ function shareTest(
   Deno.test(name, async () => await test(await new ShareWorld().start(settings)));
 }
 
-shareTest("A group goes on inside a batch after a restart", {}, async (world) => {
+shareTest("A share group resumes in the middle of a batch after a restart", {}, async (world) => {
   await world.append(100);
   let a = world.member();
   assert.equal(await a.take(exactly(5)), "0-4#1");
@@ -44,7 +44,7 @@ shareTest("A group goes on inside a batch after a restart", {}, async (world) =>
   assert.equal(await a.take({ maxRecords: 5 }), "15-99#1");
 });
 
-shareTest("Records in front of accepted ones are still owed after a takeover", {}, async (world) => {
+shareTest("Unacknowledged records before accepted ones are redelivered after a takeover", {}, async (world) => {
   await world.append(10, 10, 10);
   const a = world.member("a");
   const b = world.member("b");
@@ -56,7 +56,7 @@ shareTest("Records in front of accepted ones are still owed after a takeover", {
   assert.equal(await b.take(), "0-9#1 20-29#1");
 });
 
-shareTest("The start of the log overtakes a group", {}, async (world) => {
+shareTest("DeleteRecords past a share group's start offset advances that offset", {}, async (world) => {
   await world.append(5, 5, 5, 5, 5);
   const a = world.member();
   await a.take({ maxRecords: 15, batchSize: 5 });
@@ -68,7 +68,7 @@ shareTest("The start of the log overtakes a group", {}, async (world) => {
   assert.deepEqual([await a.take(), await world.queue.position()], ["", [22, 3]]);
 });
 
-shareTest("A delivery that ends with its session counts", DEAD_LETTERS, async (world) => {
+shareTest("Closing a share session counts towards its records' delivery limit", DEAD_LETTERS, async (world) => {
   await world.append(1);
   for (let count = 1; count <= 5; count++) {
     const a = world.member();
@@ -89,7 +89,7 @@ shareTest("A delivery that ends with its session counts", DEAD_LETTERS, async (w
 });
 
 shareTest(
-  "Repeated deliveries shrink to one record",
+  "ShareFetch acquires ever fewer records, down to one, as they near the delivery limit",
   { "share.delivery.count.limit": 7 },
   async (world) => {
     await world.append(500, 1);
@@ -101,7 +101,7 @@ shareTest(
   },
 );
 
-shareTest("An acknowledgement in a full window wakes fetches", {
+shareTest("An acknowledgement wakes ShareFetch requests that wait at the record lock limit", {
   "share.partition.max.record.locks": 100,
 }, async (world) => {
   await world.append(...new Array(6).fill(50));
@@ -114,7 +114,7 @@ shareTest("An acknowledgement in a full window wakes fetches", {
   assert.deepEqual(await Promise.all(waiting), ["200-249#1", "250-299#1"]);
 });
 
-shareTest("Dead letters are split to fit their topic", DEAD_LETTERS, async (world) => {
+shareTest("Dead letters are split into batches that fit, and lose oversized values", DEAD_LETTERS, async (world) => {
   const sizes = [900, 900, 5000, 900, 1900, 1];
   await world.append(sizes.map((size) => ({ value: "v".repeat(size) })));
   const a = world.member();
@@ -125,7 +125,7 @@ shareTest("Dead letters are split to fit their topic", DEAD_LETTERS, async (worl
   assert.deepEqual(await world.queue.position(), [6, 0]);
 });
 
-Deno.test("A dead-letter topic that the broker creates has create times", async () => {
+Deno.test("An auto-created dead-letter topic uses CreateTime, whatever the broker's default", async () => {
   const settings = {
     "errors.deadletterqueue.auto.create.topics.enable": true,
     "log.message.timestamp.type": "LogAppendTime",
@@ -139,7 +139,7 @@ Deno.test("A dead-letter topic that the broker creates has create times", async 
   assert.equal(world.server.broker.topics.get("dlq.new")!.settings["message.timestamp.type"], "CreateTime");
 });
 
-shareTest("Records wait while their dead letters cannot be written", {
+shareTest("A rejected record holds back the start offset until its dead letter is written", {
   "errors.deadletterqueue.topic.name": "dlq.missing",
 }, async (world) => {
   await world.create("dlq.plain", {});
@@ -158,7 +158,7 @@ shareTest("Records wait while their dead letters cannot be written", {
   assert.deepEqual(await world.queue.position(), [2, 0]);
 });
 
-shareTest("A lock expires unless it is renewed", {}, async (world) => {
+shareTest("An acquisition lock expires unless it is renewed", {}, async (world) => {
   await world.append(2);
   const a = world.member("a");
   const b = world.member("b");
@@ -180,7 +180,7 @@ const backoff = {
   "share.partition.max.record.locks": 100,
 };
 
-shareTest("Retries wait ever longer, also through restarts, while other records go on", backoff, async (world) => {
+shareTest("Redelivery backs off exponentially across restarts, and blocks no other record", backoff, async (world) => {
   await world.append(1);
   let a = world.member();
   await a.take();
@@ -200,7 +200,7 @@ shareTest("Retries wait ever longer, also through restarts, while other records 
   }
 });
 
-shareTest("Bad requests change nothing", {}, async (world) => {
+shareTest("Invalid ShareAcknowledge and ShareFetch requests fail and change no state", {}, async (world) => {
   await world.append(5, 5);
   const a = world.member("a");
   const b = world.member("b");
@@ -227,7 +227,7 @@ shareTest("Bad requests change nothing", {}, async (world) => {
   assert.equal(await a.acknowledge([0, 4, "accept"]), 0);
 });
 
-shareTest("With read_committed, open transactions wait and aborted ones are skipped", {
+shareTest("With read_committed, ShareFetch stops at open transactions and skips aborted ones", {
   "share.isolation.level": "read_committed",
 }, async (world) => {
   const a = world.member();
@@ -246,7 +246,7 @@ shareTest("With read_committed, open transactions wait and aborted ones are skip
   assert.deepEqual(await world.queue.position(), [8, 0]);
 });
 
-shareTest("A first start offset follows share.auto.offset.reset, and is durable", {}, async (world) => {
+shareTest("A share group's first start offset follows share.auto.offset.reset, durably", {}, async (world) => {
   await world.append(2);
   await world.pass(7_200_000);
   await world.append(2);
@@ -259,7 +259,7 @@ shareTest("A first start offset follows share.auto.offset.reset, and is durable"
   }
 });
 
-shareTest("A fetch waits for its minimum of bytes, and ends when its partition moves", {}, async (world) => {
+shareTest("ShareFetch waits for MinBytes, or gets NOT_LEADER_OR_FOLLOWER on a leader change", {}, async (world) => {
   const a = world.member();
   const waiting = a.take({ ...LONG, minBytes: 1000 });
   for (const count of [1, 200]) await world.pass(0).then(() => world.append(count));
@@ -271,7 +271,7 @@ shareTest("A fetch waits for its minimum of bytes, and ends when its partition m
   assert.equal((await ending).errorCode, ErrorCode.NOT_LEADER_OR_FOLLOWER);
 });
 
-shareTest("Offsets change only without members, and go with their group", {}, async (world) => {
+shareTest("A share group can be reset or deleted, with its offsets, only when it is empty", {}, async (world) => {
   const { queue, server } = world;
   const stored = async () => (await (await world.log()).shares.all()).length;
   const deleteGroup = async () =>
@@ -295,7 +295,7 @@ shareTest("Offsets change only without members, and go with their group", {}, as
   assert.equal(await stored(), 0);
 });
 
-shareTest("Lost share state is not taken for a new group, and waits for a repair", {}, async (world) => {
+shareTest("ShareFetch returns KAFKA_STORAGE_ERROR for lost share state until it is repaired", {}, async (world) => {
   await world.append(1);
   await world.server.resign({ topic: "t", partition: 0 });
   const { disk, random } = world;
@@ -310,7 +310,7 @@ shareTest("Lost share state is not taken for a new group, and waits for a repair
   assert.equal(await world.member().take(), "0-0#1");
 });
 
-Deno.test("Sessions are limited, and one client cannot take them all", async () => {
+Deno.test("At the share session limit, only the client with most sessions is refused a new one", async () => {
   const world = await new ShareWorld(1, { "group.share.max.share.sessions": 2 }).start();
   const open = (client: string, memberId: string) => runAsClient(client, () => world.member(memberId).take());
   await Promise.all([open("greedy", "a"), open("greedy", "b")]);
@@ -319,7 +319,7 @@ Deno.test("Sessions are limited, and one client cannot take them all", async () 
   await Promise.all([refused, world.pass(0)]);
 });
 
-shareTest("The window is charged to the client that splits it, until the partition closes", {}, async (world) => {
+shareTest("In-flight record state counts as its client's memory until the partition closes", {}, async (world) => {
   const held = () => world.server.broker.memory.coordinators.held.get("greedy") ?? 0;
   await world.append(50_000);
   await runAsClient("greedy", async () => {
@@ -336,7 +336,7 @@ shareTest("The window is charged to the client that splits it, until the partiti
   assert.equal(held(), 0);
 });
 
-shareTest("An idle group shrinks to its stored state, and goes on from there", {}, async (world) => {
+shareTest("An idle share-partition frees its memory, and resumes from its stored state", {}, async (world) => {
   const { coordinators } = world.server.broker.memory;
   const rest = async () => {
     for (let step = 0; step < 5; step++) await world.pass(5000);
@@ -357,7 +357,7 @@ shareTest("An idle group shrinks to its stored state, and goes on from there", {
   assert.equal(await waiting, "10-10#1");
 });
 
-shareTest("A full pool stops only a queue that splits its window", {}, async (world) => {
+shareTest("Out of memory, ShareFetch fails only once the in-flight state is fragmented", {}, async (world) => {
   const { coordinators } = world.server.broker.memory;
   await world.append(1, 200, 1);
   await runAsClient("jobs", async () => {
@@ -370,7 +370,7 @@ shareTest("A full pool stops only a queue that splits its window", {}, async (wo
   });
 });
 
-shareTest("A group that is being reset does not come back with its former state", {}, async (world) => {
+shareTest("ShareFetch during an offset reset starts at the new offset", {}, async (world) => {
   await world.append(10);
   const { shares } = await world.log();
   const released = Promise.withResolvers<void>();
@@ -389,7 +389,7 @@ shareTest("A group that is being reset does not come back with its former state"
   assert.deepEqual(await Promise.all([resetting, taking]), [0, "7-9#1"]);
 });
 
-shareTest("The journal is compacted, and keeps one handle", {}, async (world) => {
+shareTest("The share state journal is compacted, and keeps one file open", {}, async (world) => {
   await world.append(20);
   const { shares } = await world.log();
   const runs = Array.from(
@@ -410,7 +410,7 @@ shareTest("The journal is compacted, and keeps one handle", {}, async (world) =>
   assert.deepEqual((await (await world.log()).shares.all()).map(({ startOffset }) => startOffset), [0, 20]);
 });
 
-Deno.test("With relaxed durability, records are synced before their acknowledgement is", async () => {
+Deno.test("With flush.messages set, ShareAcknowledge syncs the records that it acknowledges", async () => {
   const world = await new ShareWorld().start({}, { "flush.messages": "100" });
   const log = await world.log();
   const a = world.member();
@@ -421,7 +421,7 @@ Deno.test("With relaxed durability, records are synced before their acknowledgem
   assert.equal(log.durableOffset, 1);
 });
 
-shareTest("Partitions take turns, and a record that keeps failing goes alone", {}, async (world) => {
+shareTest("ShareFetch rotates over partitions, and returns an often redelivered record alone", {}, async (world) => {
   await world.create("u", {});
   await new Queue(() => world.server, "u").reset(0);
   const [t, u] = ["t", "u"].map((name) => world.server.topicIdOf(name));
@@ -448,7 +448,7 @@ shareTest("Partitions take turns, and a record that keeps failing goes alone", {
   }
 });
 
-shareTest("A leader makes no state for a client that has used its share of memory", {}, async (world) => {
+shareTest("A share offset reset gets KAFKA_STORAGE_ERROR if its client is out of memory", {}, async (world) => {
   const { shares, memory: { coordinators } } = world.server.broker;
   coordinators.charge("greedy", coordinators.roomFor("greedy"));
   const reset = () =>
@@ -457,7 +457,7 @@ shareTest("A leader makes no state for a client that has used its share of memor
   assert.equal((await runAsClient("modest", reset))[0].errorCode, ErrorCode.NONE);
 });
 
-shareTest("Records that get the offsets of a lost tail are delivered", {}, async (world) => {
+shareTest("ShareFetch delivers new records that reuse the offsets of a lost log tail", {}, async (world) => {
   await world.append(2);
   const a = world.member();
   await a.take();
@@ -491,14 +491,14 @@ for (const restarts of [false, true]) {
       await test(world, queue);
     });
 
-  subscribed("Only the partitions that a group found at first start at their end", "t", async (world) => {
+  subscribed("A share group reads existing partitions from the end, added ones from 0", "t", async (world) => {
     const { topics } = world.server.broker;
     await topics.addPartitions(topics.get("t")!, 2, () => ({ leaders: new Map() }));
     if (restarts) await world.restart();
     assert.deepEqual([await firstDelivery(world, "t", 1), await firstDelivery(world, "t", 0)], ["0-4#1", ""]);
   });
 
-  subscribed("A group gets all records of a topic that is created again", "t", async (world) => {
+  subscribed("A share group gets all records of a recreated topic", "t", async (world) => {
     const { topics } = world.server.broker;
     await topics.delete(topics.get("t")!);
     await world.create("t", {});
@@ -508,7 +508,7 @@ for (const restarts of [false, true]) {
 
   for (const waits of [true, false]) {
     subscribed(
-      `A late topic starts at its ${waits ? "beginning if a member" : "end if no member"} waits`,
+      `A share group reads a new topic from its ${waits ? "start if a member" : "end if no member"} was subscribed`,
       "late",
       async (world, queue) => {
         if (!waits) await queue.heartbeat("a", -1);

@@ -35,7 +35,7 @@ async function runSeed(seed: number): Promise<TransactionCluster> {
   return cluster;
 }
 
-Deno.test("Transactions over several brokers are whole and ended though brokers die and duties move", async () => {
+Deno.test("Transactions across brokers stay atomic and complete when brokers die and leaders move", async () => {
   let committed = 0;
   let asked = 0;
   await forEachSeed(SEEDS, async (seed) => {

@@ -5,7 +5,7 @@ import { assignByRange } from "../../../../../../lib/coordinator/groups/consumer
 import { SeededRandom } from "../../../../../support/simulation/seeded_random.ts";
 import { assertComplete, member, randomTopics, shown } from "./assignors_world.ts";
 
-Deno.test("Each consumer gets a run of neighbours, longer ones first, and equal runs of equal topics", () => {
+Deno.test("The range assignor assigns contiguous ranges, longest first, and the same for topics of equal size", () => {
   const members = ["c", "a", "b"].map((id) => member(id, ["t", "u"]));
   const assignment = assignByRange(members, new Map([["t", 7], ["u", 7]]));
   assert.deepEqual(shown(assignment.get("a")), { t: [0, 1, 2], u: [0, 1, 2] });
@@ -13,13 +13,13 @@ Deno.test("Each consumer gets a run of neighbours, longer ones first, and equal 
   assert.deepEqual(shown(assignment.get("c")), { t: [5, 6], u: [5, 6] });
 });
 
-Deno.test("With more consumers than partitions the first have one each", () => {
+Deno.test("The range assignor gives the first members one partition each if there are too few for all", () => {
   const members = ["a", "b", "c"].map((id) => member(id, ["t"]));
   const assignment = assignByRange(members, new Map([["t", 2]]));
   assert.deepEqual(["a", "b", "c"].map((id) => shown(assignment.get(id))), [{ t: [0] }, { t: [1] }, {}]);
 });
 
-Deno.test("Static members stand first, by their instances, whatever their ids are", () => {
+Deno.test("The range assignor sorts static members first, by instance ID", () => {
   const named = (memberId: string, instanceId: string) => ({ ...member(memberId, ["t"]), instanceId });
   const topics = new Map([["t", 3]]);
   for (const ids of [["x", "y"], ["y", "x"]]) {
@@ -30,7 +30,7 @@ Deno.test("Static members stand first, by their instances, whatever their ids ar
   }
 });
 
-Deno.test("Random groups: complete, in runs whose lengths differ by one at most", () => {
+Deno.test("The range assignor assigns all partitions of random groups, in ranges that differ by one at most", () => {
   for (let seed = 0; seed < 200; seed++) {
     const random = new SeededRandom(seed);
     const topics = randomTopics(random);

@@ -7,19 +7,19 @@ import type { TopicPartitions } from "../../../../../../lib/coordinator/groups/m
 import { SeededRandom } from "../../../../../support/simulation/seeded_random.ts";
 import { assertComplete, loadOf, member, randomTopics, shown, withTargets } from "./assignors_world.ts";
 
-Deno.test("One member gets all, and none of what does not exist", () => {
+Deno.test("The uniform assignor gives a single member all partitions", () => {
   const assignment = assignUniformly([member("a", ["t", "u"])], new Map([["t", 2], ["u", 1]]));
   assert.deepEqual(shown(assignment.get("a")), { t: [0, 1], u: [0] });
 });
 
-Deno.test("Equal members differ by one partition at most, also over many small topics", () => {
+Deno.test("The uniform assignor balances many small topics to within one partition per member", () => {
   const topics = Array.from({ length: 10 }, (_, at) => `t${at}`);
   const members = ["a", "b", "c"].map((id) => member(id, topics));
   const assignment = assertComplete(assignUniformly, members, new Map(topics.map((topic) => [topic, 1])));
   assert.deepEqual([...assignment.values()].map(loadOf).sort(), [3, 3, 4]);
 });
 
-Deno.test("A member that comes takes its share and nothing else moves", () => {
+Deno.test("The uniform assignor moves only the partitions that a new member gets", () => {
   const before = [member("a", ["t"]), member("b", ["t"])];
   const counts = new Map([["t", 12]]);
   const first = assignUniformly(before, counts);
@@ -28,7 +28,7 @@ Deno.test("A member that comes takes its share and nothing else moves", () => {
   assert.equal(moved(first, second), 4);
 });
 
-Deno.test("What a member that goes leaves is dealt out and nothing else moves", () => {
+Deno.test("The uniform assignor moves only the partitions of a member that has left", () => {
   const members = ["a", "b", "c"].map((id) => member(id, ["t"]));
   const counts = new Map([["t", 12]]);
   const first = assignUniformly(members, counts);
@@ -37,13 +37,13 @@ Deno.test("What a member that goes leaves is dealt out and nothing else moves", 
   assert.equal(moved(first, second), 4);
 });
 
-Deno.test("Members of different subscriptions are as even as these allow", () => {
+Deno.test("The uniform assignor balances members with different subscriptions", () => {
   const members = [member("all", ["t", "u"]), member("only-t", ["t"]), member("only-u", ["u"])];
   const assignment = assertComplete(assignUniformly, members, new Map([["t", 2], ["u", 4]]));
   assert.deepEqual([...assignment.values()].map(loadOf), [2, 2, 2]);
 });
 
-Deno.test("Random groups: complete, no partition could move to a consumer with two fewer, and a second run moves nothing", () => {
+Deno.test("The uniform assignor is complete and balanced for random groups, and a second run moves nothing", () => {
   for (let seed = 0; seed < 300; seed++) {
     const random = new SeededRandom(seed);
     let topics = randomTopics(random);
