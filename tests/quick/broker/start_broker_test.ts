@@ -69,7 +69,7 @@ async function pictureOf(client: RawClient) {
   };
 }
 
-Deno.test("After a stop everything is closed in order, and the next start finds cluster, topics and offsets", async () => {
+Deno.test("A broker's stop closes all files, and a restart has the same cluster ID, topics and offsets", async () => {
   await withFolder(async (folder) => {
     const disk = new HandleRegistry(new HookedDisk());
     const first = await start(folder, { disk });
@@ -97,7 +97,7 @@ Deno.test("After a stop everything is closed in order, and the next start finds 
   });
 });
 
-Deno.test("A stop answers who waits, accepts nobody any more, and ends once however often it is asked for", async () => {
+Deno.test("A broker's stop answers a delayed Fetch, refuses new connections, and is idempotent", async () => {
   await withFolder(async (folder) => {
     const disk = new HookedDisk();
     const broker = await start(folder, { disk });
@@ -132,7 +132,7 @@ Deno.test("A stop answers who waits, accepts nobody any more, and ends once howe
   });
 });
 
-Deno.test("A request that runs when the broker stops is answered, and what it wrote is there", async () => {
+Deno.test("A Produce request in flight when the broker stops is acknowledged and stored", async () => {
   await withFolder(async (folder) => {
     const disk = new HookedDisk();
     const broker = await start(folder, { disk });
@@ -158,7 +158,7 @@ Deno.test("A request that runs when the broker stops is answered, and what it wr
   });
 });
 
-Deno.test("A stop that cannot close a partition in order names it, and closes the others", async () => {
+Deno.test("A broker's stop reports a partition that fails to close, and closes the others", async () => {
   await withFolder(async (folder) => {
     const disk = new HookedDisk();
     const broker = await start(folder, { disk });
@@ -194,7 +194,7 @@ for (
     ["the cluster has no id", "rename", /cluster\.json$/],
   ] as const
 ) {
-  Deno.test(`A start that fails because ${what} leaves its port and its session to the next one`, async () => {
+  Deno.test(`A broker that fails to start because ${what} releases its port and its session`, async () => {
     await withFolder(async (parent) => {
       const folder = `${parent}/data`;
       const disk = new HookedDisk();
@@ -213,7 +213,7 @@ for (
   });
 }
 
-Deno.test("A taken port is known before anything is written", async () => {
+Deno.test("A broker whose port is in use fails to start before it writes any file", async () => {
   await withFolder(async (parent) => {
     using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const settings = { listeners: ["A://127.0.0.1:0", `B://127.0.0.1:${taken.addr.port}`] };
@@ -228,7 +228,7 @@ Deno.test("A taken port is known before anything is written", async () => {
   });
 });
 
-Deno.test("Clients of a listener are told the address that others have found out for it, as soon as that is known", async () => {
+Deno.test("Metadata advertises a listener's address from addresses.json, and follows changes to that file", async () => {
   await withFolder(async (folder) => {
     const settings = { listeners: ["PLAINTEXT://127.0.0.1:0", "OUTSIDE://127.0.0.1:0"] };
     const broker = await start(folder, { settings });
@@ -256,7 +256,7 @@ Deno.test("Clients of a listener are told the address that others have found out
   });
 });
 
-Deno.test("The process lives on while a start or a stop waits for nothing but timers", () =>
+Deno.test("The process does not exit while a broker's start or stop waits only for timers", () =>
   withFolder(async (folder) => {
     const disk = new HookedDisk();
     disk.hook = () => sleep(steadyClock, 2);

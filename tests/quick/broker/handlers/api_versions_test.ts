@@ -35,7 +35,7 @@ function ask(apiVersion: number, clientSoftwareName = "kcat", clientSoftwareVers
   return { answer: decode(apiVersionsResponse, apiVersion, joined(writer.finish())), connectionState };
 }
 
-Deno.test("ApiVersions lists its own range and that of every handler for clients, by number", () => {
+Deno.test("ApiVersions lists the version range of every client API, sorted by API key", () => {
   for (let version = 0; version <= apiVersionsRequest.maxVersion; version++) {
     const { answer } = ask(version);
     assert.equal(answer.errorCode, ErrorCode.NONE);
@@ -65,7 +65,7 @@ Deno.test("ApiVersions remembers the client's software from version 3 on", () =>
   assert.deepEqual(ask(2).connectionState, { softwareName: null, softwareVersion: null });
 });
 
-Deno.test("ApiVersions refuses a software name or version that is none", () => {
+Deno.test("ApiVersions returns INVALID_REQUEST for a malformed client software name or version", () => {
   for (const [name, version] of [["", "1"], ["a", ""], ["-a", "1"], ["a", "1-"], ["a b", "1"], ["ä", "1"]]) {
     const { answer, connectionState } = ask(3, name, version);
     assert.equal(answer.errorCode, ErrorCode.INVALID_REQUEST);
@@ -74,7 +74,7 @@ Deno.test("ApiVersions refuses a software name or version that is none", () => {
   }
 });
 
-Deno.test("ApiVersions sends a client that expects another broker back to its bootstrap servers (KIP-1242)", () => {
+Deno.test("ApiVersions returns REBOOTSTRAP_REQUIRED for a wrong cluster or node ID (KIP-1242)", () => {
   const codeOf = (clusterId: string | null, nodeId: number) => ask(5, "a", "1", { clusterId, nodeId }).answer.errorCode;
   assert.equal(codeOf("c", 1), ErrorCode.NONE);
   for (const code of [codeOf("c", 2), codeOf("d", 1)]) assert.equal(code, ErrorCode.REBOOTSTRAP_REQUIRED);

@@ -16,13 +16,13 @@ function brokerOf(hasSession: boolean, nodeIds: number[]) {
 }
 
 const cases = [
-  { who: "A broker without a session sends clients to the others", hasSession: false, nodeIds: [0, 1], closes: true },
-  { who: "A broker with a session keeps its clients", hasSession: true, nodeIds: [0, 1], closes: false },
-  { who: "The only broker keeps its clients without a session", hasSession: false, nodeIds: [0], closes: false },
+  { who: "A broker without a session disconnects a client", hasSession: false, nodeIds: [0, 1], closes: true },
+  { who: "A broker with a session keeps a client", hasSession: true, nodeIds: [0, 1], closes: false },
+  { who: "A sole broker without a session keeps a client", hasSession: false, nodeIds: [0], closes: false },
 ];
 
 for (const { who, hasSession, nodeIds, closes } of cases) {
-  Deno.test(`${who}, when they ask a second time where to go`, () => {
+  Deno.test(`${who} at its second Metadata or FindCoordinator request`, () => {
     const { handle } = routing(brokerOf(hasSession, nodeIds) as never, { handle: () => "answer" } as never);
     const context = { connectionState: {} } as never;
     assert.equal(handle({}, context), "answer");
@@ -30,7 +30,7 @@ for (const { who, hasSession, nodeIds, closes } of cases) {
     else assert.equal(handle({}, context), "answer");
   });
 
-  Deno.test(`${who}, once its volume hangs`, async () => {
+  Deno.test(`${who} when its volume hangs`, async () => {
     const broker = brokerOf(hasSession, nodeIds);
     const disk = { hang: null as string | null };
     let isClosed = false;

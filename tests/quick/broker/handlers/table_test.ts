@@ -5,12 +5,12 @@ import { handlersOf } from "../../../../lib/broker/handlers/table.ts";
 // Handlers look at their broker when they handle a request, not before.
 const handlers = handlersOf({} as Broker);
 
-Deno.test("Each API is in the table once", () => {
+Deno.test("The handler table has one handler for each API key", () => {
   const keys = handlers.map(({ request }) => request.apiKey);
   assert.deepEqual(keys.length, new Set(keys).size);
 });
 
-Deno.test("A handler's request and response belong together", () => {
+Deno.test("Each handler's request and response have the same API key and version range", () => {
   for (const { request, response } of handlers) {
     assert.deepEqual([request.type, response.type], ["request", "response"]);
     const facts = [request, response].map(({ apiKey, minVersion, maxVersion }) => ({ apiKey, minVersion, maxVersion }));
@@ -18,7 +18,7 @@ Deno.test("A handler's request and response belong together", () => {
   }
 });
 
-Deno.test("A connection holds one response at most that describes or lists many things", () => {
+Deno.test("Describe, List, Fetch and Metadata handlers set largeReplies, with four known exceptions", () => {
   const names = handlers.filter(({ largeReplies }) => !largeReplies).map(({ request }) => request.name);
   assert.deepEqual(
     names.filter((name) => /Describe|List|Fetch|Metadata/.test(name)),

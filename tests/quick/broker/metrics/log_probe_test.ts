@@ -29,12 +29,12 @@ function probeTest(name: string, find: LogProbeOptions["findByTime"], run: (lags
     }));
 }
 
-probeTest("An offset beyond the end has an unknown lag, not a lag of 0", findByTime, async (lagsAt) => {
+probeTest("LogProbe reports an unknown lag, not 0, for an offset past the log end", findByTime, async (lagsAt) => {
   assert.deepEqual(await lagsAt([10, 11]), [{ lag: 0, lagMs: 0 }, UNKNOWN_LAG]);
 });
 
 probeTest(
-  "A failed lookup leaves only its own age unknown",
+  "LogProbe reports the lag in records, and an unknown lag in time, if a timestamp lookup fails",
   () => Promise.reject(new Error("busy")),
   async (lagsAt) => {
     using unhandled = new Unhandled();
@@ -44,7 +44,7 @@ probeTest(
 );
 
 probeTest(
-  "Slow lookups do not keep the same positions waiting in every round",
+  "LogProbe's hung timestamp lookups do not starve other offsets in later measurements",
   (batch, query) => query.fromOffset < 8 ? new Promise(() => {}) : findByTime(batch, query),
   async (lagsAt) => {
     const rounds = [];

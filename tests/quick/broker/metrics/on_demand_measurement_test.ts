@@ -4,7 +4,7 @@ import { OnDemandMeasurement } from "../../../../lib/broker/metrics/on_demand_me
 import { Unhandled } from "../../../support/processes/unhandled.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
-Deno.test("After a failed measurement there is no result, rather than the last one", async () => {
+Deno.test("OnDemandMeasurement returns null after a failure, not the previous result", async () => {
   using _ = new Unhandled();
   const clock = new SimulatedClock();
   let round = 0;

@@ -15,7 +15,7 @@ function batch(baseSequence: number, { producerId = 7, producerEpoch = 0 } = {})
   return buildBatch({ producerId, producerEpoch, baseSequence, records: [{ value: "v" }] });
 }
 
-Deno.test("What follows a refused batch waits until that one has come back", () => {
+Deno.test("AwaitedRetries holds back a producer's later batches until the rejected one is retried", () => {
   const awaitedRetries = new AwaitedRetries(new SimulatedClock());
   for (const sequence of [3, 4]) awaitedRetries.record(destination, originOf(batch(sequence)));
   assert.ok(awaitedRetries.mustWait(destination, batch(4), strange));
@@ -26,7 +26,7 @@ Deno.test("What follows a refused batch waits until that one has come back", () 
   assert.ok(!awaitedRetries.mustWait(destination, batch(4), strange));
 });
 
-Deno.test("Nobody waits for what will not come: from an older epoch, given up, or known to the log", () => {
+Deno.test("AwaitedRetries stops waiting on a new producer epoch, a timeout, or if the log has the batch", () => {
   const clock = new SimulatedClock();
   const awaitedRetries = new AwaitedRetries(clock);
   awaitedRetries.record(destination, originOf(batch(0)));
@@ -38,7 +38,7 @@ Deno.test("Nobody waits for what will not come: from an older epoch, given up, o
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), logUpTo(0)));
 });
 
-Deno.test("A known producer waits only where the log would find a gap", () => {
+Deno.test("AwaitedRetries holds back a known producer's batch only if it would leave a sequence gap", () => {
   const mustWait = (log: ReturnType<typeof logUpTo>) => {
     const awaitedRetries = new AwaitedRetries(new SimulatedClock());
     awaitedRetries.record(destination, originOf(batch(3)));
@@ -50,7 +50,7 @@ Deno.test("A known producer waits only where the log would find a gap", () => {
   assert.ok(!mustWait(logUpTo(2, 1)), "a fenced producer");
 });
 
-Deno.test("Batches without a producer, and what is no batch, are not remembered", () => {
+Deno.test("AwaitedRetries ignores non-idempotent and malformed batches", () => {
   const awaitedRetries = new AwaitedRetries(new SimulatedClock());
   for (const bytes of [null, new Uint8Array(3), new Uint8Array(200), buildBatch({ records: [{ value: "v" }] })]) {
     awaitedRetries.record(destination, originOf(bytes));
@@ -58,7 +58,7 @@ Deno.test("Batches without a producer, and what is no batch, are not remembered"
   assert.ok(!awaitedRetries.mustWait(destination, batch(1), strange));
 });
 
-Deno.test("A batch never waits for a later one, in whatever order they were refused", () => {
+Deno.test("AwaitedRetries never holds back a batch for a later sequence, also when sequences wrap", () => {
   for (const [earlier, later] of [[3, 4], [2 ** 31 - 1, 0]]) {
     const awaitedRetries = new AwaitedRetries(new SimulatedClock());
     awaitedRetries.record(destination, originOf(batch(later)));

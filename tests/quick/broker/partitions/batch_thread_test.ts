@@ -31,7 +31,7 @@ async function withWork(run: (work: BatchThread) => Promise<void>, module: strin
   }
 }
 
-Deno.test("A usual batch is worked on at once", async () => {
+Deno.test("BatchThread processes a small batch synchronously", async () => {
   await withWork((work) => {
     const records = buildBatch({ compression: Compression.lz4, records: [{ key: "k", value: "v", timestamp: nowMs }] });
     assert.deepEqual(work.run("prepare", [records, preparation]), { kind: "valid", batch: records });
@@ -44,7 +44,7 @@ Deno.test("A usual batch is worked on at once", async () => {
 });
 
 for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
-  Deno.test(`What unpacks to more than usual with ${codec} comes to the same on a thread`, async () => {
+  Deno.test(`BatchThread gives the same results for a large ${codec} batch on its thread as inline`, async () => {
     // A view into more: the thread gets the batch alone.
     const batch = packed(Compression[codec]);
     const records = new Uint8Array(batch.length + 20).subarray(20);
@@ -68,7 +68,7 @@ for (const codec of ["gzip", "snappy", "lz4", "zstd"] as const) {
   });
 }
 
-Deno.test("A topic's own codec is applied on a thread, too", async () => {
+Deno.test("BatchThread recompresses a large batch with the topic's codec", async () => {
   await withWork(async (work) => {
     const records = packed(Compression.gzip);
     const recompression = { codec: Compression.zstd, level: 1 };
@@ -79,7 +79,7 @@ Deno.test("A topic's own codec is applied on a thread, too", async () => {
   });
 });
 
-Deno.test("What is wrong with records is told as it is here", async () => {
+Deno.test("BatchThread returns INVALID_RECORD from its thread for a malformed large batch", async () => {
   await withWork(async (work) => {
     // Bytes behind the last record, which are seen when all is unpacked.
     const records = packed(Compression.gzip);
@@ -90,7 +90,7 @@ Deno.test("What is wrong with records is told as it is here", async () => {
   });
 });
 
-Deno.test("A thread that breaks or ends fails what it was at; the next call begins another", async () => {
+Deno.test("BatchThread fails the pending call when its thread dies, and starts a new thread for the next", async () => {
   const query = { timestampMs: null, fromOffset: 0 };
   await withWork(async (work) => {
     for (let i = 0; i < 2; i++) {
@@ -111,7 +111,7 @@ Deno.test("A thread that breaks or ends fails what it was at; the next call begi
   });
 });
 
-Deno.test("Batches wait for the thread in turn; what nobody waits for any more is left out, and too much is refused", async () => {
+Deno.test("BatchThread runs calls in order, skips cancelled ones, and rejects them when its queue is full", async () => {
   const query = { timestampMs: null, fromOffset: 0 };
   const found = { offset: 2, timestamp: nowMs + 2 };
   await withWork(async (work) => {
@@ -132,7 +132,7 @@ Deno.test("Batches wait for the thread in turn; what nobody waits for any more i
   });
 });
 
-Deno.test("Less memory lowers the limit of new batches, and not that of stored batches", async () => {
+Deno.test("BatchThread's limit on decompressed size applies to produced batches, not to stored ones", async () => {
   for (const [maxBytes, hasThread] of [[4 << 20, false], [8 << 20, true]] as const) {
     const work = new BatchThread({ module: MODULE, clock: systemClock, maxProducedBytes: maxBytes });
     using _ = { [Symbol.dispose]: () => work.close() };

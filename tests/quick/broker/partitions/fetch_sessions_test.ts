@@ -40,7 +40,7 @@ Deno.test("A full fetch makes a session that the next request continues with epo
   assert.equal(next.session.epoch, 2);
 });
 
-Deno.test("An unknown session is refused with 70 and a wrong epoch with 71", () => {
+Deno.test("An unknown session gets FETCH_SESSION_ID_NOT_FOUND, a wrong epoch INVALID_FETCH_SESSION_EPOCH", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0)])!;
   assert.deepEqual(cache.open(session.id + 1, 1, [], [], 0), {
@@ -53,7 +53,7 @@ Deno.test("An unknown session is refused with 70 and a wrong epoch with 71", () 
   });
 });
 
-Deno.test("Epoch -1 closes the session and answers fully", () => {
+Deno.test("Fetch session epoch -1 closes the session, and gets a full response", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0)])!;
   assert.deepEqual(cache.open(session.id, -1, [wanted(0)], [], 0), { kind: "full", session: null });
@@ -61,7 +61,7 @@ Deno.test("Epoch -1 closes the session and answers fully", () => {
   assert.equal(cache.size, 0);
 });
 
-Deno.test("Forgotten partitions leave the session, and an emptied session ends", () => {
+Deno.test("Forgotten partitions leave a fetch session, which closes when it is empty", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0), wanted(1)])!;
   const next = cache.open(session.id, 1, [], [sessionKey(wanted(0))], 0);
@@ -71,7 +71,7 @@ Deno.test("Forgotten partitions leave the session, and an emptied session ends",
   assert.equal(cache.size, 0);
 });
 
-Deno.test("A full cache keeps its busy sessions and gives up idle ones", () => {
+Deno.test("A full fetch session cache evicts idle sessions, but not active ones", () => {
   const cache = new FetchSessionCache(1, 0);
   const first = created(cache, [wanted(0)], 0)!;
   assert.equal(created(cache, [wanted(0)], 1000), null);
@@ -80,7 +80,7 @@ Deno.test("A full cache keeps its busy sessions and gives up idle ones", () => {
   assert.equal(cache.open(first.id, 1, [], [], 200_000).kind, "refused");
 });
 
-Deno.test("The partitions of the sessions of one client are bounded", () => {
+Deno.test("A client with too many cached partitions gets no new fetch session, while other clients do", () => {
   const cache = new FetchSessionCache(1000, 0, new MemoryPool(50 << 20));
   const many = (n: number) => Array.from({ length: n }, (_, partition) => wanted(partition));
   assert(created(cache, many(70_000)) !== null);
@@ -88,7 +88,7 @@ Deno.test("The partitions of the sessions of one client are bounded", () => {
   assert(runAsClient("other", () => created(cache, many(35_000))) !== null);
 });
 
-Deno.test("The epoch wraps from the largest int32 to 1", () => {
+Deno.test("A fetch session's epoch wraps from the largest int32 to 1", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0)])!;
   session.epoch = 0x7fff_ffff;
@@ -96,14 +96,14 @@ Deno.test("The epoch wraps from the largest int32 to 1", () => {
   assert.equal(session.epoch, 1);
 });
 
-Deno.test("rotate moves a partition behind the others", () => {
+Deno.test("A fetch session's rotate() moves a partition to the end of the order", () => {
   const cache = new FetchSessionCache(10, 0);
   const session = created(cache, [wanted(0), wanted(1), wanted(2)])!;
   session.rotate(session.active("", 0)[0]);
   assert.deepEqual(session.active("", 0).map((p) => p.partition), [1, 2, 0]);
 });
 
-Deno.test("A quiet partition is skipped until something may have changed, and is watched only meanwhile", () => {
+Deno.test("A fetch session skips and watches a caught-up partition until it may have changed", () => {
   const cache = new FetchSessionCache(10, 0);
   const current = { ...wanted(0, 7), sentHighWatermark: 7, sentLogStartOffset: 0 };
   const session = created(cache, [current, wanted(1)])!;
@@ -135,7 +135,7 @@ Deno.test("A quiet partition is skipped until something may have changed, and is
   assert.equal(watchers.size, 0);
 });
 
-Deno.test("No session keeps a name that is too long for a topic", () => {
+Deno.test("A fetch session is not created, or is closed, for a topic name of over 249 characters", () => {
   const cache = new FetchSessionCache(10, 0.5);
   const long = { ...wanted(0), topic: "t".repeat(250) };
   assert.equal(created(cache, [long]), null);
@@ -143,14 +143,14 @@ Deno.test("No session keeps a name that is too long for a topic", () => {
   assert.deepEqual([next, cache.size], [{ kind: "refused", errorCode: ErrorCode.FETCH_SESSION_ID_NOT_FOUND }, 0]);
 });
 
-Deno.test("Idle sessions give up their partitions to a new one", () => {
+Deno.test("An idle fetch session is evicted when a new one needs its memory", () => {
   const cache = new FetchSessionCache(10, 0.5, new MemoryPool(51_500));
   created(cache, Array.from({ length: 100 }, (_, partition) => wanted(partition)));
   assert.equal(created(cache, [wanted(0)], 1000), null);
   assert.notEqual(created(cache, [wanted(0)], 3_600_000), null);
 });
 
-Deno.test("A client that has taken all slots gives them up to others, and takes none of theirs", () => {
+Deno.test("A client that fills the fetch session cache loses slots to others, and cannot evict theirs", () => {
   const cache = new FetchSessionCache(4, 0);
   const create = (client: string, size = 1) =>
     runAsClient(client, () => created(cache, Array.from({ length: size }, (_, at) => wanted(at))));

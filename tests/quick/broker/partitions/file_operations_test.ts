@@ -101,7 +101,7 @@ class World {
   }
 }
 
-Deno.test("Creation, first use and write-back keep their budgets", async () => {
+Deno.test("A partition's creation, first use and write-back make exactly the documented file operations", async () => {
   const world = new World();
   await world.assertBudget("Creation", () => world.broker());
   const broker = await world.broker();
@@ -113,7 +113,7 @@ Deno.test("Creation, first use and write-back keep their budgets", async () => {
   await world.assertBudget("Write-back", () => broker.first().openLog!.flush());
 });
 
-Deno.test("A handover keeps its budgets", async () => {
+Deno.test("A handover makes exactly the documented file operations", async () => {
   const world = new World();
   const former = (await world.busyBroker()).first();
   await world.assertBudget("Handover: the former leader", () => former.relinquish({ hasSuccessor: true }));
@@ -123,7 +123,7 @@ Deno.test("A handover keeps its budgets", async () => {
   await world.assertBudget("After a takeover", () => next.first().openLog!.checkpoint());
 });
 
-Deno.test("A failover keeps its budget, and one reading of the WAL serves all partitions", async () => {
+Deno.test("A failover makes exactly the documented file operations, and reads the WAL only once", async () => {
   const world = new World();
   await (await world.busyBroker()).crash();
   const next = await world.broker();
@@ -136,7 +136,7 @@ Deno.test("A failover keeps its budget, and one reading of the WAL serves all pa
   assert.deepEqual(await offsetsOf(next.first().openLog!), [0, 1, 2]);
 });
 
-Deno.test("A stop and a restart keep their budgets", async () => {
+Deno.test("A stop and a restart make exactly the documented file operations", async () => {
   const world = new World();
   const former = await world.busyBroker();
   await world.assertBudget("Stop", () => former.partitions.relinquishAll());
@@ -177,7 +177,7 @@ for (const isCompacted of [false, true]) {
   });
 }
 
-Deno.test("A reading of a WAL from before a partition was assigned does not serve that partition", async () => {
+Deno.test("A takeover rereads the former leader's WAL if it was read before the partition was assigned", async () => {
   const world = new World();
   const former = await world.busyBroker();
   const next = await world.broker();
@@ -241,7 +241,7 @@ Deno.test("A partition that is only read, or takes large batches, gets no pointe
   assert.deepEqual((await world.disk.list(FOLDER)).filter(({ name }) => parseWalPointer(name)), []);
 });
 
-Deno.test("Many takeovers end one after another, and hung takeovers do not keep their turn", async () => {
+Deno.test("Concurrent takeovers are limited, and hung ones give up their slots", async () => {
   const world = new World(200);
   const hang = new Promise(() => {});
   const broker = await world.broker((call) => /^list \/data\/t\/1\d\d$/.test(call) && hang);

@@ -115,7 +115,7 @@ async function appendTo(partition: Partition, value: string | Uint8Array = "x"):
   await log.durable(outcome.ticket);
 }
 
-Deno.test("A partition that is led moves, is led on under its epoch at its new place, and says so", async () => {
+Deno.test("A partition that moves to another data folder keeps its records and its leader epoch", async () => {
   await world(async ({ root, moves, leadershipOf, lead, moveTo }) => {
     const before = lead(4);
     await appendTo(before);
@@ -129,7 +129,7 @@ Deno.test("A partition that is led moves, is led on under its epoch at its new p
 });
 
 for (const [late, epoch] of [["bytes", 1], ["segments", 2]] as const) {
-  Deno.test(`A new leader moves the ${late} that its machine's cache does not show yet`, async () => {
+  Deno.test(`A folder move copies the ${late} that a new leader's stale file cache does not show`, async () => {
     await world(async ({ root, partitions, lead }, remote) => {
       let partition = lead(1);
       await appendTo(partition);
@@ -147,7 +147,7 @@ for (const [late, epoch] of [["bytes", 1], ["segments", 2]] as const) {
 }
 
 for (const use of ["opens", "moves"]) {
-  Deno.test(`A new leader that ${use} a partition finds it, though its machine remembers no location record`, async () => {
+  Deno.test(`A new leader that ${use} a moved partition finds it despite a stale file cache`, async () => {
     await world(async ({ partitions, lead, moveTo }, remote) => {
       await appendTo(lead(1));
       await remote.leadershipOf(0);
@@ -181,7 +181,7 @@ Deno.test("A broker that lacks a data folder starts no second log for a partitio
   });
 });
 
-Deno.test("A broker that lacks a data folder does not take a leftover for a partition with a damaged record", async () => {
+Deno.test("A broker that lacks a data folder does not serve an old copy if the location file is damaged", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }, _, early) => {
     await appendTo(lead(1));
     disk.hook = failing("remove", /base.*\.log$/);
@@ -192,7 +192,7 @@ Deno.test("A broker that lacks a data folder does not take a leftover for a part
   });
 });
 
-Deno.test("An old copy that cannot be fenced stays until the next move", async () => {
+Deno.test("A folder move keeps the old copy if it cannot fence it, and a move back loses no record", async () => {
   await world(async ({ root, disk, lead, moveTo }) => {
     await appendTo(lead(1));
     await logOf(await moveTo("other"));
@@ -214,7 +214,7 @@ Deno.test("The copy that a failed move leaves is removed with its topic", async 
   });
 });
 
-Deno.test("A broker that lacks a data folder does not forget a deleted topic's files in it", async () => {
+Deno.test("Removing a topic's files fails on a broker that lacks the data folder that holds them", async () => {
   await world(async ({ root, lead, moveTo }, _, early) => {
     lead(1);
     await moveTo("other");
@@ -232,7 +232,7 @@ function once(operation: string, match: RegExp, meanwhile: () => Promise<unknown
   };
 }
 
-Deno.test("A move ends when its partition's epoch is released, and leaves the next leader's records alone", async () => {
+Deno.test("A folder move is cancelled when leadership is lost, and keeps the next leader's records", async () => {
   await world(async ({ root, disk, lead, tryMove, resumed, leadershipOf }, remote) => {
     const partition = lead(1);
     await appendTo(partition);
@@ -247,7 +247,7 @@ Deno.test("A move ends when its partition's epoch is released, and leaves the ne
   });
 });
 
-Deno.test("A move goes on if the session is in doubt for a moment", async () => {
+Deno.test("A folder move completes although the broker's session is briefly unconfirmed", async () => {
   await world(async ({ root, disk, doubt, lead, moveTo, leadershipOf }) => {
     await appendTo(lead(1));
     disk.hook = once("syncFolder", /other\/.*\/0$/, () => Promise.resolve(doubt.isPending = true));
@@ -256,7 +256,7 @@ Deno.test("A move goes on if the session is in doubt for a moment", async () => 
   });
 });
 
-Deno.test("A slow move to the home folder does not write into the next topic of that name", async () => {
+Deno.test("A slow move to the first data folder does not overwrite a recreated topic's segment", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
     const home = `${root}/base/t/0`;
     await appendTo(lead(0));
@@ -273,7 +273,7 @@ Deno.test("A slow move to the home folder does not write into the next topic of 
   });
 });
 
-Deno.test("A move copies a file that changes while the partition is closed", async () => {
+Deno.test("A folder move copies a file that changes while the partition is closed", async () => {
   await world(async ({ root, disk, lead, moveTo }) => {
     const partition = lead(1);
     const [first, second] = ["a", "b"].map((name) => `${root}/base/t/0/${name}`);
@@ -288,7 +288,7 @@ Deno.test("A move copies a file that changes while the partition is closed", asy
   });
 });
 
-Deno.test("A partition that is being written to is closed only for the copy of its last records", async () => {
+Deno.test("A folder move under continuous writes copies only the new bytes of a growing segment", async () => {
   await world(async ({ disk, lead, moveTo }) => {
     const partition = lead(1);
     for (let count = 0; count < 10; count++) await appendTo(partition, new Uint8Array(500_000));
@@ -318,7 +318,7 @@ for (const operation of ["remove", "syncFolder"]) {
   });
 }
 
-Deno.test("What is not led here yet is moved when it is; unknown and unusable folders are refused", async () => {
+Deno.test("A folder move waits until the broker leads the partition, and rejects unknown or unusable folders", async () => {
   await world(async ({ root, lead, moves, resumed, leadershipOf }) => {
     assert.equal(await moves.request("t", 1, "/nowhere"), ErrorCode.LOG_DIR_NOT_FOUND);
     assert.equal(await moves.request("t", 1, `${root}/other`), ErrorCode.NONE);
@@ -332,7 +332,7 @@ Deno.test("What is not led here yet is moved when it is; unknown and unusable fo
   });
 });
 
-Deno.test("Nothing is moved to a cordoned folder", async () => {
+Deno.test("A move to a cordoned folder gets INVALID_REPLICA_ASSIGNMENT, or is dropped if already queued", async () => {
   await world(async ({ root, moves, config, lead, leadershipOf }) => {
     const cordon = () => config.replaceAltered("dynamic-default", new Map([["cordoned.log.dirs", [`${root}/other`]]]));
     cordon();
@@ -346,7 +346,7 @@ Deno.test("Nothing is moved to a cordoned folder", async () => {
   });
 });
 
-Deno.test("A move stops at the reserve or the quota of its target, and takes its copy back", async () => {
+Deno.test("A folder move stops at its target's reserve or disk quota, and removes the partial copy", async () => {
   await world(async ({ root, disk, lead, leadershipOf, space, tryMove }) => {
     const log = await logOf(lead(4));
     for (let segment = 0; segment < 3; segment++) {
@@ -381,7 +381,7 @@ for (
     "base",
   ]]
 ) {
-  Deno.test(`A move that hangs in ${step} lets the partition go on, and does no harm when it wakes up`, async () => {
+  Deno.test(`A folder move that hangs in ${step} reopens the partition, and loses nothing when it resumes`, async () => {
     await world(async ({ root, disk, hung, lead, moveTo, leadershipOf, partitions }) => {
       await appendTo(lead(1));
       if (target === "base") await logOf(await moveTo("other"));
@@ -404,7 +404,7 @@ for (
 }
 
 for (const flaw of ["an empty listing", "coarse times"]) {
-  Deno.test(`The last copy of a move is complete in spite of ${flaw}`, async () => {
+  Deno.test(`A folder move's final copy is complete despite ${flaw} from the file system`, async () => {
     await world(async ({ root, disk, lead, moveTo, partitions }) => {
       const before = lead(1);
       for (let count = 0; count < 3; count++) await appendTo(before);
@@ -431,7 +431,7 @@ for (const flaw of ["an empty listing", "coarse times"]) {
 }
 
 for (const direction of ["out of", "into"]) {
-  Deno.test(`What a move ${direction} the first folder leaves there is not served when the record is removed`, async () => {
+  Deno.test(`The stale copy of a move ${direction} the first folder is not served if the location file is lost`, async () => {
     await world(async ({ root, disk, partitions, lead, moveTo, tryMove }) => {
       await appendTo(lead(1));
       if (direction === "out of") disk.hook = failing("remove", /base.*\.log$/);
@@ -448,7 +448,7 @@ for (const direction of ["out of", "into"]) {
   });
 }
 
-Deno.test("The old copy in a full first folder is not served when the record is removed", async () => {
+Deno.test("The stale copy in a full first data folder is not served if the location file is lost", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }) => {
     await appendTo(lead(1));
     const record = `${root}/base/t/0/${LOCATION}`;
@@ -486,7 +486,7 @@ for (const lost of [[`other/${ID}`, `base/t/0/${LOCATION}`], [`other/${ID}`], ["
   });
 }
 
-Deno.test("Of two copies without a record, neither is served until a repair chooses the later one", async () => {
+Deno.test("With two copies and an empty location file, a partition is offline until repair picks the newer", async () => {
   await world(async ({ root, disk, partitions, lead, moveTo }) => {
     await Deno.writeTextFile(
       `${root}/base/__cluster/cluster.json`,

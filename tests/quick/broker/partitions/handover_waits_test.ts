@@ -28,7 +28,7 @@ function broker(first: PartitionLeadership | null) {
   return { handovers, state, clock };
 }
 
-Deno.test("A partition is waited for by the broker that has closed it, and by the one that gets it next", async () => {
+Deno.test("Requests wait for a handover on both the old and the new leader", async () => {
   for (const between of [place(1, 4, 2), place(1, 4), place(2, 4, 1)]) {
     const { handovers, state } = broker(between);
     const settled = handovers.settled("t", 0);
@@ -39,7 +39,7 @@ Deno.test("A partition is waited for by the broker that has closed it, and by th
   }
 });
 
-Deno.test("Nobody waits for a partition that is led elsewhere, or not known, nor without a session", () => {
+Deno.test("Requests do not wait for a handover of an unknown or another broker's partition, or without a session", () => {
   assert.equal(broker(place(2, 4)).handovers.settled("t", 0), null);
   assert.equal(broker(place(2, 4, 3)).handovers.settled("t", 0), null);
   assert.equal(broker(null).handovers.settled("t", 0), null);
@@ -48,7 +48,7 @@ Deno.test("Nobody waits for a partition that is led elsewhere, or not known, nor
   assert.equal(handovers.settled("t", 0), null);
 });
 
-Deno.test("A wait is not in vain if the partition is led again here under its epoch", async () => {
+Deno.test("A handover wait counts as successful if the partition reopens here with the same leader epoch", async () => {
   const { handovers, state } = broker(place(1, 4));
   const settled = handovers.settled("t", 0);
   state.led = {};
@@ -57,7 +57,7 @@ Deno.test("A wait is not in vain if the partition is led again here under its ep
   assert.ok(handovers.settled("t", 1) !== null);
 });
 
-Deno.test("After a wait in vain nobody waits for some seconds", async () => {
+Deno.test("After a handover wait times out, requests do not wait for handovers for five seconds", async () => {
   const { handovers, state, clock } = broker(place(1, 4, 2));
   const settled = handovers.settled("t", 0);
   state.moved(false);

@@ -96,7 +96,7 @@ async function logOf(broker: Broker, name: string) {
   return log;
 }
 
-Deno.test("A look at all partitions removes what is due and opens no other partition", async () => {
+Deno.test("A retention check deletes expired segments, and opens no partition that has none", async () => {
   await withMaintenance(async (first) => {
     const old = first.clock.nowMs - 2 * DAY;
     for (const name of ["aged", "young", "kept", "large", "empty"]) {
@@ -130,7 +130,7 @@ Deno.test("A look at all partitions removes what is due and opens no other parti
   });
 });
 
-Deno.test("A changed setting is obeyed by the next look", async () => {
+Deno.test("A changed retention.ms applies at the next retention check", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, clock } = given;
     await topic(given, "t", { "retention.ms": "-1" });
@@ -144,7 +144,7 @@ Deno.test("A changed setting is obeyed by the next look", async () => {
   });
 });
 
-Deno.test("Times in the future are told once, with the topic's name", async () => {
+Deno.test("Retention checks warn once of timestamps in the future, with the topic's name", async () => {
   await withMaintenance(async (given) => {
     await topic(given, "t", { "message.timestamp.after.max.ms": "9000000000000" });
     await put(given, "t", ["a"], given.clock.nowMs + 365 * DAY);
@@ -156,7 +156,7 @@ Deno.test("Times in the future are told once, with the topic's name", async () =
   });
 });
 
-Deno.test("What goes wrong with one partition is told once and holds up no other", async () => {
+Deno.test("A retention failure in one partition is logged once, and does not affect the others", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, disk, clock, lines } = given;
     for (const name of ["bad", "good"]) {
@@ -175,7 +175,7 @@ Deno.test("What goes wrong with one partition is told once and holds up no other
   });
 });
 
-Deno.test("Compacted topics are compacted when they are dirty enough, others and clean ones stay closed", async () => {
+Deno.test("The log cleaner compacts partitions above min.cleanable.dirty.ratio, and opens no others", async () => {
   await withMaintenance(async (first) => {
     const compacted = { "cleanup.policy": "compact", "segment.bytes": "600" };
     await topic(first, "dirty", compacted);
@@ -196,7 +196,7 @@ Deno.test("Compacted topics are compacted when they are dirty enough, others and
   }, { "log.cleaner.min.cleanable.ratio": 0.3 });
 });
 
-Deno.test("A broker that lost the volume touches nothing", async () => {
+Deno.test("Retention and compaction make no file operation while the broker has no session", async () => {
   await withMaintenance(
     async (given) => {
       await topic(given, "t", { "retention.ms": "1000", "cleanup.policy": "compact,delete", "segment.bytes": "600" });
@@ -211,7 +211,7 @@ Deno.test("A broker that lost the volume touches nothing", async () => {
   );
 });
 
-Deno.test("Looks come one interval after another, and end when the broker stops", async () => {
+Deno.test("Retention checks start after log.retention.check.interval.ms, and end when the broker stops", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, clock } = given;
     await topic(given, "t", { "retention.ms": "1000" });
@@ -264,7 +264,7 @@ async function settled(): Promise<void> {
   for (let i = 0; i < 20; i++) await new Promise((resolve) => setTimeout(resolve));
 }
 
-Deno.test("No record is removed by settings that the volume no longer has, or that cannot be read", async () => {
+Deno.test("Retention deletes nothing if the topic's cached settings are outdated or cannot be reread", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, clock, disk } = given;
     await topic(given, "t", { "retention.ms": "1000" });
@@ -279,7 +279,7 @@ Deno.test("No record is removed by settings that the volume no longer has, or th
   });
 });
 
-Deno.test("Retention goes on by the copy of unreadable settings, and their reread changes nothing", async () => {
+Deno.test("Retention uses the copy of a topic's settings file if the original is unreadable", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, clock, disk } = given;
     await topic(given, "t", { "retention.ms": "1000" });
@@ -304,7 +304,7 @@ Deno.test("Records that expire during a retention check are not removed by outda
   });
 });
 
-Deno.test("A round over many open partitions lets other work run", async () => {
+Deno.test("A retention check of many open partitions yields to the event loop", async () => {
   await withMaintenance(async ({ broker, maintenance }) => {
     await createTopic(broker, { name: "t", numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] });
     const partition = broker.partitions.get("t", 0)!;
@@ -318,7 +318,7 @@ Deno.test("A round over many open partitions lets other work run", async () => {
   });
 });
 
-Deno.test("Retention goes on past a partition whose hang no guard sees", async () => {
+Deno.test("A retention check skips a partition that hangs for a session timeout", async () => {
   await withMaintenance(async (given) => {
     const { clock, disk, broker, maintenance } = given;
     for (const name of ["sick", "well"]) {
@@ -338,7 +338,7 @@ Deno.test("Retention goes on past a partition whose hang no guard sees", async (
   });
 });
 
-Deno.test("Unopened partitions are read only once while their settings stay", async () => {
+Deno.test("Retention checks list an unopened partition's files only once, until its settings change", async () => {
   await withMaintenance(async ({ broker, disk, clock, maintenance }) => {
     await createTopic(broker, { name: "t", numPartitions: 10, replicationFactor: 1, assignments: [], configs: [] });
     await disk.settled();
@@ -355,7 +355,7 @@ Deno.test("Unopened partitions are read only once while their settings stay", as
 });
 
 for (const isOpen of [true, false]) {
-  Deno.test(`Verification finds rot in an ${isOpen ? "open" : "unopened"} partition, at the set rate`, async () => {
+  Deno.test(`Verification finds corrupt segments of an ${isOpen ? "open" : "unopened"} partition, at the set rate`, async () => {
     await withMaintenance(async (first) => {
       await topic(first, "t", { "segment.bytes": "600" });
       await put(first, "t", [..."abcdefg"], first.clock.nowMs);

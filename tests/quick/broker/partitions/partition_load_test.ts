@@ -18,7 +18,7 @@ async function world() {
   return { clock, disk, partitions, lead, load, told };
 }
 
-Deno.test("What goes in and out of partitions is told as bytes a second, the latest counting most", async () => {
+Deno.test("PartitionLoad publishes a moving average of bytes in and out per second, and omits idle partitions", async () => {
   const { clock, lead, load, told } = await world();
   const [busy, idle] = [0, 1].map((index) => lead("a", index, 0));
   busy.appendedBytes = 30_000;
@@ -42,7 +42,7 @@ Deno.test("What goes in and out of partitions is told as bytes a second, the lat
   assert.deepEqual(await told(), { "a/1": 5_000 }, "a burst is averaged with the idle time before it");
 });
 
-Deno.test("A partition that is led again resumes from its former load; one that is gone is forgotten", async () => {
+Deno.test("PartitionLoad keeps a partition's average across leader epochs, and forgets a dropped partition", async () => {
   const { clock, partitions, lead, load, told } = await world();
   lead("a", 0, 0).appendedBytes = 40_000;
   await clock.advance(10_000);
@@ -57,7 +57,7 @@ Deno.test("A partition that is led again resumes from its former load; one that 
   assert.deepEqual(await told(), {});
 });
 
-Deno.test("A broker with nothing to tell writes nothing, and measures by itself once it is started", async () => {
+Deno.test("PartitionLoad writes no file without load, and publishes periodically between start and stop", async () => {
   const { clock, disk, lead, load, told } = await world();
   await load.publish();
   await assert.rejects(disk.list("/data/__cluster/loads"));
@@ -71,7 +71,7 @@ Deno.test("A broker with nothing to tell writes nothing, and measures by itself 
   assert.deepEqual(await told(), { "a/0": 2_000 }, "after its end it tells nothing");
 });
 
-Deno.test("The loads of a dead broker, and of this one's former process, do not count", async () => {
+Deno.test("Partition loads that a dead broker or this broker's former process published are ignored", async () => {
   const { disk, load, told } = await world();
   for (const nodeId of [4, 5]) await writeLoads(disk, "/data", nodeId, new Map([[`a/${nodeId}`, 5000]]));
   await load.publish();

@@ -21,7 +21,7 @@ async function world() {
   return { ...storage, clock, disk, seen };
 }
 
-Deno.test("A partition shows each state with its time and reason", async () => {
+Deno.test("A partition's status has its state, the time of the last transition and the reason", async () => {
   const { clock, lead, seen } = await world();
   clock.advance(1000);
   const partition = lead("a", 0, 3);

@@ -78,7 +78,7 @@ async function opened(partition: Partition): Promise<PartitionLog> {
   return log;
 }
 
-Deno.test("A partition is opened when it is first used, once, and is there at once from then on", async () => {
+Deno.test("A partition's log is opened once, on first use, and is then returned synchronously", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     assert.deepEqual([partition.state, partition.openLog], ["unopened", null]);
@@ -92,7 +92,7 @@ Deno.test("A partition is opened when it is first used, once, and is there at on
   });
 });
 
-Deno.test("Only a burst of first uses by requests opens further partitions, and only so many", async () => {
+Deno.test("A burst of requests for unopened partitions opens a limited number of others in advance", async () => {
   await withPartitions(async (world) => {
     const all = Array.from({ length: 60 }, (_, index) => world.lead(index));
     const touched = () => all.filter(({ state }) => state !== "unopened").length;
@@ -106,7 +106,7 @@ Deno.test("Only a burst of first uses by requests opens further partitions, and 
   });
 });
 
-Deno.test("Who asks for a partition that takes long to open is told to come back, others are not held up", async () => {
+Deno.test("A partition that is slow to open returns NOT_LEADER_OR_FOLLOWER, and does not block others", async () => {
   await withPartitions(async (world) => {
     const letGo = Promise.withResolvers<void>();
     world.hooked.hook = (operation, path) => operation === "list" && path.endsWith("/0") ? letGo.promise : undefined;
@@ -122,7 +122,7 @@ Deno.test("Who asks for a partition that takes long to open is told to come back
   });
 });
 
-Deno.test("A failed takeover is reported, refused for a while without touching the volume, and tried again", async () => {
+Deno.test("A failed takeover is logged, returns KAFKA_STORAGE_ERROR during a backoff, and is then retried", async () => {
   await withPartitions(async (world) => {
     world.hooked.hook = failing("open-create", /\.log\./);
     // After repeated stalls, the backoff delays the release of the epoch until after the next attempt.
@@ -141,7 +141,7 @@ Deno.test("A failed takeover is reported, refused for a while without touching t
   });
 });
 
-Deno.test("A partition that has given its epoch back is not opened under it, since another broker may lead it", async () => {
+Deno.test("A partition that has released its leadership reopens only with a new leader epoch", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     world.hooked.hook = failing("open-create", /\.log\./);
@@ -161,7 +161,7 @@ Deno.test("A partition that is released while it opens never leads", async () =>
   });
 });
 
-Deno.test("A takeover that fails after its partition was dropped reports no stall: the epoch may be another topic's", async () => {
+Deno.test("A takeover that fails after its partition was dropped reports no stall to the controller", async () => {
   await withPartitions(async (world) => {
     world.hooked.hook = (operation, path) => {
       void world.partitions.drop("t", 0);
@@ -172,7 +172,7 @@ Deno.test("A takeover that fails after its partition was dropped reports no stal
   });
 });
 
-Deno.test("A partition whose folder is gone is refused again and again, and none is made", async () => {
+Deno.test("A partition whose folder is missing returns KAFKA_STORAGE_ERROR, and does not recreate it", async () => {
   await withPartitions(async (world) => {
     for (const epoch of [1, 2, 3]) {
       const partition = world.lead(0, epoch);
@@ -183,7 +183,7 @@ Deno.test("A partition whose folder is gone is refused again and again, and none
   });
 });
 
-Deno.test("A stalled partition is released once, reads go on, and the next epoch heals it without a loss", async () => {
+Deno.test("A stalled partition releases leadership once, serves reads, and recovers in the next epoch", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     const log = await opened(partition);
@@ -211,7 +211,7 @@ Deno.test("A stalled partition is released once, reads go on, and the next epoch
   });
 });
 
-Deno.test("A partition under a new epoch is opened only after the one before has closed", async () => {
+Deno.test("A partition opens with a new leader epoch only after the previous epoch's log has closed", async () => {
   await withPartitions(async (world) => {
     const before = world.lead(0, 1);
     const log = await opened(before);
@@ -232,7 +232,7 @@ Deno.test("A partition under a new epoch is opened only after the one before has
   });
 });
 
-Deno.test("Nothing is opened while this broker may not lead, or where the topic is another one", async () => {
+Deno.test("A partition returns NOT_LEADER_OR_FOLLOWER without a broker session, or if its topic ID differs", async () => {
   await withPartitions(async (world) => {
     let mayLead = false;
     world.membership.confirm = () => mayLead;
@@ -249,7 +249,7 @@ Deno.test("Nothing is opened while this broker may not lead, or where the topic 
   });
 });
 
-Deno.test("A partition that is closed at the very end of its takeover hands out no log", async () => {
+Deno.test("A partition that is closed at the very end of its takeover returns NOT_LEADER_OR_FOLLOWER", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     world.hooked.hook = (operation) => {
@@ -259,7 +259,7 @@ Deno.test("A partition that is closed at the very end of its takeover hands out 
   });
 });
 
-Deno.test("Who watches is told when records become readable and when the partition closes", async () => {
+Deno.test("A partition notifies its watchers when records become readable and when it closes", async () => {
   await withPartitions(async (world) => {
     const partition = world.lead(0);
     const log = await opened(partition);
@@ -280,7 +280,7 @@ Deno.test("Who watches is told when records become readable and when the partiti
   });
 });
 
-Deno.test("Leaving in order leaves a manifest of everything; one partition's failure does not keep the others", async () => {
+Deno.test("relinquishAll writes the manifest of each open partition, even if one of them fails", async () => {
   await withPartitions(async (world) => {
     for (const index of [0, 1, 2]) await produce(await opened(world.lead(index)), batchOf(index + 1));
     world.lead(3);
@@ -346,7 +346,7 @@ Deno.test("The last write of a handover that hangs is not acknowledged after the
   });
 });
 
-Deno.test("A new partition is waited for longer, but the waits for several hung ones do not add up", async () => {
+Deno.test("Requests wait five seconds for a new partition to open, but only briefly after one timed out", async () => {
   await withPartitions(async (world) => {
     const slow = Promise.withResolvers<void>();
     const hung = Promise.withResolvers<void>();
@@ -364,7 +364,7 @@ Deno.test("A new partition is waited for longer, but the waits for several hung 
   });
 });
 
-Deno.test("An unopened partition is measured once, and an open one by its log", async () => {
+Deno.test("A partition's size is read from disk once while it is unopened, and from its log once open", async () => {
   await withPartitions(async (world) => {
     const batch = batchOf(1);
     const former = await opened(world.lead(0));
@@ -445,7 +445,7 @@ async function hangsHarmlessly(epoch: number, hungAt: number, isIdLost: boolean)
   return isRecreated;
 }
 
-Deno.test("A leader that hangs at any operation leaves the next topic of that name alone", async () => {
+Deno.test("A leader that resumes after a hang at any file operation does not change a recreated topic", async () => {
   for (const [epoch, isIdLost] of [[0, false], [1, false], [1, true]] as const) {
     let hungAt = 0;
     while (await hangsHarmlessly(epoch, hungAt, isIdLost)) hungAt++;
@@ -463,7 +463,7 @@ Deno.test("An unexpected error in a takeover is reported, and stalls the partiti
   });
 });
 
-Deno.test("A leader that has not heard of its topic's successor stops acknowledging, although its path exists again", async () => {
+Deno.test("A leader that is unaware that its topic was recreated stops acknowledging writes", async () => {
   await withPartitions(async (world) => {
     const { clock } = world;
     const log = await opened(world.lead(0, 0));
@@ -475,7 +475,7 @@ Deno.test("A leader that has not heard of its topic's successor stops acknowledg
   });
 });
 
-Deno.test("A leader that has not heard of its topic's successor does not serve that topic's records", async () => {
+Deno.test("A leader that is unaware that its topic was recreated does not serve the new topic's records", async () => {
   await withPartitions(async (world) => {
     const { partitions, clock } = world;
     const first = await opened(world.lead(0, 0));
@@ -491,7 +491,7 @@ Deno.test("A leader that has not heard of its topic's successor does not serve t
   });
 });
 
-Deno.test("A stop writes the side files of a partition that was handed over and is not open yet", async () => {
+Deno.test("A stop writes the manifest and producer snapshot of a handed-over partition that is not open yet", async () => {
   await withPartitions(async (world) => {
     const { partitions, disk, folder } = world;
     const former = world.lead(0);
@@ -507,7 +507,7 @@ Deno.test("A stop writes the side files of a partition that was handed over and 
   });
 });
 
-Deno.test("A stop opens a partition that has just arrived only if its former leader has crashed", async () => {
+Deno.test("A stop opens a newly assigned partition only if its former leader has crashed", async () => {
   await withPartitions(async (world) => {
     const { partitions, disk, folder } = world;
     const [crashed, stopped] = [0, 1].map((index) => world.lead(index));

@@ -21,7 +21,7 @@ function setUp(mode = "refresh", haveApplied = () => Promise.resolve(true)) {
   return { clock, prompts, connect };
 }
 
-Deno.test("Only the libraries and versions that gain are prompted, and each connection once", async () => {
+Deno.test("After a failover, only clients that benefit get an error to refresh metadata, once per connection", async () => {
   const cases = [
     ["refresh", "librdkafka", "2.16.0", [NOT_LEADER, NOT_LEADER, NONE]],
     ["refresh", "librdkafka", "3.0.0", [NOT_LEADER, NOT_LEADER, NONE]],
@@ -53,7 +53,7 @@ Deno.test("Only the libraries and versions that gain are prompted, and each conn
   }
 });
 
-Deno.test("Prompts begin when all brokers know the new leaders, are paced, and expire", async () => {
+Deno.test("Metadata refresh prompts start once all brokers know the new leaders, are paced, and expire", async () => {
   const applied = Promise.withResolvers<boolean>();
   const { clock, prompts, connect } = setUp("refresh", () => applied.promise);
   const connections = Array.from({ length: 250 }, () => connect());
@@ -70,7 +70,7 @@ Deno.test("Prompts begin when all brokers know the new leaders, are paced, and e
   assert.equal(prompted(), 0);
 });
 
-Deno.test("A Java producer is not told to bootstrap again when its own timeout is near", async () => {
+Deno.test("A Java producer gets no REBOOTSTRAP_REQUIRED 20 s after a failover, when its own timeout is near", async () => {
   const { clock, prompts, connect } = setUp("rebootstrap");
   const producer = connect("forProduce", "apache-kafka-java", "4.4.0");
   await prompts.brokerReplaced(1);

@@ -11,7 +11,7 @@ import { joinOf } from "../../../support/groups/group_requests.ts";
 import { Rest } from "../../../support/schemas/rest.ts";
 import { soleOwner } from "../../../support/volumes/no_session.ts";
 
-Deno.test("Without a session, a coordinator completes no waiting join, and shows no groups or offsets", async () => {
+Deno.test("Without a broker session, a pending JoinGroup gets NOT_COORDINATOR and groups are unavailable", async () => {
   await withSimulatedBroker(async (simulated, { pass }) => {
     const { session, groups } = simulated.broker;
     const joining = simulated.call(joinGroupRequest, joinGroupResponse, 3, joinOf("g"));
@@ -25,7 +25,7 @@ Deno.test("Without a session, a coordinator completes no waiting join, and shows
   }, { "group.initial.rebalance.delay.ms": 500 });
 });
 
-Deno.test("Large journals load one at a time. They hold up no small journal, and nobody waits for a hung shard", async () => {
+Deno.test("Large coordinator journals load one at a time, without blocking small ones or waiting for a hung one", async () => {
   await withSimulatedBroker(async ({ clock, storage }, { disk, pass }) => {
     const options = shardOptions(storage.platform, storage, "__cluster/test");
     const { folderOf } = options;
@@ -65,7 +65,7 @@ Deno.test("Large journals load one at a time. They hold up no small journal, and
   });
 });
 
-Deno.test("An owner of the registry that has not yet noticed its revocation denies no schema ID", async () => {
+Deno.test("The schema registry returns 5xx, not 404, for an unknown ID if its broker's session is revoked", async () => {
   await withSimulatedBroker(async ({ broker }, { pass }) => {
     await broker.schemas.service();
     broker.session.verify = () => false;
@@ -76,7 +76,7 @@ Deno.test("An owner of the registry that has not yet noticed its revocation deni
   });
 });
 
-Deno.test("A revoked session completes no takeover of a journal", async () => {
+Deno.test("A journal that is opened with a revoked broker session rejects appends", async () => {
   await withSimulatedBroker(async ({ broker: { clock } }, { disk }) => {
     const barrier = new CommitBarrier(clock, () => true, () => false);
     const journal = await Journal.open({ ...soleOwner, disk, clock, barrier, folder: "data/__cluster/test", epoch: 1 });

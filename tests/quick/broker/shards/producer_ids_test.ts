@@ -17,7 +17,7 @@ async function newDisk(seed: number): Promise<SimulatedDisk> {
   return disk;
 }
 
-Deno.test("Producer ids rise, and those of two brokers never meet", async () => {
+Deno.test("Producer IDs increase, and those of two brokers never overlap", async () => {
   const disk = await newDisk(1);
   const first = new ProducerIds(disk, FOLDER, 0);
   const second = new ProducerIds(disk, FOLDER, 1);
@@ -32,7 +32,7 @@ Deno.test("Producer ids rise, and those of two brokers never meet", async () => 
   assert.equal(seen.size, 5_000);
 });
 
-Deno.test("Many ask at a time, over the end of a block: each gets another id", async () => {
+Deno.test("Concurrent requests get distinct producer IDs, also across ID blocks", async () => {
   const disk = await newDisk(1);
   const ids = new ProducerIds(disk, FOLDER, 0);
   const all = await Promise.all(Array.from({ length: 3_000 }, () => ids.next()));
@@ -40,7 +40,7 @@ Deno.test("Many ask at a time, over the end of a block: each gets another id", a
 });
 
 for (const [nodeId, maxWasted] of [[0, 12_000], [10_001, 1_012_000]]) {
-  Deno.test(`A crash after any disk call repeats no id, and wastes no more than is reserved (node ${nodeId})`, async () => {
+  Deno.test(`A crash after any disk call repeats no producer ID, and skips a bounded number (node ${nodeId})`, async () => {
     const calls = await (async () => {
       const disk = await newDisk(1);
       const before = disk.operations;
@@ -73,7 +73,7 @@ for (const [nodeId, maxWasted] of [[0, 12_000], [10_001, 1_012_000]]) {
   });
 }
 
-Deno.test("An id is refused while no block can be reserved, and comes when one can", async () => {
+Deno.test("Producer ID allocation fails while the disk is full, and then recovers", async () => {
   const disk = await newDisk(1);
   const ids = new ProducerIds(disk, FOLDER, 0);
   disk.faults = { ...disk.faults, noSpace: 1 };
@@ -82,7 +82,7 @@ Deno.test("An id is refused while no block can be reserved, and comes when one c
   assert.equal(typeof await ids.next(), "number");
 });
 
-Deno.test("A broker goes on behind what it has used although its file went back", async () => {
+Deno.test("A running broker repeats no producer ID after its ID block file is deleted", async () => {
   const disk = await newDisk(1);
   const ids = new ProducerIds(disk, FOLDER, 0);
   const first = await ids.next();
@@ -92,7 +92,7 @@ Deno.test("A broker goes on behind what it has used although its file went back"
   assert.equal(all.size, 2_001);
 });
 
-Deno.test("Producer ids are exact and unique for every node id, also past the end of a shared range", async () => {
+Deno.test("Producer IDs are unique safe integers for every node ID, also past the end of a shared range", async () => {
   const disk = await newDisk(1);
   await disk.makeFolder(FOLDER);
   // The Rust implementation counts from 0 for every node id.
@@ -105,7 +105,7 @@ Deno.test("Producer ids are exact and unique for every node id, also past the en
   assert.equal(new Set(all).size, all.length);
 });
 
-Deno.test("No producer id is repeated after its file was emptied", async () => {
+Deno.test("No producer ID is repeated after the ID block file was emptied", async () => {
   const disk = await newDisk(1);
   const ids: number[] = [];
   for (let start = 0; start < 12; start++) {
@@ -122,7 +122,7 @@ Deno.test("No producer id is repeated after its file was emptied", async () => {
 });
 
 for (const nodeId of [0, 10_001]) {
-  Deno.test(`A process that is paused at any call repeats no id of its successors (node ${nodeId})`, async () => {
+  Deno.test(`A process paused at any disk call repeats no producer ID of its successors (node ${nodeId})`, async () => {
     for (let call = 0, isPaused = true; isPaused; call++) {
       const disk = await newDisk(1);
       const ids = [await new ProducerIds(disk, FOLDER, nodeId).next()];
@@ -144,7 +144,7 @@ for (const nodeId of [0, 10_001]) {
   });
 }
 
-Deno.test("No producer id is repeated after either of their folders was removed", async () => {
+Deno.test("No producer ID is repeated after the folder of ID blocks, or of their claims, was removed", async () => {
   for (const lost of [FOLDER, `${FOLDER}.claims`]) {
     const disk = await newDisk(1);
     const idsOf = (nodeIds: number[]) => Array.fromAsync(nodeIds, (id) => new ProducerIds(disk, FOLDER, id).next());

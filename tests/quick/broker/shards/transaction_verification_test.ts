@@ -30,7 +30,7 @@ function elsewhere(
   return other;
 }
 
-Deno.test("A coordinator elsewhere takes places in, or is asked whether they are in", async () => {
+Deno.test("verifyOrAddPartitions adds or verifies partitions at a transaction coordinator on another broker", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
@@ -55,7 +55,7 @@ Deno.test("A coordinator elsewhere takes places in, or is asked whether they are
   });
 });
 
-Deno.test("An answer is worth nothing when the transaction ends in the place before it is used", async () => {
+Deno.test("A verified partition gets CONCURRENT_TRANSACTIONS if a marker arrives before the append", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();
@@ -75,7 +75,7 @@ Deno.test("An answer is worth nothing when the transaction ends in the place bef
   });
 });
 
-Deno.test("An answer is worth nothing when the place has moved away and back meanwhile", async () => {
+Deno.test("A partition gets CONCURRENT_TRANSACTIONS if its leadership moves away and back during verification", async () => {
   for (const participant of [participants[0], groupParticipant("g")]) {
     await withSimulatedBroker(async (coordinator) => {
       const client = new TransactionalClient(coordinator, "x", 2);
@@ -91,7 +91,7 @@ Deno.test("An answer is worth nothing when the place has moved away and back mea
   }
 });
 
-Deno.test("A coordinator that does not answer is not available", async () => {
+Deno.test("Transaction verification returns COORDINATOR_NOT_AVAILABLE if the coordinator does not respond", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const other = elsewhere(coordinator, () => {}, true);
     const admission = await verifyOrAddPartitions(other, "x", { producerId: 1, producerEpoch: 0 }, participants, true);
@@ -99,7 +99,7 @@ Deno.test("A coordinator that does not answer is not available", async () => {
   });
 });
 
-Deno.test("Nobody is asked about a place where the transaction has begun, until it ends there", async () => {
+Deno.test("Verification skips the coordinator for a partition in which the transaction is already open", async () => {
   await withSimulatedBroker(async (coordinator) => {
     const client = new TransactionalClient(coordinator, "x", 2);
     await client.init();

@@ -3,7 +3,7 @@ import { VerificationGuards } from "../../../../lib/broker/shards/verification_g
 
 const participant = { topic: "t", partition: 0 };
 
-Deno.test("A guard is tripped by the end of its producer's transaction in its place, and by no other", () => {
+Deno.test("A verification guard is invalidated only by the end of its producer's transaction in its partition", () => {
   const guards = new VerificationGuards();
   const guard = guards.take(participant, 7);
   guards.trip({ topic: "t", partition: 1 }, 7);
@@ -13,7 +13,7 @@ Deno.test("A guard is tripped by the end of its producer's transaction in its pl
   assert.equal(guard.isTripped, true);
 });
 
-Deno.test("Guards that are taken afterwards, or were released, are not tripped", () => {
+Deno.test("The end of a transaction does not invalidate verification guards that are released or taken later", () => {
   const guards = new VerificationGuards();
   const released = guards.take(participant, 7);
   const held = guards.take(participant, 7);

@@ -5,7 +5,7 @@ import { SharedUsage, usageMemory } from "../../../../lib/broker/workers/shared_
 
 const terms = { rate: 1000, burstSeconds: 1 };
 
-Deno.test("Workers draw from one bucket, and a difference of their clocks does not refill it", () => {
+Deno.test("Workers share a quota's token bucket, and clock skew between them does not refill it", () => {
   const memory = usageMemory(systemRandom);
   const [one, other] = [0, 495].map((offsetMs) => new SharedUsage(memory, offsetMs).bucket("alice"));
   assert.equal(one.take(1000, terms, 500), 0);
@@ -14,14 +14,14 @@ Deno.test("Workers draw from one bucket, and a difference of their clocks does n
   assert.equal(other.level(terms, 505), 250);
 });
 
-Deno.test("A flood of client ids does not erase a debt", () => {
+Deno.test("A flood of client IDs does not reset a throttled client's quota in SharedUsage", () => {
   const { bucket } = new SharedUsage(usageMemory(systemRandom));
   bucket("alice").take(5000, terms, 1);
   for (let id = 0; id < 300_000; id++) bucket(`${id}`).take(1, terms, 1);
   assert.equal(bucket("alice").debtMs(terms, 1), 4000);
 });
 
-Deno.test("Threads that count at the same time lose nothing", async () => {
+Deno.test("SharedUsage loses no increment when threads count concurrently", async () => {
   const usage = new SharedUsage(usageMemory(systemRandom));
   const code = `import { SharedUsage } from "${import.meta.resolve("../../../../lib/broker/workers/shared_usage.ts")}";
     self.onmessage = ({ data }) => {

@@ -4,7 +4,7 @@ import { withWorkerCount, workerConfig, workerProblems } from "../../../../lib/b
 import { brokerIdOf, MAX_WORKERS, workerId, workerOf } from "../../../../lib/cluster/membership/worker_ids.ts";
 import { BrokerConfig, type StaticSettings } from "../../../../lib/config/broker_config.ts";
 
-Deno.test("auto is one worker unless clients are known to reach the others", () => {
+Deno.test("num.workers=auto gives one worker unless clients are known to reach the other workers' ports", () => {
   const auto = (settings: StaticSettings, cores = 8) =>
     withWorkerCount(BrokerConfig.of({ "num.workers": "auto", ...settings }), cores).workers;
   assert.equal(auto({}), 8);
@@ -19,7 +19,7 @@ Deno.test("auto is one worker unless clients are known to reach the others", () 
   assert.equal(withWorkerCount(BrokerConfig.of(), 8).workers, 1);
 });
 
-Deno.test("No two workers have the same id, and no broker may take one", () => {
+Deno.test("Workers have unique node IDs, which are rejected as a broker's node.id", () => {
   for (const brokerId of [0, 1, 999_999]) {
     assert.equal(workerId(brokerId, 0), brokerId);
     for (let worker = 1; worker < MAX_WORKERS; worker++) {
@@ -31,7 +31,7 @@ Deno.test("No two workers have the same id, and no broker may take one", () => {
   for (const id of [-1, 2_000_999_999, 2_064_000_000, 2 ** 31 - 1]) assert.equal(brokerIdOf(id), id);
 });
 
-Deno.test("Workers that could not start are refused", () => {
+Deno.test("Settings with too many workers, or with colliding or invalid worker ports, are rejected", () => {
   const problem = (settings: StaticSettings) =>
     workerProblems(BrokerConfig.of({ "num.workers": "2", ...settings })).join();
   assert.match(problem({ "num.workers": "65" }), /at most 64/);
@@ -42,7 +42,7 @@ Deno.test("Workers that could not start are refused", () => {
   assert.equal(problem({ "listeners": "A://h:0" }), "");
 });
 
-Deno.test("A worker has its own ports, and its share of a limit", () => {
+Deno.test("A worker's configuration has its own node ID and ports, and its share of a broker-wide limit", () => {
   const given = { "listeners": "A://:9092,B://[::1]:0", "advertised.listeners": "A://h1:30000", "num.workers": "4" };
   const config = workerConfig(BrokerConfig.of(given), 7, 2);
   assert.equal(config.get("node.id"), 2_002_000_007);

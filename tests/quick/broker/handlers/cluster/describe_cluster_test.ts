@@ -10,7 +10,7 @@ import { ask } from "../../../../support/brokers/ask.ts";
 
 const messages = { request: describeClusterRequest, response: describeClusterResponse };
 
-Deno.test("DescribeCluster names this broker by the address of the listener that was asked, in every version", async () => {
+Deno.test("DescribeCluster returns the advertised address of the request's listener, in every version", async () => {
   await withAdminBroker(async (broker) => {
     for (let version = describeClusterRequest.minVersion; version <= describeClusterRequest.maxVersion; version++) {
       const reply = await ask(describeClusterHandler(broker), messages, version, {
@@ -27,7 +27,7 @@ Deno.test("DescribeCluster names this broker by the address of the listener that
   }, { settings: { "broker.rack": "cellar" } });
 });
 
-Deno.test("DescribeCluster refuses to be taken for a controller", async () => {
+Deno.test("DescribeCluster rejects the controller endpoint type and unknown endpoint types", async () => {
   await withAdminBroker(async (broker) => {
     const codeOf = async (endpointType: number) =>
       (await ask(describeClusterHandler(broker), messages, 1, {

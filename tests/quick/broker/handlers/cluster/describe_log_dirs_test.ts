@@ -28,7 +28,7 @@ async function withTopic(test: (broker: Broker, restart: () => Promise<Broker>) 
   });
 }
 
-Deno.test("DescribeLogDirs tells the bytes of each partition, open or not, in every version", async () => {
+Deno.test("DescribeLogDirs returns the size of each partition, open or not, in every version", async () => {
   await withTopic(async (broker, restart) => {
     await appendRecords(broker, "t", 10);
     const log = await broker.partitions.get("t", 0)?.log();
@@ -58,7 +58,7 @@ Deno.test("DescribeLogDirs tells the bytes of each partition, open or not, in ev
   });
 });
 
-Deno.test("DescribeLogDirs describes only what is asked for and is here", async () => {
+Deno.test("DescribeLogDirs returns only the requested partitions that exist", async () => {
   await withTopic(async (broker) => {
     const { results: [{ topics }] } = await describe(broker, [
       { topic: "t", partitions: [1, 7] },
@@ -70,7 +70,7 @@ Deno.test("DescribeLogDirs describes only what is asked for and is here", async 
   });
 });
 
-Deno.test("A data folder that cannot be read is named with its error", async () => {
+Deno.test("DescribeLogDirs returns KAFKA_STORAGE_ERROR for an unreadable data folder", async () => {
   await withTopic(async (broker) => {
     const missing = { ...broker, dataFolders: ["/nothing/here"] };
     const { results } = await describe(missing, null);

@@ -38,7 +38,7 @@ async function found(broker: Broker, components: Component[], strict = false): P
   return entries!.map(({ entity }) => entity.map((part) => `${part.entityType}=${part.entityName}`).join()).sort();
 }
 
-Deno.test("What AlterClientQuotas sets is described in every version, and after a restart", async () => {
+Deno.test("DescribeClientQuotas returns what AlterClientQuotas set, in every version and after a restart", async () => {
   await withAdminBroker(async (broker, restart) => {
     for (const version of [0, 1]) {
       const entity = [named("user", "u"), named("client-id", null)];
@@ -56,7 +56,7 @@ Deno.test("What AlterClientQuotas sets is described in every version, and after 
   });
 });
 
-Deno.test("Each entity's changes are made as a whole or not at all, whatever becomes of the others", async () => {
+Deno.test("AlterClientQuotas applies each entity's changes atomically, independently of other entities", async () => {
   await withAdminBroker(async (broker) => {
     const { entries } = await alter(broker, [
       { entity: [named("user", "good")], ops: [set("consumer_byte_rate", 5)] },
@@ -72,7 +72,7 @@ Deno.test("Each entity's changes are made as a whole or not at all, whatever bec
   });
 });
 
-Deno.test("validate_only changes nothing", async () => {
+Deno.test("AlterClientQuotas with validate_only validates, and changes nothing", async () => {
   await withAdminBroker(async (broker) => {
     const entity = [named("user", "u")];
     const options = { validateOnly: true };
@@ -84,7 +84,7 @@ Deno.test("validate_only changes nothing", async () => {
   });
 });
 
-Deno.test("A filter finds entities by name, by default or by type; a strict one those of these types alone", async () => {
+Deno.test("DescribeClientQuotas matches by name, default or type, and excludes other types if strict", async () => {
   await withAdminBroker(async (broker) => {
     const ops = [set("controller_mutation_rate", 0.5)];
     const entities = [
@@ -112,7 +112,7 @@ Deno.test("A filter finds entities by name, by default or by type; a strict one 
   });
 });
 
-Deno.test("A filter that makes no sense is refused", async () => {
+Deno.test("DescribeClientQuotas rejects an invalid filter", async () => {
   await withAdminBroker(async (broker) => {
     const refused: [Component[], ErrorCode][] = [
       [[{ entityType: "", matchType: 2, match: null }], ErrorCode.INVALID_REQUEST],

@@ -16,7 +16,7 @@ async function alter(broker: Broker, version: number, texts: Record<string, stri
   return responses[0].errorCode;
 }
 
-Deno.test("AlterConfigs replaces: what it does not name falls back to the default, in every version", async () => {
+Deno.test("AlterConfigs resets the settings that it omits to their defaults, in every version", async () => {
   for (let version = alterConfigsRequest.minVersion; version <= alterConfigsRequest.maxVersion; version++) {
     await withTopic(async (broker) => {
       assert.equal(await alter(broker, version, { "segment.ms": "6" }), ErrorCode.NONE);
@@ -26,7 +26,7 @@ Deno.test("AlterConfigs replaces: what it does not name falls back to the defaul
   }
 });
 
-Deno.test("AlterConfigs changes nothing where anything is wrong or with validate_only", async () => {
+Deno.test("AlterConfigs changes nothing if any setting is invalid, or with validate_only", async () => {
   await withTopic(async (broker) => {
     assert.equal(await alter(broker, 2, { "segment.ms": "6", "no.such": "1" }), ErrorCode.INVALID_CONFIG);
     assert.equal(await alter(broker, 2, { "segment.ms": "0" }), ErrorCode.INVALID_CONFIG);

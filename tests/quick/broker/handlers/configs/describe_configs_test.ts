@@ -47,7 +47,7 @@ Deno.test("DescribeConfigs of a topic shows all its settings in every version", 
   });
 });
 
-Deno.test("DescribeConfigs tells where a topic's value comes from and could come from", async () => {
+Deno.test("DescribeConfigs returns the source and the synonyms of a topic's setting", async () => {
   await withTopic(async (broker) => {
     const { configs } = await describe(broker, 4, {
       type: TOPIC,
@@ -85,7 +85,7 @@ Deno.test("DescribeConfigs leaves out settings that the resource does not have",
   });
 });
 
-Deno.test("DescribeConfigs of this broker tells which settings can be altered", async () => {
+Deno.test("DescribeConfigs of a broker returns each setting's read-only flag and source", async () => {
   await withTopic(async (broker) => {
     const { errorCode, configs } = await describe(broker, 4, { type: BROKER, name: "0" });
     assert.equal(errorCode, ErrorCode.NONE);
@@ -100,7 +100,7 @@ Deno.test("DescribeConfigs of this broker tells which settings can be altered", 
   }, { "num.partitions": 4 });
 });
 
-Deno.test("DescribeConfigs of this broker lists the settings of single listeners, without secrets", async () => {
+Deno.test("DescribeConfigs of a broker lists listener-prefixed settings, and hides passwords", async () => {
   const settings = {
     "listener.name.inner.ssl.client.auth": "required",
     "listener.name.inner.ssl.keystore.password": "secret",
@@ -117,7 +117,7 @@ Deno.test("DescribeConfigs of this broker lists the settings of single listeners
   }, settings);
 });
 
-Deno.test("DescribeConfigs of all brokers shows what was altered for all of them", async () => {
+Deno.test("DescribeConfigs with an empty broker name returns the dynamic cluster-wide defaults", async () => {
   await withTopic(async (broker) => {
     assert.deepEqual((await describe(broker, 4, { type: BROKER, name: "" })).configs, []);
     await broker.configStore.alter("dynamic-default", () => new Map([["message.max.bytes", 5000]]));
@@ -128,7 +128,7 @@ Deno.test("DescribeConfigs of all brokers shows what was altered for all of them
   });
 });
 
-Deno.test("DescribeConfigs refuses resources that are not here", async () => {
+Deno.test("DescribeConfigs rejects unknown topics, other brokers, and invalid resource names and types", async () => {
   await withTopic(async (broker) => {
     const table: [Wish, number][] = [
       [{ type: TOPIC, name: "nothere" }, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION],

@@ -36,7 +36,7 @@ async function alter(
   return errorCode;
 }
 
-Deno.test("IncrementalAlterConfigs changes what it names, at once and for good, in every version", async () => {
+Deno.test("IncrementalAlterConfigs applies SET, DELETE and APPEND at once and durably", async () => {
   await withAdminBroker(async (broker, restart) => {
     await getOrCreateTopic(broker, "t");
     const topic = [TOPIC, "t"] as const;
@@ -77,7 +77,7 @@ Deno.test("IncrementalAlterConfigs makes all changes of a resource or none, and 
   });
 });
 
-Deno.test("Altered settings of all brokers and of one reach the topics that do not set their own", async () => {
+Deno.test("Dynamic cluster-wide and per-broker settings apply to topics without an override", async () => {
   await withAdminBroker(async (broker, restart) => {
     await getOrCreateTopic(broker, "t");
     assert.equal(await alter(broker, [BROKER, ""], [["message.max.bytes", SET, "5000"]]), 0);
@@ -100,7 +100,7 @@ Deno.test("IncrementalAlterConfigs refuses a broker's read-only setting and a ba
   });
 });
 
-Deno.test("IncrementalAlterConfigs leaves a resource alone that is named twice", async () => {
+Deno.test("IncrementalAlterConfigs returns INVALID_REQUEST for a duplicate resource, and does not alter it", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     const resource = {
@@ -120,7 +120,7 @@ Deno.test("IncrementalAlterConfigs leaves a resource alone that is named twice",
   });
 });
 
-Deno.test("Two alterations of one topic at a time are both kept", async () => {
+Deno.test("Concurrent IncrementalAlterConfigs requests for one topic both take effect", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     await Promise.all([
@@ -132,7 +132,7 @@ Deno.test("Two alterations of one topic at a time are both kept", async () => {
   });
 });
 
-Deno.test("A cluster-wide APPEND does not start from the value of the broker that answers", async () => {
+Deno.test("A cluster-wide IncrementalAlterConfigs APPEND ignores the receiving broker's own override", async () => {
   await withAdminBroker(async (broker) => {
     await alter(broker, [4, ""], [["log.cleanup.policy", SET, "compact"]]);
     await alter(broker, [4, "0"], [["log.cleanup.policy", SET, "delete"]]);

@@ -23,7 +23,7 @@ Deno.test("ListConfigResources lists topics, brokers and their loggers, all of t
   });
 });
 
-Deno.test("ListConfigResources refuses types it does not know; version 0 asks for client metrics, of which there are none", async () => {
+Deno.test("ListConfigResources returns UNSUPPORTED_VERSION for an unknown type, and an empty list in v0", async () => {
   await withAdminBroker(async (broker) => {
     const handler = listConfigResourcesHandler(broker);
     assert.equal((await ask(handler, messages, 1, { resourceTypes: [3] })).errorCode, ErrorCode.UNSUPPORTED_VERSION);

@@ -90,7 +90,7 @@ Deno.test("The coordinator uses a group's own session timeout and heartbeat inte
   }, { clock });
 });
 
-Deno.test("Security settings without effect are altered for one broker and described, as in Kafka", () =>
+Deno.test("AlterConfigs accepts SASL settings that kaas ignores, per broker only, as in Kafka", () =>
   withAdminBroker(async (broker) => {
     const name = "sasl.kerberos.min.time.before.relogin";
     assert.deepEqual(await valueAndSource(broker, BROKER, "0", name), ["60000", 5]);
@@ -105,7 +105,7 @@ Deno.test("Security settings without effect are altered for one broker and descr
     assert.equal(await replace(broker, BROKER, "0", { [name]: "soon" }), ErrorCode.INVALID_REQUEST);
   }));
 
-Deno.test("An unknown broker setting is stored and hidden, unless it is for a missing feature or too large", () =>
+Deno.test("AlterConfigs stores an unknown broker setting as sensitive, unless it is unsupported or too large", () =>
   withAdminBroker(async (broker) => {
     assert.equal(await replace(broker, BROKER, "", { "plugin.secret": "x" }), ErrorCode.NONE);
     assert.equal(

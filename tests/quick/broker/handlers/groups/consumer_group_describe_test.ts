@@ -40,7 +40,7 @@ async function twoGroups(broker: Broker): Promise<void> {
   await broker.groups.of("old").commit({ groupId: "old", ...nobody, offsets });
 }
 
-Deno.test("ConsumerGroupDescribe tells members, epochs and assignments, and who is no consumer group", () =>
+Deno.test("ConsumerGroupDescribe returns members, epochs and assignments, or GROUP_ID_NOT_FOUND", () =>
   withGroupBroker(async (broker) => {
     await twoGroups(broker);
     const asked = { groupIds: ["g", "old", "none", ""], includeAuthorizedOperations: true };
@@ -83,7 +83,7 @@ Deno.test("ConsumerGroupDescribe tells members, epochs and assignments, and who 
     assert.equal(before.groups[0].authorizedOperations, AUTHORIZED_OPERATIONS_OMITTED);
   }));
 
-Deno.test("ListGroups tells the types of groups and keeps to those asked for", () =>
+Deno.test("ListGroups returns each group's type, and filters by type and state", () =>
   withGroupBroker(async (broker) => {
     await twoGroups(broker);
     const both = { request: listGroupsRequest, response: listGroupsResponse };
@@ -105,7 +105,7 @@ Deno.test("ListGroups tells the types of groups and keeps to those asked for", (
     assert.deepEqual((await listed(4, { statesFilter: ["stable"] })).map(([groupId]) => groupId), ["g"]);
   }));
 
-Deno.test("To DescribeGroups a group of the consumer protocol is none, which version 6 calls an error", () =>
+Deno.test("DescribeGroups shows a consumer-protocol group as Dead, with GROUP_ID_NOT_FOUND from v6 on", () =>
   withGroupBroker(async (broker) => {
     await twoGroups(broker);
     const both = { request: describeGroupsRequest, response: describeGroupsResponse };

@@ -21,7 +21,7 @@ const joining = {
   topicPartitions: [],
 };
 
-Deno.test("A member joins by ConsumerGroupHeartbeat and is told its partitions, by topic id, in every version", () =>
+Deno.test("ConsumerGroupHeartbeat returns a joining member's partitions by topic ID, in every version", () =>
   withGroupBroker(async (broker) => {
     const handler = consumerGroupHeartbeatHandler(broker);
     const { topicId } = broker.topics.get("t")!;
@@ -45,7 +45,7 @@ Deno.test("A member joins by ConsumerGroupHeartbeat and is told its partitions, 
     assert.deepEqual(other.assignment, { topicPartitions: [] });
   }));
 
-Deno.test("ConsumerGroupHeartbeat says what was wrong, and where the protocol is switched off that it is", async () => {
+Deno.test("ConsumerGroupHeartbeat explains INVALID_REQUEST, and returns UNSUPPORTED_VERSION if disabled", async () => {
   await withGroupBroker(async (broker) => {
     const reply = await ask(consumerGroupHeartbeatHandler(broker), messages, 1, { ...joining, memberId: "" });
     assert.deepEqual([reply.errorCode, reply.memberId, reply.assignment], [ErrorCode.INVALID_REQUEST, null, null]);
@@ -57,7 +57,7 @@ Deno.test("ConsumerGroupHeartbeat says what was wrong, and where the protocol is
   }, { settings: { "group.coordinator.rebalance.protocols": "classic" } });
 });
 
-Deno.test("Members commit and read offsets in their epoch only, also by topic ids", () =>
+Deno.test("OffsetCommit and OffsetFetch accept the member's epoch, and return STALE_MEMBER_EPOCH for another", () =>
   withGroupBroker(async (broker) => {
     await ask(consumerGroupHeartbeatHandler(broker), messages, 1, { ...joining, memberId: "a" });
     const { topicId } = broker.topics.get("t")!;
@@ -85,7 +85,7 @@ Deno.test("Members commit and read offsets in their epoch only, also by topic id
     assert.deepEqual(await fetched(3, 9), [ErrorCode.STALE_MEMBER_EPOCH, undefined]);
   }));
 
-Deno.test("A pattern matches __consumer_offsets", () =>
+Deno.test("A ConsumerGroupHeartbeat regex can match __consumer_offsets", () =>
   withGroupBroker(async (broker) => {
     const request = { ...joining, memberId: "m", subscribedTopicNames: null, subscribedTopicRegex: "__.*" };
     const { assignment } = await ask(consumerGroupHeartbeatHandler(broker), messages, 1, request);

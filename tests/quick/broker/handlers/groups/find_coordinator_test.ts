@@ -32,7 +32,7 @@ Deno.test("FindCoordinator names this broker for a group or a transactional id, 
   });
 });
 
-Deno.test("FindCoordinator refuses kinds of keys that have no coordinator", async () => {
+Deno.test("FindCoordinator returns INVALID_REQUEST for an unsupported key type", async () => {
   await withAdminBroker(async (broker) => {
     const handler = findCoordinatorHandler(broker);
     for (const keyType of [2, 9, -1]) {

@@ -7,7 +7,7 @@ import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 import { SimulatedClock } from "../../../../support/simulation/simulated_clock.ts";
 
-Deno.test("A heartbeat is never told that its coordinator is loading, which the Java consumer cannot handle", () =>
+Deno.test("Heartbeat never returns COORDINATOR_LOAD_IN_PROGRESS, which the Java consumer cannot handle", () =>
   withGroupBroker(async (broker) => {
     const messages = { request: heartbeatRequest, response: heartbeatResponse };
     const request = { groupId: "g", memberId: "m", generationId: 1 };

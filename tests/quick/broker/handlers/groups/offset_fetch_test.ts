@@ -8,7 +8,7 @@ import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
 const messages = { request: offsetFetchRequest, response: offsetFetchResponse };
 
-Deno.test("An offset of a former topic is not returned for the present one of that name", () =>
+Deno.test("OffsetFetch does not return a deleted topic's offset for a recreated topic of that name", () =>
   withGroupBroker(async (broker) => {
     const { topicId } = broker.topics.get("t")!;
     const ids = [crypto.randomUUID(), topicId, undefined];
@@ -32,7 +32,7 @@ Deno.test("An offset of a former topic is not returned for the present one of th
     assert.deepEqual(await fetched(null), [5, 5, 5], "this broker may be the one that has the former topic");
   }));
 
-Deno.test("A coordinator that has not yet noticed its revocation returns no offsets", () =>
+Deno.test("OffsetFetch returns NOT_COORDINATOR if the broker's session turns out to be revoked", () =>
   withGroupBroker(async (broker) => {
     const { session } = broker;
     session.verify = async () => {

@@ -6,7 +6,7 @@ import { syncGroupRequest, syncGroupResponse } from "../../../../../lib/protocol
 import { ask } from "../../../../support/brokers/ask.ts";
 import { withGroupBroker } from "../../../../support/groups/group_broker.ts";
 
-Deno.test("A member that syncs while its coordinator is loading is told to join again", () =>
+Deno.test("SyncGroup returns REBALANCE_IN_PROGRESS while the coordinator loads", () =>
   withGroupBroker(async (broker) => {
     const messages = { request: syncGroupRequest, response: syncGroupResponse };
     const request = { groupId: "g", memberId: "m", generationId: 1, assignments: [] };

@@ -49,7 +49,7 @@ Deno.test("DeleteRecords raises the log start, in every version, and it stays ra
   });
 });
 
-Deno.test("DeleteRecords waits for the volume whatever its timeout, which Kafka has only for followers", async () => {
+Deno.test("DeleteRecords waits until it is durable, and succeeds even if its timeout has expired", async () => {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
@@ -80,7 +80,7 @@ Deno.test("DeleteRecords at or below the log start changes nothing", async () =>
   });
 });
 
-Deno.test("DeleteRecords outside of the log is refused", async () => {
+Deno.test("DeleteRecords rejects an offset out of range, an unknown partition and an internal topic", async () => {
   await withRecords(async (broker) => {
     assert.deepEqual(await trim(broker, "t", 11), [ErrorCode.OFFSET_OUT_OF_RANGE, -1]);
     assert.deepEqual(await trim(broker, "t", -2), [ErrorCode.OFFSET_OUT_OF_RANGE, -1]);
@@ -90,13 +90,13 @@ Deno.test("DeleteRecords outside of the log is refused", async () => {
   });
 });
 
-Deno.test("DeleteRecords of a topic that is only compacted is refused", async () => {
+Deno.test("DeleteRecords returns POLICY_VIOLATION for a topic with cleanup.policy=compact", async () => {
   await withRecords(async (broker) => {
     assert.deepEqual(await trim(broker, "t", 5), [ErrorCode.POLICY_VIOLATION, -1]);
   }, [{ name: "cleanup.policy", value: "compact" }]);
 });
 
-Deno.test("DeleteRecords is the way for records to leave a topic that keeps everything by itself", async () => {
+Deno.test("DeleteRecords succeeds for a topic with an empty cleanup.policy", async () => {
   await withRecords(async (broker) => {
     assert.deepEqual(await trim(broker, "t", 5), [ErrorCode.NONE, 5]);
   }, [{ name: "cleanup.policy", value: "" }]);

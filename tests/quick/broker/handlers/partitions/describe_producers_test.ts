@@ -19,7 +19,7 @@ async function describe(broker: Broker, name: string, ...partitionIndexes: numbe
   return reply.topics[0].partitions;
 }
 
-Deno.test("DescribeProducers tells id, epoch, last sequence and open transaction of each producer", async () => {
+Deno.test("DescribeProducers returns each producer's ID, epoch, last sequence and transaction start offset", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     await appendRecords(broker, "t", 4);
@@ -35,7 +35,7 @@ Deno.test("DescribeProducers tells id, epoch, last sequence and open transaction
   });
 });
 
-Deno.test("DescribeProducers refuses what is not here", async () => {
+Deno.test("DescribeProducers rejects an unknown partition and an invalid topic name", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     assert.deepEqual((await describe(broker, "t", 0, 5)).map(({ errorCode }) => errorCode), [
@@ -46,7 +46,7 @@ Deno.test("DescribeProducers refuses what is not here", async () => {
   });
 });
 
-Deno.test("A replica that does not lead gives the leader's answer, and another broker gives none", async () => {
+Deno.test("A replica forwards DescribeProducers to the leader; other brokers return NOT_LEADER_OR_FOLLOWER", async () => {
   await withAdminBroker(async (leader) => {
     await getOrCreateTopic(leader, "t");
     await appendRecords(leader, "t", 3, { producerId: 7, producerEpoch: 2, baseSequence: 0 });

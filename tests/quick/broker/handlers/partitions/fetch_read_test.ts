@@ -61,7 +61,7 @@ function read(
   return readPartitions(broker as unknown as Broker, { ...terms, ...changes }, parts);
 }
 
-Deno.test("Open partitions with recent records are read on the spot, in the order asked", async () => {
+Deno.test("Fetch reads recent records of open partitions synchronously, in request order", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["a", "b"]);
     await appendRecords(broker, "a", 2);
@@ -76,7 +76,7 @@ Deno.test("Open partitions with recent records are read on the spot, in the orde
   });
 });
 
-Deno.test("The first batch of the first partition that has one is whole; the others keep to what is left", async () => {
+Deno.test("Fetch exceeds its byte limits only for the first batch of the first non-empty partition", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["empty", "a", "b"]);
     for (const name of ["a", "b"]) for (let i = 0; i < 3; i++) await appendRecords(broker, name, 1);
@@ -104,7 +104,7 @@ Deno.test("The first batch of the first partition that has one is whole; the oth
   }
 });
 
-Deno.test("Each refusal names its partition alone, and is urgent unless the partition is unknown", async () => {
+Deno.test("A Fetch error affects only its partition, and ends the wait unless the partition is unknown", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["t"]);
     await appendRecords(broker, "t", 2);
@@ -137,7 +137,7 @@ Deno.test("Each refusal names its partition alone, and is urgent unless the part
   });
 });
 
-Deno.test("From version 13 on a topic is meant by its id, whatever its name is", async () => {
+Deno.test("Fetch v13 finds a topic by its ID, and ignores the name", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["t"]);
     await appendRecords(broker, "t", 2);
@@ -148,7 +148,7 @@ Deno.test("From version 13 on a topic is meant by its id, whatever its name is",
   });
 });
 
-Deno.test("A partition that is led elsewhere is refused with the leader that is known", async () => {
+Deno.test("Fetch returns NOT_LEADER_OR_FOLLOWER and the current leader for another broker's partition", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["t"]);
     await broker.partitions.drop("t", 0);
@@ -161,7 +161,7 @@ Deno.test("A partition that is led elsewhere is refused with the leader that is 
   });
 });
 
-Deno.test("A client whose log leaves ours is told where, instead of records", async () => {
+Deno.test("Fetch returns DivergingEpoch and no records for an offset past the end of LastFetchedEpoch", async () => {
   await withAdminBroker(async (broker, restart) => {
     await topicsWith(broker, ["t"]);
     await appendRecords(broker, "t", 2);
@@ -183,7 +183,7 @@ Deno.test("A client whose log leaves ours is told where, instead of records", as
   });
 });
 
-Deno.test("Old versions get old formats, and no zstd", async () => {
+Deno.test("Fetch down-converts before v4, and returns UNSUPPORTED_COMPRESSION_TYPE for zstd before v10", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["plain"]);
     await topicsWith(broker, ["zstd"], { "compression.type": "zstd" });
@@ -202,7 +202,7 @@ Deno.test("Old versions get old formats, and no zstd", async () => {
   });
 });
 
-Deno.test("A volume that cannot be read refuses that partition, not the whole request", async () => {
+Deno.test("Fetch returns KAFKA_STORAGE_ERROR for an unreadable partition, and serves the others", async () => {
   const disk = new HookedDisk();
   await withAdminBroker(async (first, restart) => {
     await topicsWith(first, ["bad", "good"]);
@@ -220,7 +220,7 @@ Deno.test("A volume that cannot be read refuses that partition, not the whole re
   }, { disk });
 });
 
-Deno.test("Transactions are reported only to read_committed consumers", async () => {
+Deno.test("Fetch returns a list of aborted transactions only with read_committed", async () => {
   await withAdminBroker(async (broker) => {
     await topicsWith(broker, ["t"]);
     await appendRecords(broker, "t", 1);

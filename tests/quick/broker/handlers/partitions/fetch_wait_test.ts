@@ -46,7 +46,7 @@ function wait(waitedFor: readonly DelayedFetchPartition[], missingBytes: number)
   return { clock, gone, ended: () => Promise.race([waiting, Promise.resolve(null)]) };
 }
 
-Deno.test("A wait ends with the bytes that it waits for, over several moves, and watches no longer", async () => {
+Deno.test("A delayed fetch completes once appends add up to its missing bytes, and stops watching", async () => {
   const partition = new WatchedPartition();
   const { ended } = wait([partition.read()], 150);
   partition.appendedBytes += 100;
@@ -58,7 +58,7 @@ Deno.test("A wait ends with the bytes that it waits for, over several moves, and
   assert.equal(partition.watchers.size, 0);
 });
 
-Deno.test("What was appended before the wait and becomes readable in it counts", async () => {
+Deno.test("A delayed fetch counts bytes that were appended earlier and become readable while it waits", async () => {
   const partition = new WatchedPartition();
   partition.appendedBytes += 100;
   const { ended } = wait([partition.read()], 100);
@@ -66,7 +66,7 @@ Deno.test("What was appended before the wait and becomes readable in it counts",
   assert.equal(await ended(), "bytes");
 });
 
-Deno.test("What became readable between the reading and the wait ends it at once", async () => {
+Deno.test("A delayed fetch completes at once if records became readable since its read", async () => {
   const partition = new WatchedPartition();
   const read = partition.read();
   partition.appendedBytes += 100;
@@ -74,7 +74,7 @@ Deno.test("What became readable between the reading and the wait ends it at once
   assert.equal(await wait([read], 1).ended(), "bytes");
 });
 
-Deno.test("The end of a transaction ends the wait, however few bytes it takes", async () => {
+Deno.test("A delayed fetch completes when a transaction ends, however small the marker is", async () => {
   const partition = new WatchedPartition();
   partition.appendedBytes += 10_000;
   partition.move({ stable: false });
@@ -84,7 +84,7 @@ Deno.test("The end of a transaction ends the wait, however few bytes it takes", 
   assert.equal(await ended(), "bytes");
 });
 
-Deno.test("A wait ends when a partition closes, when its time is over, and when the client has gone", async () => {
+Deno.test("A delayed fetch completes when its partition closes, it times out, or the client disconnects", async () => {
   const closing = new WatchedPartition();
   const first = wait([closing.read()], 1);
   closing.state = "closed";

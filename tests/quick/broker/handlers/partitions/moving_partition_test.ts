@@ -60,7 +60,7 @@ for (const [name, send] of Object.entries({ Produce: produce, Fetch: fetch })) {
     });
   });
 
-  Deno.test(`${name} is refused when the partition has moved to another broker`, async () => {
+  Deno.test(`${name} returns NOT_LEADER_OR_FOLLOWER after waiting for a handover to another broker`, async () => {
     await withSimulatedBroker(async (broker, { pass }) => {
       await broker.resign(moving);
       const { settle, asked } = betweenLeaders(broker);
@@ -73,7 +73,7 @@ for (const [name, send] of Object.entries({ Produce: produce, Fetch: fetch })) {
   });
 }
 
-Deno.test("Records for other partitions do not wait for a move", async () => {
+Deno.test("Produce does not wait for a handover if it also has records for a partition that is led here", async () => {
   await withSimulatedBroker(async (broker, { pass }) => {
     await getOrCreateTopic(broker.broker, "other");
     assert.deepEqual(await produceTo(broker, ["other"]), [ErrorCode.NONE]);

@@ -25,7 +25,7 @@ async function send(broker: TestBroker, baseSequence: number, { version = 12, to
   return responses[0].partitionResponses[0].errorCode;
 }
 
-Deno.test("What follows a batch for a topic that was not known yet waits for that batch", async () => {
+Deno.test("After a batch got UNKNOWN_TOPIC_OR_PARTITION, Produce rejects later sequences until its retry", async () => {
   await withSimulatedBroker(async (broker) => {
     assert.equal(await send(broker, 0, { topic: "later" }), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
     await getOrCreateTopic(broker.broker, "later");
@@ -36,7 +36,7 @@ Deno.test("What follows a batch for a topic that was not known yet waits for tha
 });
 
 for (const version of [12, 13]) {
-  Deno.test(`What follows a batch that was lost with its log waits for that batch (version ${version})`, async () => {
+  Deno.test(`After KAFKA_STORAGE_ERROR, Produce v${version} rejects later sequences until the retry`, async () => {
     await withSimulatedBroker(async (broker, { disk }) => {
       const topic = version < 13 ? "t" : broker.topicIdOf("t");
       await broker.broker.partitions.get("t", 0)!.opened();

@@ -32,12 +32,16 @@ const { NONE, NOT_LEADER_OR_FOLLOWER: NOT_LEADER } = ErrorCode;
 
 for (
   const [name, faults, expected] of [
-    ["A failed log, which another broker may continue, does not tell its end", { sync: 1 }, [
+    ["End offset lookups get NOT_LEADER_OR_FOLLOWER once a failed partition is released", { sync: 1 }, [
       NONE,
       NOT_LEADER,
       NOT_LEADER,
     ]],
-    ["A log that has found no space tells its end", { noSpace: 1 }, [NONE, NONE, NONE]],
+    ["End offset lookups succeed on a partition that was released for lack of space", { noSpace: 1 }, [
+      NONE,
+      NONE,
+      NONE,
+    ]],
   ] as const
 ) {
   Deno.test(name, () =>

@@ -34,7 +34,7 @@ const partition = (state: PartitionStateName) => ({ topic: "t", index: 0, state 
 const on = (name: string) => ({ listener: { name } }) as RequestContext;
 const hint = (leaderId: number) => ({ currentLeader: { leaderId, leaderEpoch: 5 } });
 
-Deno.test("The leader that is told is the one that the assignment names", () => {
+Deno.test("The CurrentLeader hint has the leader and epoch of the controller's assignment", () => {
   const elsewhere = brokerThatKnows({ nodeId: 2, leaderEpoch: 5, movesTo: null, chosen: null });
   assert.deepEqual(currentLeader(elsewhere, partition("closed")), {
     leaderId: 2,
@@ -47,20 +47,20 @@ Deno.test("The leader that is told is the one that the assignment names", () => 
   });
 });
 
-Deno.test("A broker that has closed a partition does not send clients back to itself", () => {
+Deno.test("The CurrentLeader hint is -1 if the leader is unknown, or is this broker with the partition closed", () => {
   const here = brokerThatKnows({ nodeId: 1, leaderEpoch: 5, movesTo: null, chosen: null });
   assert.deepEqual(currentLeader(here, partition("closed")), { leaderId: -1, leaderEpoch: -1 });
   assert.deepEqual(currentLeader(brokerThatKnows(null), partition("leading")), { leaderId: -1, leaderEpoch: -1 });
 });
 
-Deno.test("A partition that is led elsewhere is told from one that there is none of", () => {
+Deno.test("Another broker's partition gets NOT_LEADER_OR_FOLLOWER, a missing one UNKNOWN_TOPIC_OR_PARTITION", () => {
   const broker = brokerThatKnows(null);
   for (const index of [0, 2]) assert.equal(notLeaderError(broker, "t", index), ErrorCode.NOT_LEADER_OR_FOLLOWER);
   for (const index of [-1, 3]) assert.equal(notLeaderError(broker, "t", index), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
   assert.equal(notLeaderError(broker, "other", 0), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
 });
 
-Deno.test("A reply carries the address of each leader that it names once, on the listener that was asked", () => {
+Deno.test("NodeEndpoints lists each hinted leader once, with its address on the request's listener", () => {
   const broker = brokerThatKnows(null);
   assert.deepEqual(nodeEndpoints(broker, on("INSIDE"), []), []);
   assert.deepEqual(nodeEndpoints(broker, on("INSIDE"), [hint(-1), hint(-1)]), []);
@@ -69,7 +69,7 @@ Deno.test("A reply carries the address of each leader that it names once, on the
   assert.deepEqual(nodeEndpoints(broker, on("OUTSIDE"), [hint(2)]), []);
 });
 
-Deno.test("A client's leader epoch is behind, right or ahead; without one nothing is checked", () => {
+Deno.test("An older leader epoch gets FENCED_LEADER_EPOCH, a newer one UNKNOWN_LEADER_EPOCH, and -1 passes", () => {
   const led = { leaderEpoch: 5 } as Partition;
   const outcome = (epoch: number) => checkLeaderEpoch(led, epoch);
   assert.deepEqual([-1, 4, 5, 6].map(outcome), [

@@ -138,7 +138,7 @@ const scenarios: Record<string, Scenario> = {
 };
 
 for (const [name, scenario] of Object.entries(scenarios)) {
-  Deno.test(`${name} answers a few repeats, and closes the connection instead of a huge response`, () =>
+  Deno.test(`${name} answers 50 repeated entries, and closes the connection instead of a huge response`, () =>
     withSimulatedBroker(async (broker) => {
       const ask = await scenario(broker);
       assert.deepEqual(await ask(50), times(50, (await ask(1))[0]));
@@ -156,7 +156,7 @@ Deno.test("OffsetDelete writes one tombstone for a repeated partition", () =>
     assert.ok(feed.endOffset - before < 5, `${feed.endOffset - before} entries`);
   }));
 
-Deno.test("CreateTopics does not validate more topics than a request may create", () =>
+Deno.test("CreateTopics returns POLICY_VIOLATION for over 10,000 topics, even with validate_only", () =>
   withSimulatedBroker(async (broker) => {
     const spec = { numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
     const request = { topics: numbers(0, 10_001).map((at) => ({ ...spec, name: `t${at}` })), validateOnly: true };

@@ -18,7 +18,7 @@ function grow(broker: Broker, version: number, topics: Wish[], validateOnly = fa
   return ask(createPartitionsHandler(broker), messages, version, { topics, timeoutMs: 30000, validateOnly });
 }
 
-Deno.test("CreatePartitions adds partitions that can be used and last, in every version", async () => {
+Deno.test("CreatePartitions adds partitions that survive a restart, in every version", async () => {
   await withAdminBroker(async (broker, restart) => {
     await getOrCreateTopic(broker, "t");
     let count = 1;
@@ -31,7 +31,7 @@ Deno.test("CreatePartitions adds partitions that can be used and last, in every 
   });
 });
 
-Deno.test("CreatePartitions refuses wrong wishes with Kafka's codes and changes nothing", async () => {
+Deno.test("CreatePartitions rejects invalid entries with Kafka's error codes, and changes nothing", async () => {
   await withAdminBroker(async (broker) => {
     for (const name of ["t", "u", "v", "w"]) await getOrCreateTopic(broker, name);
     const { results } = await grow(broker, 3, [
@@ -62,7 +62,7 @@ Deno.test("CreatePartitions with validate_only changes nothing", async () => {
   });
 });
 
-Deno.test("CreatePartitions bounds the new partitions of all its topics together", async () => {
+Deno.test("CreatePartitions returns POLICY_VIOLATION for over 10,000 new partitions in one request", async () => {
   await withAdminBroker(async (broker) => {
     const { NONE, POLICY_VIOLATION, UNKNOWN_TOPIC_OR_PARTITION } = ErrorCode;
     for (const name of ["t", "u", "v"]) await getOrCreateTopic(broker, name);

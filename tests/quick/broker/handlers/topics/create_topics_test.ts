@@ -19,7 +19,7 @@ function create(broker: Broker, version: number, topics: Wish[], options: { vali
   return ask(createTopicsHandler(broker), messages, version, { topics, timeoutMs: 30000, ...options });
 }
 
-Deno.test("CreateTopics answers with the real numbers and an id that lasts over a restart", async () => {
+Deno.test("CreateTopics returns the defaults that it applied, and a topic ID that survives a restart", async () => {
   await withAdminBroker(async (broker, restart) => {
     const { topics: [topic] } = await create(broker, 7, [wish()]);
     assert.equal(topic.errorCode, ErrorCode.NONE);
@@ -32,7 +32,7 @@ Deno.test("CreateTopics answers with the real numbers and an id that lasts over 
   }, { settings: { "num.partitions": 3 } });
 });
 
-Deno.test("CreateTopics answers every version in its own layout", async () => {
+Deno.test("CreateTopics returns an error code for each topic, in every version", async () => {
   await withAdminBroker(async (broker) => {
     for (let version = createTopicsRequest.minVersion; version <= createTopicsRequest.maxVersion; version++) {
       const name = `v${version}`;
@@ -56,7 +56,7 @@ Deno.test("CreateTopics lists the topic's settings with their sources from versi
   });
 });
 
-Deno.test("validate_only checks everything and creates nothing", async () => {
+Deno.test("CreateTopics with validate_only validates, and creates nothing", async () => {
   await withAdminBroker(async (broker) => {
     const { topics: [good, bad] } = await create(broker, 7, [
       wish({ name: "good", numPartitions: 2 }),
@@ -68,7 +68,7 @@ Deno.test("validate_only checks everything and creates nothing", async () => {
   });
 });
 
-Deno.test("CreateTopics refuses wrong wishes one by one with Kafka's codes", async () => {
+Deno.test("CreateTopics rejects each invalid topic with Kafka's error code, and creates the valid one", async () => {
   await withAdminBroker(async (broker) => {
     await create(broker, 7, [wish({ name: "there.is" })]);
     const { topics } = await create(broker, 7, [
@@ -92,7 +92,7 @@ Deno.test("CreateTopics refuses wrong wishes one by one with Kafka's codes", asy
   });
 });
 
-Deno.test("Of two requests for one name at a time, one creates it", async () => {
+Deno.test("Of two concurrent CreateTopics requests for one name, one gets TOPIC_ALREADY_EXISTS", async () => {
   await withAdminBroker(async (broker) => {
     const replies = await Promise.all([create(broker, 7, [wish()]), create(broker, 7, [wish()])]);
     const codes = replies.map(({ topics }) => topics[0].errorCode).sort();
@@ -100,7 +100,7 @@ Deno.test("Of two requests for one name at a time, one creates it", async () => 
   });
 });
 
-Deno.test("Of two requests for names that collide at a time, one creates its topic", async () => {
+Deno.test("Of concurrent CreateTopics requests for a.b and a_b, one gets INVALID_TOPIC_EXCEPTION", async () => {
   await withAdminBroker(async (broker) => {
     const replies = await Promise.all([
       create(broker, 7, [wish({ name: "a.b" })]),
@@ -111,7 +111,7 @@ Deno.test("Of two requests for names that collide at a time, one creates its top
   });
 });
 
-Deno.test("The longest name can be created, used after a restart, deleted and created again", async () => {
+Deno.test("A topic with a 249-character name survives a restart, and can be deleted and recreated", async () => {
   await withAdminBroker(async (broker, restart) => {
     const name = "x".repeat(249);
     const first = await create(broker, 7, [wish({ name, numPartitions: 12 })]);
@@ -126,7 +126,7 @@ Deno.test("The longest name can be created, used after a restart, deleted and cr
   });
 });
 
-Deno.test("CreateTopics bounds the partitions of all its topics together", async () => {
+Deno.test("CreateTopics returns POLICY_VIOLATION for over 10,000 partitions in one request", async () => {
   await withAdminBroker(async (broker) => {
     const { NONE, INVALID_REQUEST, POLICY_VIOLATION } = ErrorCode;
     const assignments = [0, 1, 2].map((partitionIndex) => ({ partitionIndex, brokerIds: [0] }));

@@ -35,7 +35,7 @@ Deno.test("DeleteTopics by name removes the topic in every version", async () =>
   });
 });
 
-Deno.test("DeleteTopics by id names the topic in its answer", async () => {
+Deno.test("DeleteTopics by ID returns the topic's name, or UNKNOWN_TOPIC_ID", async () => {
   await withAdminBroker(async (broker) => {
     const topicId = (await addTopic(broker, "t")).topicId;
     const unknown = "11111111-1111-1111-1111-111111111111";
@@ -47,7 +47,7 @@ Deno.test("DeleteTopics by id names the topic in its answer", async () => {
   });
 });
 
-Deno.test("DeleteTopics refuses what is named twice, and deletes none of it", async () => {
+Deno.test("DeleteTopics returns INVALID_REQUEST for a topic that is listed twice, and keeps it", async () => {
   await withAdminBroker(async (broker) => {
     const topicId = (await addTopic(broker, "t")).topicId;
     const topics = [{ name: "t", topicId: ZERO_UUID }, { name: null, topicId }];
@@ -57,7 +57,7 @@ Deno.test("DeleteTopics refuses what is named twice, and deletes none of it", as
   });
 });
 
-Deno.test("DeleteTopics wants a name or an id, not both and not neither", async () => {
+Deno.test("DeleteTopics returns INVALID_REQUEST for an entry with both a name and an ID, or neither", async () => {
   await withAdminBroker(async (broker) => {
     const topicId = (await addTopic(broker, "t")).topicId;
     const topics = [{ name: "t", topicId }, { name: null, topicId: ZERO_UUID }];
@@ -70,7 +70,7 @@ Deno.test("DeleteTopics wants a name or an id, not both and not neither", async 
   });
 });
 
-Deno.test("Where deletion is disabled DeleteTopics says so, in the words of each version", async () => {
+Deno.test("If disabled, DeleteTopics returns TOPIC_DELETION_DISABLED, or INVALID_REQUEST before v3", async () => {
   await withAdminBroker(async (broker) => {
     await addTopic(broker, "t");
     const codeIn = async (version: number) => (await byName(broker, version, "t")).responses[0].errorCode;
@@ -80,7 +80,7 @@ Deno.test("Where deletion is disabled DeleteTopics says so, in the words of each
   }, { settings: { "delete.topic.enable": false } });
 });
 
-Deno.test("A deleted topic stays deleted after a restart, and its name starts empty with another id", async () => {
+Deno.test("A deleted topic stays deleted after a restart, and a recreated one gets a new ID", async () => {
   await withAdminBroker(async (broker, restart) => {
     const first = (await addTopic(broker, "t")).topicId;
     await byName(broker, 6, "t");

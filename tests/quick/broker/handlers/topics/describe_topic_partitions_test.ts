@@ -27,7 +27,7 @@ async function withTopics(topics: Record<string, number>, test: (broker: Broker)
   }, { settings });
 }
 
-Deno.test("DescribeTopicPartitions describes all topics by name where none is named", async () => {
+Deno.test("DescribeTopicPartitions with an empty list returns all topics, sorted by name", async () => {
   await withTopics({ b: 1, a: 2 }, async (broker) => {
     const { topics, nextCursor } = await page(broker, [], 100);
     assert.deepEqual(
@@ -62,14 +62,14 @@ Deno.test("DescribeTopicPartitions hands out each partition once over pages of a
   });
 });
 
-Deno.test("The broker's own limit of partitions in a reply holds too", async () => {
+Deno.test("DescribeTopicPartitions ends a page at max.request.partition.size.limit", async () => {
   await withTopics({ a: 3 }, async (broker) => {
     const { nextCursor } = await page(broker, ["a"], 100);
     assert.deepEqual(nextCursor, { topicName: "a", partitionIndex: 2 });
   }, { "max.request.partition.size.limit": 2 });
 });
 
-Deno.test("DescribeTopicPartitions names unknown topics with their error", async () => {
+Deno.test("DescribeTopicPartitions returns an error code for each unknown or invalid topic", async () => {
   await withTopics({ b: 1 }, async (broker) => {
     const { topics } = await page(broker, ["nothere", "b", "a b"], 10);
     assert.deepEqual(topics.map(({ name, errorCode }) => [name, errorCode]), [
@@ -80,7 +80,7 @@ Deno.test("DescribeTopicPartitions names unknown topics with their error", async
   });
 });
 
-Deno.test("DescribeTopicPartitions answers with lists where Kafka's client takes no null", async () => {
+Deno.test("DescribeTopicPartitions returns empty ELR lists, since Kafka's client fails on null", async () => {
   await withTopics({ a: 1 }, async (broker) => {
     const { topics: [{ partitions: [partition] }] } = await page(broker, ["a"], 10);
     assert.deepEqual([partition.eligibleLeaderReplicas, partition.lastKnownElr], [[], []]);

@@ -23,7 +23,7 @@ function named(...names: string[]): Request["topics"] {
   return names.map((name) => ({ name, topicId: ZERO_UUID }));
 }
 
-Deno.test("Metadata names this broker by the address of the listener that was asked, in every version", async () => {
+Deno.test("Metadata returns the listener's advertised address and the partition's leader, in every version", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     for (let version = metadataRequest.minVersion; version <= metadataRequest.maxVersion; version++) {
@@ -45,7 +45,7 @@ Deno.test("Metadata names this broker by the address of the listener that was as
   });
 });
 
-Deno.test("An empty list means all topics in version 0 and none later, null means all", async () => {
+Deno.test("Metadata returns all topics for a null list, and for an empty list only in v0", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "a");
     await getOrCreateTopic(broker, "b");
@@ -59,7 +59,7 @@ Deno.test("An empty list means all topics in version 0 and none later, null mean
   });
 });
 
-Deno.test("Asking for an unknown topic creates it where client and broker allow that", async () => {
+Deno.test("Metadata auto-creates an unknown topic only if the request allows it", async () => {
   await withAdminBroker(async (broker) => {
     const forbidden = await metadata(broker, 4, { topics: named("t"), allowAutoTopicCreation: false });
     assert.equal(forbidden.topics[0].errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
@@ -70,7 +70,7 @@ Deno.test("Asking for an unknown topic creates it where client and broker allow 
   }, { settings: { "num.partitions": 2 } });
 });
 
-Deno.test("Asking for an unknown topic creates nothing where the broker forbids it", async () => {
+Deno.test("Metadata creates no topic with auto.create.topics.enable=false", async () => {
   await withAdminBroker(async (broker) => {
     for (const version of [0, 1, 4, 12, 13]) {
       const { topics: [topic] } = await metadata(broker, version, { topics: named("t") });
@@ -84,7 +84,7 @@ Deno.test("Asking for an unknown topic creates nothing where the broker forbids 
   }, { settings: { "auto.create.topics.enable": false } });
 });
 
-Deno.test("Many requests for one unknown topic at a time create it once and all succeed", async () => {
+Deno.test("Concurrent Metadata requests for an unknown topic create it once, and all succeed", async () => {
   await withAdminBroker(async (broker) => {
     const replies = await Promise.all(Array.from({ length: 8 }, () => metadata(broker, 12, { topics: named("t") })));
     const ids = new Set(replies.map(({ topics }) => topics[0].topicId));
@@ -93,7 +93,7 @@ Deno.test("Many requests for one unknown topic at a time create it once and all 
   });
 });
 
-Deno.test("Names that no topic can have are refused, whether or not topics may be created", async () => {
+Deno.test("Metadata returns INVALID_TOPIC_EXCEPTION for an illegal name, and creates no colliding topic", async () => {
   await withAdminBroker(async (broker) => {
     for (const allowAutoTopicCreation of [true, false]) {
       const { topics } = await metadata(broker, 5, { topics: named("a b", ""), allowAutoTopicCreation });
@@ -108,7 +108,7 @@ Deno.test("Names that no topic can have are refused, whether or not topics may b
   });
 });
 
-Deno.test("Topics can be asked for by id from version 12 on", async () => {
+Deno.test("Metadata v12 finds a topic by its ID, or returns UNKNOWN_TOPIC_ID", async () => {
   await withAdminBroker(async (broker) => {
     const topic = await getOrCreateTopic(broker, "t");
     assert.ok("topicId" in topic);
@@ -122,7 +122,7 @@ Deno.test("Topics can be asked for by id from version 12 on", async () => {
   });
 });
 
-Deno.test("A topic that is asked for twice is answered once", async () => {
+Deno.test("Metadata returns a topic once if it is requested twice", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     const { topics } = await metadata(broker, 9, { topics: named("t", "t") });
@@ -130,7 +130,7 @@ Deno.test("A topic that is asked for twice is answered once", async () => {
   });
 });
 
-Deno.test("Authorized operations are told only when asked for", async () => {
+Deno.test("Metadata returns authorized operations only on request", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     const silent = await metadata(broker, 8, { topics: named("t") });
@@ -149,7 +149,7 @@ Deno.test("Authorized operations are told only when asked for", async () => {
   });
 });
 
-Deno.test("A deleted topic is unknown at once and has another id when it is created again", async () => {
+Deno.test("Metadata reports a deleted topic as unknown at once, and auto-creates it with a new ID", async () => {
   await withAdminBroker(async (broker) => {
     const first = await getOrCreateTopic(broker, "t");
     assert.ok("topicId" in first);
@@ -162,14 +162,14 @@ Deno.test("A deleted topic is unknown at once and has another id when it is crea
   });
 });
 
-Deno.test("One reply of a connection at a time is built, since all topics may be many", async () => {
+Deno.test("The Metadata handler sets largeReplies, so that a connection builds one response at a time", async () => {
   await withAdminBroker((broker) => {
     assert.equal(metadataHandler(broker).largeReplies, true);
     return Promise.resolve();
   });
 });
 
-Deno.test("A topic that the controller has not assigned yet is not listed, and has no partitions", async () => {
+Deno.test("Metadata omits a topic without assigned leaders, or returns LEADER_NOT_AVAILABLE if it is named", async () => {
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");
     broker.cluster.leadershipOf = () => null;

@@ -59,7 +59,7 @@ async function create(broker: Broker, version: number, partitions: Record<string
   return { codes: reply.topics.map(({ errorCode }) => errorCode), silentMs: last() };
 }
 
-Deno.test("CreateTopics from version 6 on refuses topics beyond the quota, and creates none of them", async () => {
+Deno.test("CreateTopics from v6 on returns THROTTLING_QUOTA_EXCEEDED over the mutation quota", async () => {
   await withQuota(async (broker, clock) => {
     assert.deepEqual(await create(broker, 6, { a: 8 }), { codes: [NONE], silentMs: 0 });
     assert.deepEqual(await create(broker, 6, { b: 5 }), { codes: [NONE], silentMs: 0 });
@@ -72,13 +72,13 @@ Deno.test("CreateTopics from version 6 on refuses topics beyond the quota, and c
   });
 });
 
-Deno.test("CreateTopics below version 6 creates all, and silences the client afterwards", async () => {
+Deno.test("CreateTopics before v6 creates topics over the mutation quota, and throttles the client", async () => {
   await withQuota(async (broker) => {
     assert.deepEqual(await create(broker, 5, { a: 8, b: 5, c: 1 }), { codes: [NONE, NONE, NONE], silentMs: 4000 });
   });
 });
 
-Deno.test("What is refused for another reason, or only validated, is not counted", async () => {
+Deno.test("Invalid topics and validate_only requests do not count towards the mutation quota", async () => {
   await withQuota(async (broker) => {
     const outcome = await create(broker, 7, { "not a name": 100, a: 0, b: 10 });
     assert.deepEqual(outcome.codes, [ErrorCode.INVALID_TOPIC_EXCEPTION, ErrorCode.INVALID_PARTITIONS, NONE]);
@@ -87,7 +87,7 @@ Deno.test("What is refused for another reason, or only validated, is not counted
   });
 });
 
-Deno.test("DeleteTopics counts the partitions of its topics, strictly from version 5 on", async () => {
+Deno.test("DeleteTopics over the mutation quota is throttled, and from v5 on rejected", async () => {
   await withQuota(async (broker) => {
     for (const name of ["a", "b", "c", "d"]) await getOrCreateTopic(broker, name);
     const { throttle, last } = silence();
@@ -107,7 +107,7 @@ Deno.test("DeleteTopics counts the partitions of its topics, strictly from versi
   });
 });
 
-Deno.test("CreatePartitions counts what it adds, strictly from version 3 on", async () => {
+Deno.test("CreatePartitions over the mutation quota is throttled, and from v3 on rejected", async () => {
   await withQuota(async (broker) => {
     for (const name of ["a", "b"]) await getOrCreateTopic(broker, name);
     const { throttle, last } = silence();
@@ -127,7 +127,7 @@ Deno.test("CreatePartitions counts what it adds, strictly from version 3 on", as
   });
 });
 
-Deno.test("Topics that are made by asking for them count too, and the client is silenced afterwards", async () => {
+Deno.test("Metadata that auto-creates a topic over the mutation quota succeeds and is throttled", async () => {
   await withQuota(async (broker) => {
     await create(broker, 5, { a: 10 });
     const { throttle, last } = silence();

@@ -1,4 +1,4 @@
-/** Requests that change topics and want to wait less than that takes: they are told so, and the change is made. */
+/** Topic changes that outlast their timeout return REQUEST_TIMED_OUT, and still take effect. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../../../lib/base/errors.ts";
@@ -21,7 +21,7 @@ import { unsyncedDisk } from "../../../../support/volumes/unsynced_disk.ts";
 
 const { REQUEST_TIMED_OUT, NONE } = ErrorCode;
 
-Deno.test("CreateTopics that may not wait answers REQUEST_TIMED_OUT, and its topic is created all the same", async () => {
+Deno.test("CreateTopics with too short a timeout returns REQUEST_TIMED_OUT, and still creates the topic", async () => {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
     const messages = { request: createTopicsRequest, response: createTopicsResponse };
@@ -39,12 +39,12 @@ Deno.test("CreateTopics that may not wait answers REQUEST_TIMED_OUT, and its top
       await until(() => broker.topics.get(name)?.partitionCount === 2, "the topic to be there");
       assert.equal((await create(30_000, name)).topics[0].errorCode, ErrorCode.TOPIC_ALREADY_EXISTS);
     }
-    // What cannot be done is told, however little there was to wait.
+    // Validation errors are returned even with a timeout of 0.
     assert.equal((await create(0, "not a name")).topics[0].errorCode, ErrorCode.INVALID_TOPIC_EXCEPTION);
   }, { clock });
 });
 
-Deno.test("So does CreatePartitions, and DeleteTopics", async () => {
+Deno.test("CreatePartitions and DeleteTopics with timeout 0 return REQUEST_TIMED_OUT, and still take effect", async () => {
   const clock = new SimulatedClock();
   await withAdminBroker(async (broker) => {
     await getOrCreateTopic(broker, "t");

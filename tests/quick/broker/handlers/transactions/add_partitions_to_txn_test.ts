@@ -34,7 +34,7 @@ async function batched(
   return topicResults[0].resultsByPartition.map(({ partitionErrorCode }) => partitionErrorCode);
 }
 
-Deno.test("AddPartitionsToTxn takes all partitions in or none", async () => {
+Deno.test("AddPartitionsToTxn adds no partition if one of them is unknown", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();
@@ -49,7 +49,7 @@ Deno.test("AddPartitionsToTxn takes all partitions in or none", async () => {
   });
 });
 
-Deno.test("AddPartitionsToTxn refuses unknown ids and producers", async () => {
+Deno.test("AddPartitionsToTxn rejects an unknown or empty transactional ID, and a wrong producer ID", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     assert.deepEqual(await client.add("t", [0]), [ErrorCode.INVALID_PRODUCER_ID_MAPPING]);
@@ -60,7 +60,7 @@ Deno.test("AddPartitionsToTxn refuses unknown ids and producers", async () => {
   });
 });
 
-Deno.test("Brokers ask for several transactions, and verify without adding", async () => {
+Deno.test("AddPartitionsToTxn with VerifyOnly returns TRANSACTION_ABORTABLE for partitions not yet added", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();
@@ -71,7 +71,7 @@ Deno.test("Brokers ask for several transactions, and verify without adding", asy
   });
 });
 
-Deno.test("A producer's first batch in a partition overtakes neither sequence 0 of its epoch nor a refused batch", async () => {
+Deno.test("A first transactional batch that skips sequence 0 or a rejected batch gets OUT_OF_ORDER_SEQUENCE_NUMBER", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();

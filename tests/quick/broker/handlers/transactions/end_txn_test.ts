@@ -57,7 +57,7 @@ async function latest(broker: TestBroker, isolationLevel: number): Promise<numbe
 }
 
 for (const protocol of [1, 2] as const) {
-  Deno.test(`Protocol ${protocol}: what is open is not read, what is committed is, what is aborted is told`, async () => {
+  Deno.test(`Transaction version ${protocol}: read_committed stops at open transactions, and lists aborted ones`, async () => {
     await withSimulatedBroker(async (broker) => {
       const [first, second] = ["x", "y"].map((id) => new TransactionalClient(broker, id, protocol));
       for (const client of [first, second]) {
@@ -81,7 +81,7 @@ for (const protocol of [1, 2] as const) {
     });
   });
 
-  Deno.test(`Protocol ${protocol}: the same end again is done, the other one is an invalid state`, async () => {
+  Deno.test(`Transaction version ${protocol}: a retried EndTxn succeeds, the opposite gets INVALID_TXN_STATE`, async () => {
     await withSimulatedBroker(async (broker) => {
       const client = new TransactionalClient(broker, "x", protocol);
       await client.init();
@@ -103,7 +103,7 @@ for (const protocol of [1, 2] as const) {
   });
 }
 
-Deno.test("Protocol 2: a commit of nothing is refused, an abort of nothing raises the epoch", async () => {
+Deno.test("Transaction version 2: an empty commit gets INVALID_TXN_STATE, an empty abort bumps the epoch", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 2);
     await client.init();
@@ -113,7 +113,7 @@ Deno.test("Protocol 2: a commit of nothing is refused, an abort of nothing raise
   });
 });
 
-Deno.test("A fenced producer is told so since version 2, and that its epoch is invalid before", async () => {
+Deno.test("EndTxn, AddPartitionsToTxn and AddOffsetsToTxn return PRODUCER_FENCED, or INVALID_PRODUCER_EPOCH before v2", async () => {
   await withSimulatedBroker(async (broker) => {
     const zombie = new TransactionalClient(broker, "x", 1);
     await zombie.init();
@@ -128,7 +128,7 @@ Deno.test("A fenced producer is told so since version 2, and that its epoch is i
   });
 });
 
-Deno.test("Producers of both protocols work side by side, also one after the other under one id", async () => {
+Deno.test("Producers of transaction versions 1 and 2 can use one transactional ID in turn", async () => {
   await withSimulatedBroker(async (broker) => {
     for (const protocol of [1, 2, 1, 2] as const) {
       const client = new TransactionalClient(broker, "x", protocol);
@@ -143,7 +143,7 @@ Deno.test("Producers of both protocols work side by side, also one after the oth
   });
 });
 
-Deno.test("A timed-out transaction ends with one marker in each partition, and its producer is refused everywhere", async () => {
+Deno.test("A timed-out transaction gets a marker, and its producer's EndTxn and Produce are rejected", async () => {
   for (const protocol of [1, 2] as const) {
     await withSimulatedBroker(async (broker, { pass }) => {
       const client = new TransactionalClient(broker, "x", protocol);
@@ -160,7 +160,7 @@ Deno.test("A timed-out transaction ends with one marker in each partition, and i
   }
 });
 
-Deno.test("DescribeProducers tells where a transaction began, until it ends", async () => {
+Deno.test("DescribeProducers returns a transaction's start offset until the transaction ends", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 2);
     await client.init();

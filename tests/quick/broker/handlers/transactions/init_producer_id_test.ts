@@ -17,7 +17,7 @@ function ask(broker: TestBroker, version: number, fields: Partial<InputOf<typeof
   });
 }
 
-Deno.test("InitProducerId without a transactional id gives a new id each time, whatever the producer says it was", async () => {
+Deno.test("InitProducerId without a transactional ID always returns a new producer ID with epoch 0", async () => {
   await withSimulatedBroker(async (broker) => {
     const seen = new Set<number>();
     for (let version = 0; version <= 6; version++) {
@@ -39,7 +39,7 @@ Deno.test("InitProducerId of one transactional id gives the same producer id wit
   });
 });
 
-Deno.test("InitProducerId refuses what cannot be meant, and what is not served", async () => {
+Deno.test("InitProducerId rejects invalid fields, an excessive timeout and two-phase commit", async () => {
   await withSimulatedBroker(async (broker) => {
     const code = async (version: number, fields: Parameters<typeof ask>[2]) =>
       (await ask(broker, version, fields)).errorCode;
@@ -58,7 +58,7 @@ Deno.test("InitProducerId refuses what cannot be meant, and what is not served",
   });
 });
 
-Deno.test("A fenced producer is told so since version 4, and that its epoch is invalid before", async () => {
+Deno.test("A fenced producer's InitProducerId gets PRODUCER_FENCED, or INVALID_PRODUCER_EPOCH before v4", async () => {
   await withSimulatedBroker(async (broker) => {
     const zombie = new TransactionalClient(broker, "x", 2);
     await zombie.init();
@@ -69,7 +69,7 @@ Deno.test("A fenced producer is told so since version 4, and that its epoch is i
   });
 });
 
-Deno.test("An epoch that is lost is returned again, a present one is raised", async () => {
+Deno.test("InitProducerId bumps the current epoch, and returns the same new epoch to a retry", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 2);
     await client.init();

@@ -35,7 +35,7 @@ async function withThree(
   });
 }
 
-Deno.test("ListTransactions lists all, or those of the states, producers and durations wanted", async () => {
+Deno.test("ListTransactions filters by state, producer ID and duration", async () => {
   await withThree(async (broker, open, pass) => {
     assert.deepEqual((await list(broker)).ids, ["done", "fresh", "open"]);
     const filtered = await list(broker, { stateFilters: ["Ongoing", "Nonsense", "Dead"] });
@@ -48,7 +48,7 @@ Deno.test("ListTransactions lists all, or those of the states, producers and dur
   });
 });
 
-Deno.test("ListTransactions takes a pattern for whole ids, and says where it is none", async () => {
+Deno.test("ListTransactions matches a pattern against whole IDs, or returns INVALID_REGULAR_EXPRESSION", async () => {
   await withThree(async (broker) => {
     assert.deepEqual((await list(broker, { transactionalIdPattern: "o.*" })).ids, ["open"]);
     assert.deepEqual((await list(broker, { transactionalIdPattern: "pen" })).ids, []);
@@ -59,7 +59,7 @@ Deno.test("ListTransactions takes a pattern for whole ids, and says where it is 
   });
 });
 
-Deno.test("DescribeTransactions tells state, timeout, start, producer and partitions", async () => {
+Deno.test("DescribeTransactions returns state, timeout, start time, producer and partitions", async () => {
   await withThree(async (broker, open) => {
     const reply = await broker.call(describeTransactionsRequest, describeTransactionsResponse, 0, {
       transactionalIds: ["open", "done", "fresh", "nobody", ""],

@@ -25,7 +25,7 @@ async function begun(broker: TestBroker, protocol: 1 | 2): Promise<Transactional
 }
 
 for (const protocol of [1, 2] as const) {
-  Deno.test(`Protocol ${protocol}: offsets are seen when their transaction is committed, and unstable until it ends`, async () => {
+  Deno.test(`Transaction version ${protocol}: OffsetFetch returns a transaction's offsets only after its commit`, async () => {
     await withSimulatedBroker(async (broker) => {
       const client = await begun(broker, protocol);
       assert.equal(await client.commitOffset("g", "t", 0, 5), ErrorCode.NONE);
@@ -42,7 +42,7 @@ for (const protocol of [1, 2] as const) {
   });
 }
 
-Deno.test("A group that is not part of the transaction takes no offsets of it, before protocol 2", async () => {
+Deno.test("Transaction version 1: TxnOffsetCommit is rejected without AddOffsetsToTxn for its group", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();
@@ -57,7 +57,7 @@ Deno.test("A group that is not part of the transaction takes no offsets of it, b
   });
 });
 
-Deno.test("A zombie's offsets are refused, and what it had committed is dropped with its transaction", async () => {
+Deno.test("A fenced producer's TxnOffsetCommit is rejected, and its pending offsets are dropped", async () => {
   await withSimulatedBroker(async (broker, { pass }) => {
     const zombie = await begun(broker, 2);
     assert.equal(await zombie.commitOffset("g", "t", 0, 5), ErrorCode.NONE);
@@ -70,7 +70,7 @@ Deno.test("A zombie's offsets are refused, and what it had committed is dropped 
   });
 });
 
-Deno.test("A consumer that the group does not know, or of another generation, commits nothing (KIP-447)", async () => {
+Deno.test("TxnOffsetCommit rejects a wrong member ID, generation or instance ID (KIP-447)", async () => {
   await withSimulatedBroker(async (broker, { clock }) => {
     const client = await begun(broker, 2);
     const commit = (member: Parameters<typeof client.commitOffset>[4]) => client.commitOffset("g", "t", 0, 5, member);
@@ -103,7 +103,7 @@ Deno.test("A consumer that the group does not know, or of another generation, co
   });
 });
 
-Deno.test("Offsets of a topic that is deleted while its group joins the transaction are not stored", async () => {
+Deno.test("TxnOffsetCommit returns UNKNOWN_TOPIC_OR_PARTITION if the topic is deleted during verification", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = await begun(broker, 2);
     const { topics, transactions } = broker.broker;
@@ -119,7 +119,7 @@ Deno.test("Offsets of a topic that is deleted while its group joins the transact
   });
 });
 
-Deno.test("Offsets whose group moves meanwhile are sent to its next coordinator", async () => {
+Deno.test("TxnOffsetCommit returns NOT_COORDINATOR if the group moves during verification", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = await begun(broker, 2);
     const { groups, cluster, connections } = broker.broker;
@@ -133,7 +133,7 @@ Deno.test("Offsets whose group moves meanwhile are sent to its next coordinator"
   });
 });
 
-Deno.test("A client that would not retry it is not told that the coordinator is loading", async () => {
+Deno.test("TxnOffsetCommit before v2 gets COORDINATOR_NOT_AVAILABLE instead of COORDINATOR_LOAD_IN_PROGRESS", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = await begun(broker, 1);
     broker.broker.groups.lead(groupShardOf("g"), 2);

@@ -73,7 +73,7 @@ for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
     assert.deepEqual([await client.produce("t", 0, ["v"]), await client.commitOffset("g", "t", 0, 1)], [0, 0]);
   };
 
-  Deno.test(`${place.topic}: a repeated marker fences the earlier coordinator, over takeovers too`, async () => {
+  Deno.test(`${place.topic}: a marker with a higher coordinator epoch fences the old one, across takeovers`, async () => {
     await withSimulatedBroker(async (broker, { pass }) => {
       const client = new TransactionalClient(broker, "x", 1);
       await client.init();
@@ -90,7 +90,7 @@ for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
     });
   });
 
-  Deno.test(`${place.topic}: a marker that bumped the epoch does not end the next transaction`, async () => {
+  Deno.test(`${place.topic}: a repeated marker of transaction version 2 does not end the next transaction`, async () => {
     await withSimulatedBroker(async (broker) => {
       const client = new TransactionalClient(broker, "x", 2);
       const repeat = () => write(broker, 2, client.identity, { ...there, transactionVersion: 2 });
@@ -103,7 +103,7 @@ for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
     });
   });
 
-  Deno.test(`${place.topic}: a refused marker does not complete its transaction`, async () => {
+  Deno.test(`${place.topic}: a transaction stays in PrepareCommit if its marker is rejected`, async () => {
     await withSimulatedBroker(async (broker, { pass }) => {
       const client = new TransactionalClient(broker, "x", 1);
       await client.init();
@@ -115,7 +115,7 @@ for (const place of [{ topic: "t", partition: 0 }, groupParticipant("g")]) {
   });
 }
 
-Deno.test("ApiVersions tells that transaction version 2 is finalized", async () => {
+Deno.test("ApiVersions reports transaction.version 2 as supported and finalized", async () => {
   await withSimulatedBroker(async (broker) => {
     const ask = (version: number) =>
       broker.call(apiVersionsRequest, apiVersionsResponse, version, {
@@ -149,7 +149,7 @@ Deno.test("A marker is synced before its transaction completes, also with relaxe
   }, { "unsynced.acks.enable": true, "log.flush.interval.messages": 1000 });
 });
 
-Deno.test("A transaction gets its marker although its coordinator hears late of an earlier topic's deletion", async () => {
+Deno.test("EndTxn writes its marker to a topic that was recreated after AddPartitionsToTxn", async () => {
   await withSimulatedBroker(async (broker) => {
     const client = new TransactionalClient(broker, "x", 1);
     await client.init();
