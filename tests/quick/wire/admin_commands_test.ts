@@ -42,7 +42,7 @@ async function withAdmin(test: (admin: Admin) => Promise<void>): Promise<void> {
   });
 }
 
-Deno.test("A command without a subcommand lists things, and a mistyped subcommand is an error", async () => {
+Deno.test("A kaas admin command without a subcommand runs its default, and a mistyped one is an error", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await says("topics", "create", "orders");
     await commitOffset(wire.client, "billing", "orders", 0);
@@ -57,7 +57,7 @@ Deno.test("A command without a subcommand lists things, and a mistyped subcomman
   });
 });
 
-Deno.test("Topics are created, listed, described, grown and deleted", async () => {
+Deno.test("kaas admin topics creates, lists, describes, expands and deletes topics", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     assert.equal(
       await says("topics", "create", "orders", "--partitions", "2", "--config", "retention.ms=60000"),
@@ -95,7 +95,7 @@ Deno.test("Topics are created, listed, described, grown and deleted", async () =
   });
 });
 
-Deno.test("Settings of topics and brokers are shown with where they come from, and changed", async () => {
+Deno.test("kaas admin configs alters topic and broker settings, and describes them with their sources", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await wire.createTopic("orders");
     assert.match(
@@ -142,7 +142,7 @@ Deno.test("Settings of topics and brokers are shown with where they come from, a
   });
 });
 
-Deno.test("What commands have changed they tell as JSON, too; what failed is on stderr, and JSON names the rest", async () => {
+Deno.test("kaas admin --json prints changes as JSON, and errors go to stderr", async () => {
   await withAdmin(async ({ json, complains }) => {
     const [created] = await json("topics", "create", "orders", "--partitions", "2");
     assert.deepEqual([created.topic, created.partitions, created.topicId.length], ["orders", 2, 36]);
@@ -168,7 +168,7 @@ Deno.test("What commands have changed they tell as JSON, too; what failed is on 
   });
 });
 
-Deno.test("Groups are listed and described with their lag, and deleted", async () => {
+Deno.test("kaas admin groups lists groups, describes them with their lag, and deletes them", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await wire.createTopic("orders");
     await wire.append("orders", { records: [{ value: "a" }, { value: "b" }, { value: "c" }] });
@@ -201,7 +201,7 @@ Deno.test("Groups are listed and described with their lag, and deleted", async (
   });
 });
 
-Deno.test("Offsets are reset to wherever one says, shown first and done with --execute", async () => {
+Deno.test("kaas admin groups reset-offsets computes each kind of target, and applies it only with --execute", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await wire.createTopic("orders");
     for (const ms of [10, 20, 30]) {
@@ -255,7 +255,7 @@ Deno.test("Offsets are reset to wherever one says, shown first and done with --e
   });
 });
 
-Deno.test("A group with members is neither reset nor deleted", async () => {
+Deno.test("kaas admin groups refuses to reset or delete a group with members", async () => {
   await withAdmin(async ({ wire, says, complains }) => {
     await wire.createTopic("orders");
     const joining = {
@@ -284,7 +284,7 @@ Deno.test("A group with members is neither reset nor deleted", async () => {
   });
 });
 
-Deno.test("Records before an offset are deleted, by topic or by Kafka's file", async () => {
+Deno.test("kaas admin delete-records deletes up to an offset given by flags or in Kafka's JSON file", async () => {
   await withAdmin(async ({ wire, says, json, complains }) => {
     await wire.createTopic("orders");
     await wire.append("orders", { records: Array.from({ length: 5 }, (_, i) => ({ value: String(i) })) });
@@ -310,7 +310,7 @@ Deno.test("Records before an offset are deleted, by topic or by Kafka's file", a
   });
 });
 
-Deno.test("Without a broker the complaint says where it was looked for, and how to say another place", async () => {
+Deno.test("kaas admin names an unreachable or malformed bootstrap address in its error", async () => {
   const { code, err } = await runCommand(["admin", "topics", "list", "--bootstrap", "127.0.0.1:1", "--timeout", "2"]);
   assert.equal(code, 1);
   assert.match(err, /cannot reach 127\.0\.0\.1:1: connection refused \(is the broker running\? --bootstrap HOST:PORT/);
@@ -318,7 +318,7 @@ Deno.test("Without a broker the complaint says where it was looked for, and how 
   assert.deepEqual([wrong.code, /--bootstrap: "a:b:c".*expected HOST:PORT/.test(wrong.err)], [2, true]);
 });
 
-Deno.test("A request for the controller waits while that cannot be reached, and another broker answers", () =>
+Deno.test("ClusterClient retries an unreachable controller while another broker responds", () =>
   withWireBroker(async ({ port }) => {
     let refusals = 3;
     const client = new ClusterClient({

@@ -48,7 +48,7 @@ async function begin(wire: WireBroker, topic: string): Promise<{ producerId: num
   return producer;
 }
 
-Deno.test("Transactions are listed and described, found not to hang, and aborted by id or by place", async () => {
+Deno.test("kaas admin transactions lists, describes, and aborts by transactional ID or by start offset", async () => {
   await withWireBroker(async (wire) => {
     const call = (...args: string[]) =>
       run(["admin", "transactions", ...args, "--bootstrap", `127.0.0.1:${wire.port}`]);
@@ -115,7 +115,7 @@ Deno.test("Transactions are listed and described, found not to hang, and aborted
   });
 });
 
-Deno.test("A transaction whose id the user may not see is not taken for a hanging one", async () => {
+Deno.test("kaas admin transactions does not abort by offset unless the user may describe all transactional IDs", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("payments");
     await begin(wire, "payments");

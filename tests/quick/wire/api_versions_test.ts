@@ -25,7 +25,7 @@ function frame(apiKey: number, apiVersion: number, correlationId: number, rest: 
   return bytes;
 }
 
-Deno.test("A version from the future or below zero is answered in 16 bytes, its body unread, and the connection goes on", async () => {
+Deno.test("ApiVersions answers an unknown version with UNSUPPORTED_VERSION in v0, and keeps the connection", async () => {
   await withWireBroker(async ({ client }) => {
     const nullClientId = [0xff, 0xff];
     for (const version of [newest + 1, 99, 0x7fff, -1]) {
@@ -40,7 +40,7 @@ Deno.test("A version from the future or below zero is answered in 16 bytes, its 
   });
 });
 
-Deno.test("The answer has header 0 in every version, and lists each API for clients once", async () => {
+Deno.test("ApiVersions uses response header v0 in every version, and lists each client API once", async () => {
   await withWireBroker(async ({ client }) => {
     const handlers = handlersOf({} as Broker).filter(({ betweenBrokers, isListedFor }) =>
       !betweenBrokers && !isListedFor
@@ -55,7 +55,7 @@ Deno.test("The answer has header 0 in every version, and lists each API for clie
   });
 });
 
-Deno.test("A client that calls itself nothing sensible is refused and may try again", async () => {
+Deno.test("ApiVersions returns INVALID_REQUEST for malformed client software fields, and keeps the connection", async () => {
   await withWireBroker(async ({ client }) => {
     for (let version = 3; version <= newest; version++) {
       for (

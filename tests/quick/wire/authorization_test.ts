@@ -51,7 +51,7 @@ Deno.test("Without an authorizer, every version of the ACL APIs answers SECURITY
     }
   }));
 
-securedTest("Of a request, exactly the allowed part takes effect", {}, async ({ wire, as }) => {
+securedTest("A partly authorized request takes effect only for its authorized topics", {}, async ({ wire, as }) => {
   const admin = await as();
   const alice = await as("alice");
   await admin.grant({ operation: "All" }, { name: "*", operation: "Describe" }, {
@@ -88,7 +88,7 @@ securedTest("Of a request, exactly the allowed part takes effect", {}, async ({ 
   assert.deepEqual(topics.map(({ name }: Loose) => name).sort(), ["__consumer_offsets", "new", "u"]);
 });
 
-securedTest("A denied topic does not count towards the new partitions of a request", {}, async ({ as }) => {
+securedTest("An unauthorized topic does not count towards CreatePartitions' limit", {}, async ({ as }) => {
   const admin = await as();
   await admin.grant({ operation: "Alter" });
   const topics = ["t", "u"].map((name) => ({ name, count: 6000, assignments: null }));
@@ -100,7 +100,7 @@ securedTest("A denied topic does not count towards the new partitions of a reque
   assert.deepEqual(await errorsOf(await as("alice")), [ErrorCode.NONE, DENIED]);
 });
 
-securedTest("Old versions, the offsets topic and calls between brokers are no way around", {}, async ({ wire, as }) => {
+securedTest("ACLs also apply to v0 requests, __consumer_offsets and inter-broker APIs", {}, async ({ wire, as }) => {
   const alice = await as("alice");
   const client = alice.raw;
   await (await as()).grant({ type: "group", name: "*", operation: "All" });
@@ -112,7 +112,7 @@ securedTest("Old versions, the offsets topic and calls between brokers are no wa
 });
 
 securedTest(
-  "A fetch session is its principal's alone, and neither it nor a wait outlasts the right",
+  "A fetch session is private to its principal, and revoking an ACL also affects a delayed Fetch",
   {},
   async ({ wire, as }) => {
     const admin = await as();
@@ -139,7 +139,7 @@ securedTest(
 );
 
 securedTest(
-  "A regex matches what each member may describe, also after a restart or a change",
+  "A regex subscription matches only topics that the member may describe, also after a restart or an ACL change",
   {},
   async ({ wire, as }) => {
     await (await as()).grant({}, { principal: "User:*", type: "group", name: "g" });
@@ -165,7 +165,7 @@ securedTest(
   },
 );
 
-securedTest("The Rust implementation's file is served, and an unreadable one opens nothing", {
+securedTest("The Rust implementation's acls.json is enforced, and an unreadable one denies access", {
   "allow.everyone.if.no.acl.found": true,
 }, async ({ wire, as }) => {
   const path = `${wire.folder}/__cluster/acls.json`;
@@ -199,7 +199,7 @@ securedTest("The Rust implementation's file is served, and an unreadable one ope
 });
 
 securedTest(
-  "A trial logs what it would refuse, and protects only ACLs and users",
+  "authorizer.trial.enable only logs denials, but enforces them for changes to ACLs and users",
   { "authorizer.trial.enable": true },
   async ({ wire, logged, as }) => {
     const alice = await as("alice");
@@ -219,7 +219,7 @@ securedTest(
 );
 
 securedTest(
-  "The audit trail says who did what, and which rule refused",
+  "The audit log records the principal, the action and the denying ACL, but no secrets",
   { "audit.log.level": "all" },
   async ({ wire, logged, as }) => {
     const admin = await as();
@@ -247,7 +247,7 @@ securedTest(
 );
 
 securedTest(
-  "The connections of a user share its quota, and an address has a connection rate",
+  "A user's connections share its mutation quota, and connection_creation_rate limits an IP address",
   {},
   async ({ as, logged }) => {
     const admin = await as();
@@ -308,8 +308,8 @@ for (const way of ["--bootstrap", "--data"]) {
 
 for (const isTrial of [false, true]) {
   const name = `${
-    isTrial ? "In a trial" : "Without an authorizer"
-  }, a user gets of internal calls only what clients need`;
+    isTrial ? "In authorizer trial mode" : "Without an authorizer"
+  }, only brokers may verify transactions or write commit markers`;
   securedTest(name, { "authorizer.class.name": "", "authorizer.trial.enable": isTrial }, async ({ as, logged }) => {
     const alice = await as("alice");
     const local = await as();

@@ -25,7 +25,7 @@ const caselessDisk = intercept(
   ({ args, proceed }) => proceed(args.map((one) => String(one)[0] === "/" ? asStored(String(one)) : one)),
 );
 
-Deno.test("Where the volume ignores case, a topic is never served from the folder of another", async () => {
+Deno.test("On a case-insensitive volume, a topic name that differs only in case is neither created nor served", async () => {
   await using wire = await WireBroker.start({}, { disk: caselessDisk });
   await wire.createTopic("orders");
   await wire.append("orders", { records: [{ value: "a" }] });
@@ -37,9 +37,13 @@ Deno.test("Where the volume ignores case, a topic is never served from the folde
   assert.equal(await wire.append("Orders", { records: [{ value: "b" }] }), 0);
 });
 
-Deno.test("Elsewhere, such topics exist side by side", { ignore: Deno.build.os !== "linux" }, async () => {
-  await using wire = await WireBroker.start();
-  for (const name of ["orders", "Orders", "__CLUSTER", "meta.properties"]) await wire.createTopic(name);
-  await wire.restart();
-  for (const name of ["orders", "Orders"]) assert.equal(await wire.append(name, { records: [{ value: name }] }), 0);
-});
+Deno.test(
+  "On a case-sensitive volume, topics may differ only in case",
+  { ignore: Deno.build.os !== "linux" },
+  async () => {
+    await using wire = await WireBroker.start();
+    for (const name of ["orders", "Orders", "__CLUSTER", "meta.properties"]) await wire.createTopic(name);
+    await wire.restart();
+    for (const name of ["orders", "Orders"]) assert.equal(await wire.append(name, { records: [{ value: name }] }), 0);
+  },
+);

@@ -41,7 +41,7 @@ async function noting(): Promise<{ wire: WireBroker; warnings: () => string[] }>
   return { wire: await WireBroker.start({}, { logger }), warnings };
 }
 
-Deno.test("Frames that nobody can answer close their own connection alone, with one line each", async () => {
+Deno.test("A malformed or unsupported frame closes only its own connection, and is logged once", async () => {
   const { wire, warnings } = await noting();
   await using _ = wire;
   const served = new Set(handlersOf({} as Broker).map(({ request }) => request.apiKey));
@@ -79,7 +79,7 @@ Deno.test("Frames that nobody can answer close their own connection alone, with 
   assert.deepEqual(warnings().filter((message) => !isClosure(message)), ["a client has reached a limit"]);
 });
 
-Deno.test("What was asked before a bad frame is answered before the connection closes", async () => {
+Deno.test("Requests before an invalid frame are answered, and those after it are not executed", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const client = await wire.connect();
@@ -95,7 +95,7 @@ Deno.test("What was asked before a bad frame is answered before the connection c
   });
 });
 
-Deno.test("socket.request.max.bytes is inclusive, and what is too long is not waited for", async () => {
+Deno.test("A request of socket.request.max.bytes is served, and a larger size closes the connection at once", async () => {
   const value = "x".repeat(5000);
   await withWireBroker(async (probe) => {
     const request = probe.produceInput("t", { 0: batchOf([value]) });
@@ -113,7 +113,7 @@ Deno.test("socket.request.max.bytes is inclusive, and what is too long is not wa
   });
 });
 
-Deno.test("Requests of many kinds in one write are answered in their order, in whatever pieces they come", async () => {
+Deno.test("Pipelined requests of different APIs are answered in order, however their bytes are split", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const partitions = [{ partitionIndex: 0, timestamp: -1 }];
@@ -149,7 +149,7 @@ Deno.test("Requests of many kinds in one write are answered in their order, in w
   });
 });
 
-Deno.test("Correlation ids come back as they were, and may repeat", async () => {
+Deno.test("Responses echo any correlation ID, also a negative or repeated one", async () => {
   await withWireBroker(async ({ client }) => {
     const ids = [0x7fff_ffff, -0x8000_0000, -1, 0, 0];
     for (const correlationId of ids) {
@@ -161,7 +161,7 @@ Deno.test("Correlation ids come back as they were, and may repeat", async () => 
   });
 });
 
-Deno.test("Unknown tagged fields in header and body are passed over", async () => {
+Deno.test("Unknown tagged fields in a request's header and body are ignored", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     // Metadata 12 for no topics, with tag 7 of three bytes in its header and tag 9 of none in its body.
@@ -173,7 +173,7 @@ Deno.test("Unknown tagged fields in header and body are passed over", async () =
   });
 });
 
-Deno.test("A client that hangs up during a long poll, or right behind a produce, leaves the broker as it should be", async () => {
+Deno.test("A disconnect during a delayed Fetch is harmless, and one after acks=0 loses no record", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const poller = await wire.connect();
@@ -187,7 +187,7 @@ Deno.test("A client that hangs up during a long poll, or right behind a produce,
   });
 });
 
-Deno.test("max.connections.per.ip closes what is too much and takes others when one is free", async () => {
+Deno.test("Connections over max.connections.per.ip are closed until another one ends", async () => {
   await withWireBroker(async (wire) => {
     const second = await wire.connect();
     await assertServed(second);

@@ -7,7 +7,7 @@ import { alterCordoned, withTwoFolders } from "../../support/brokers/two_folders
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { HookedDisk } from "../storage/support.ts";
 
-Deno.test("A data folder that hangs holds up its own producers only, and no more than fits into memory waits for it", async () => {
+Deno.test("A hung data folder blocks only its own producers, who get REQUEST_TIMED_OUT once its buffer is full", async () => {
   const disk = new HookedDisk();
   const letGo = Promise.withResolvers<void>();
   await withTwoFolders(
@@ -39,7 +39,7 @@ Deno.test("A data folder that hangs holds up its own producers only, and no more
   );
 });
 
-Deno.test("A cordoned data folder gets no new partitions, says so, and serves those it has", async () => {
+Deno.test("A cordoned data folder is reported as such, gets no new partitions, and serves those it has", async () => {
   await withTwoFolders(async ({ wire, home, other, described }) => {
     await wire.createTopic("t", {}, 4);
     assert.deepEqual((await described()).map(({ isCordoned, partitions }) => [isCordoned, partitions.length]), [

@@ -15,7 +15,7 @@ function magicOf(version: number): 0 | 1 {
   return version < 2 ? 0 : 1;
 }
 
-Deno.test("Old versions get several batches as one message set, from the offset on, without headers", async () => {
+Deno.test("Fetch v0-v3 returns one message set that starts at the fetch offset, without record headers", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const timestamp = Date.now();
@@ -39,7 +39,7 @@ Deno.test("Old versions get several batches as one message set, from the offset 
   }
 });
 
-Deno.test("Append times reach clients of magic 1 as append times", async () => {
+Deno.test("Fetch v2 and v3 keep LogAppendTime timestamps and their attribute", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "message.timestamp.type": "LogAppendTime" });
   for (const compression of [Compression.none, Compression.gzip]) {
@@ -52,7 +52,7 @@ Deno.test("Append times reach clients of magic 1 as append times", async () => {
   }
 });
 
-Deno.test("The first batch comes whole to old versions as well, and version 3 has a limit over all partitions", async () => {
+Deno.test("Fetch v0-v3 returns an oversized first batch whole, and v3 applies max_bytes across partitions", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 2);
   for (const partition of [0, 1]) await broker.append("t", batchOf(["x".repeat(1000)]), { partition });
@@ -67,7 +67,7 @@ Deno.test("The first batch comes whole to old versions as well, and version 3 ha
   }
 });
 
-Deno.test("zstd cannot be given to clients of message sets; later ones get it as it is stored", async () => {
+Deno.test("A producer's zstd batch gets UNSUPPORTED_COMPRESSION_TYPE in Fetch v0-v3, and is served from v4 on", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   await broker.append("t", batchOf(["a"], { compression: Compression.zstd }));
@@ -81,7 +81,7 @@ Deno.test("zstd cannot be given to clients of message sets; later ones get it as
   }
 });
 
-Deno.test("A topic that stores zstd alone is refused to every client before version 10", async () => {
+Deno.test("Every Fetch version before 10 gets UNSUPPORTED_COMPRESSION_TYPE with compression.type=zstd", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "compression.type": "zstd" });
   await broker.append("t", batchOf(["a"]));
@@ -92,7 +92,7 @@ Deno.test("A topic that stores zstd alone is refused to every client before vers
   }
 });
 
-Deno.test("A long poll of an old version is answered with converted records", async () => {
+Deno.test("A delayed Fetch v0-v3 returns down-converted records", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const client = await broker.connect();
@@ -105,7 +105,7 @@ Deno.test("A long poll of an old version is answered with converted records", as
   }
 });
 
-Deno.test("Old versions step over what has no form in message sets, however little they ask for at a time", async () => {
+Deno.test("Fetch v0-v3 skips transaction markers, even with a tiny byte limit and across segments", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const mark = async (producerId: number) => {

@@ -17,7 +17,7 @@ async function epochOf(broker: WireBroker, topic: string, offset: number): Promi
   return leaderEpoch(batchesOf((await broker.fetch(topic, offset)).records)[0]);
 }
 
-Deno.test("read_committed gets the list of aborted transactions, read_uncommitted null", async () => {
+Deno.test("Fetch returns AbortedTransactions as a list with read_committed, and as null otherwise", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   await broker.append("t", batchOf(["a"]));
@@ -39,7 +39,7 @@ Deno.test("A fetch from the middle of a batch gets the batch whole, one from the
   assert.deepEqual([atEnd.errorCode, atEnd.highWatermark, atEnd.records?.length], [0, 3, 0]);
 });
 
-Deno.test("Only the first partition that has records may exceed the limits", async () => {
+Deno.test("Only the first partition with records may exceed a Fetch request's byte limits", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 4);
   const bytes = batchOf(["1"]).length;
@@ -63,7 +63,7 @@ Deno.test("fetch.max.bytes bounds what one reply holds", async () => {
   assert.equal(batchesOf((await broker.fetch("t", 0)).records).length, 2);
 });
 
-Deno.test("Offsets below the start and above the end are out of range, at once", async () => {
+Deno.test("Fetch returns OFFSET_OUT_OF_RANGE at once for an offset outside the log, in every version", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   for (const value of ["a", "b", "c"]) await broker.append("t", batchOf([value]));
@@ -78,7 +78,7 @@ Deno.test("Offsets below the start and above the end are out of range, at once",
   }
 });
 
-Deno.test("An unknown topic is refused by name, from version 13 on by id, and so is the id of a deleted one", async () => {
+Deno.test("Fetch of an unknown or deleted topic gets UNKNOWN_TOPIC_OR_PARTITION, or UNKNOWN_TOPIC_ID from v13", async () => {
   await using broker = await WireBroker.start();
   const oldId = await broker.createTopic("t");
   await broker.deleteTopic("t");
@@ -98,7 +98,7 @@ Deno.test("An unknown topic is refused by name, from version 13 on by id, and so
   );
 });
 
-Deno.test("A wrong leader epoch is fenced or unknown, and a fenced client is told the leader and its address", async () => {
+Deno.test("Fetch rejects a wrong leader epoch, and from v16 on adds the current leader to FENCED_LEADER_EPOCH", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   await broker.restart();
@@ -124,7 +124,7 @@ Deno.test("A wrong leader epoch is fenced or unknown, and a fenced client is tol
   }
 });
 
-Deno.test("A client whose last epoch ended before its offset is told where it diverges, without records", async () => {
+Deno.test("Fetch from v12 on returns DivergingEpoch if LastFetchedEpoch ended before the fetch offset", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   await broker.append("t", batchOf(["a", "b", "c"]));
@@ -149,7 +149,7 @@ Deno.test("A client whose last epoch ended before its offset is told where it di
   }
 });
 
-Deno.test("A replica's request is served like a consumer's", async () => {
+Deno.test("Fetch with a replica ID is served like a consumer's", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   await broker.append("t", batchOf(["a"]));
@@ -161,7 +161,7 @@ Deno.test("A replica's request is served like a consumer's", async () => {
   }
 });
 
-Deno.test("Records of several segments come one segment after the other, without a gap", async () => {
+Deno.test("Successive Fetch requests return the records of several segments without a gap", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "segment.bytes": "300" });
   const values = Array.from({ length: 20 }, (_, index) => `${index}`);

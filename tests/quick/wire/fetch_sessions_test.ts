@@ -36,7 +36,7 @@ function answered(reply: FetchReply): number[] {
   return reply.responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex));
 }
 
-Deno.test("A session answers with all partitions first, then only with those that have something new", async () => {
+Deno.test("A fetch session returns all partitions first, and then only those that have changed", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 3);
     await wire.append("t", { records: [{ value: "a" }] });
@@ -58,7 +58,7 @@ Deno.test("A session answers with all partitions first, then only with those tha
   });
 });
 
-Deno.test("A session that is unknown or out of step is refused as a whole", async () => {
+Deno.test("Fetch returns a top-level error for a wrong session epoch, and for an unknown or closed session", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 2);
     const { sessionId } = await ask(wire, { sessionId: 0, sessionEpoch: 0, offsets: { 0: 0 } });
@@ -73,7 +73,7 @@ Deno.test("A session that is unknown or out of step is refused as a whole", asyn
   });
 });
 
-Deno.test("Without room for another session a consumer is served without one", async () => {
+Deno.test("Fetch is served without a session when the session cache is full", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const first = await ask(wire, { sessionId: 0, sessionEpoch: 0, offsets: { 0: 0 } });
@@ -101,7 +101,7 @@ async function askFor(
   });
 }
 
-Deno.test("A refused request leaves the session as it was, and is answered at once without partitions", async () => {
+Deno.test("A fetch session error is returned at once without partitions, and leaves the session usable", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const { sessionId } = await askFor(wire, { sessionId: 0, sessionEpoch: 0 }, { t: { 0: 0 } });
@@ -123,7 +123,7 @@ Deno.test("A refused request leaves the session as it was, and is answered at on
   });
 });
 
-Deno.test("Epoch 0 with a session's id ends that session and begins another", async () => {
+Deno.test("Fetch with a session ID and epoch 0 closes that session and creates a new one", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const { sessionId } = await askFor(wire, { sessionId: 0, sessionEpoch: 0 }, { t: { 0: 0 } });
@@ -135,7 +135,7 @@ Deno.test("Epoch 0 with a session's id ends that session and begins another", as
   });
 });
 
-Deno.test("Sessions before version 7 and without a slot do not exist: everything is answered in full", async () => {
+Deno.test("With no fetch session cache slots, Fetch returns full responses and session ID 0", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (const version of [4, 6, 7, 13]) {
@@ -149,7 +149,7 @@ Deno.test("Sessions before version 7 and without a slot do not exist: everything
   }, { "max.incremental.fetch.session.cache.slots": 0 });
 });
 
-Deno.test("A larger session takes the place of a smaller one where there is one place", async () => {
+Deno.test("A fetch session with more partitions evicts a smaller one from a full cache", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 2);
     const small = await askFor(wire, { sessionId: 0, sessionEpoch: 0 }, { t: { 0: 0 } });
@@ -162,7 +162,7 @@ Deno.test("A larger session takes the place of a smaller one where there is one 
   }, { "max.incremental.fetch.session.cache.slots": 1 });
 });
 
-Deno.test("A session by topic ids goes on by ids, one by names by names", async () => {
+Deno.test("Switching between topic IDs and names in a fetch session gets FETCH_SESSION_TOPIC_ID_ERROR", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (const [own, other] of [[12, 13], [13, 12]]) {
@@ -177,7 +177,7 @@ Deno.test("A session by topic ids goes on by ids, one by names by names", async 
   });
 });
 
-Deno.test("A session outlives its connection, not its broker", async () => {
+Deno.test("A fetch session works on another connection, but not after a broker restart", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const { sessionId } = await askFor(wire, { sessionId: 0, sessionEpoch: 0 }, { t: { 0: 0 } });
@@ -189,7 +189,7 @@ Deno.test("A session outlives its connection, not its broker", async () => {
   assert.equal(gone.errorCode, ErrorCode.FETCH_SESSION_ID_NOT_FOUND);
 });
 
-Deno.test("A partition that fails is named in every reply until it is forgotten", async () => {
+Deno.test("A fetch session repeats a partition's error in every response until the partition is forgotten", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.createTopic("gone");
@@ -211,7 +211,7 @@ Deno.test("A partition that fails is named in every reply until it is forgotten"
   });
 });
 
-Deno.test("A raised log start is news; a long poll of a session waits for records of any of its partitions", async () => {
+Deno.test("An incremental Fetch reports a new log start offset, and wakes for any partition of its session", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 2);
     await wire.append("t", { records: [{ value: "a" }] });
@@ -229,7 +229,7 @@ Deno.test("A raised log start is news; a long poll of a session waits for record
   });
 });
 
-Deno.test("A long poll adds up the bytes of quiet partitions, and ends when their topic is deleted", async () => {
+Deno.test("A delayed incremental Fetch counts min_bytes across its session, and ends if the topic is deleted", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 3);
     const { sessionId } = await askFor(wire, { sessionId: 0, sessionEpoch: 0 }, { t: { 0: 0, 1: 0, 2: 0 } });
@@ -247,7 +247,7 @@ Deno.test("A long poll adds up the bytes of quiet partitions, and ends when thei
   });
 });
 
-Deno.test("Under a limit the partitions of a session take turns", async () => {
+Deno.test("A fetch session rotates its partitions when max_bytes allows only one per response", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 3);
     for (const partition of [0, 1, 2]) await wire.append("t", { records: [{ value: "x" }] }, { partition });

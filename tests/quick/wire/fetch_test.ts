@@ -24,7 +24,7 @@ async function leaderEpochOf(wire: WireBroker, name: string): Promise<number> {
   return topics[0].partitions[0].leaderEpoch;
 }
 
-Deno.test("Every version of Fetch gives the records and the fields that it has", async () => {
+Deno.test("Every Fetch version returns the records, and the offset fields of that version", async () => {
   await withWireBroker(async (wire) => {
     const topicId = await wire.createTopic("t");
     for (const value of ["a", "b", "c"]) await wire.append("t", record(value));
@@ -41,7 +41,7 @@ Deno.test("Every version of Fetch gives the records and the fields that it has",
   });
 });
 
-Deno.test("Versions before 10 do not get zstd, and say so", async () => {
+Deno.test("Fetch of a zstd topic returns UNSUPPORTED_COMPRESSION_TYPE in v9, and the records in v10", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", { "compression.type": "zstd" });
     await wire.append("t", { ...record("a"), compression: Compression.zstd });
@@ -50,7 +50,7 @@ Deno.test("Versions before 10 do not get zstd, and say so", async () => {
   });
 });
 
-Deno.test("The first batch comes whole whatever the limits; more only as far as they allow", async () => {
+Deno.test("Fetch always returns the first batch whole, and further ones only within its byte limits", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (const value of ["a", "b", "c"]) await wire.append("t", record(value.repeat(1000)));
@@ -63,7 +63,7 @@ Deno.test("The first batch comes whole whatever the limits; more only as far as 
   });
 });
 
-Deno.test("A partition behind the response's limit gets nothing this time", async () => {
+Deno.test("Fetch returns no records for later partitions once max_bytes is reached", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("one");
     await wire.createTopic("two");
@@ -75,7 +75,7 @@ Deno.test("A partition behind the response's limit gets nothing this time", asyn
   });
 });
 
-Deno.test("An offset outside of the log is refused, the log's end is not", async () => {
+Deno.test("Fetch returns OFFSET_OUT_OF_RANGE outside the log, but not at the log end offset", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", record("a"));
@@ -100,7 +100,7 @@ Deno.test("A fetch waits until min_bytes have come, over several appends", async
   });
 });
 
-Deno.test("A fetch that waits in vain is answered with nothing when its time is over", async () => {
+Deno.test("Fetch of an empty partition returns no records and no error when max_wait_ms expires", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const fetched = await wire.fetch("t", 0, { maxWaitMs: 50, minBytes: 1 });
@@ -108,7 +108,7 @@ Deno.test("A fetch that waits in vain is answered with nothing when its time is 
   });
 });
 
-Deno.test("A fetch that waits on a topic that is deleted is answered", async () => {
+Deno.test("A delayed Fetch returns UNKNOWN_TOPIC_OR_PARTITION when its topic is deleted", async () => {
   await withWireBroker(async (wire) => {
     const topicId = await wire.createTopic("t");
     using byName = await wire.connect();
@@ -125,7 +125,7 @@ Deno.test("A fetch that waits on a topic that is deleted is answered", async () 
   });
 });
 
-Deno.test("A fetch whose topic is deleted while it reads from the volume is told that it is gone", async () => {
+Deno.test("Fetch returns UNKNOWN_TOPIC_OR_PARTITION if its topic is deleted during the disk read", async () => {
   const disk = new HookedDisk();
   await withWireBroker(
     async (wire) => {
@@ -151,7 +151,7 @@ Deno.test("A fetch whose topic is deleted while it reads from the volume is told
   );
 });
 
-Deno.test("Topics and partitions that are not there are named by their codes", async () => {
+Deno.test("Fetch returns UNKNOWN_TOPIC_OR_PARTITION for an unknown name, UNKNOWN_TOPIC_ID for an unknown ID", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     assert.equal((await wire.fetch("nowhere", 0)).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
@@ -160,7 +160,7 @@ Deno.test("Topics and partitions that are not there are named by their codes", a
   });
 });
 
-Deno.test("A consumer behind or ahead of the leader's epoch is told which", async () => {
+Deno.test("Fetch and ListOffsets return UNKNOWN_LEADER_EPOCH for an epoch newer than the leader's", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", record("a"));
@@ -174,7 +174,7 @@ Deno.test("A consumer behind or ahead of the leader's epoch is told which", asyn
   });
 });
 
-Deno.test("The end of an epoch is told, and where a consumer's log leaves ours", async () => {
+Deno.test("OffsetForLeaderEpoch and Fetch's DivergingEpoch return the log end offset for the current epoch", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", record("a"));

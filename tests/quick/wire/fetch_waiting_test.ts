@@ -29,7 +29,7 @@ async function fetching(broker: WireBroker, input: FetchInput, version = fetchRe
   return fetch;
 }
 
-Deno.test("A long poll waits for min_bytes over several appends and answers with all of them", async () => {
+Deno.test("A delayed Fetch counts min_bytes across appends and partitions, and returns all their records", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 2);
   const bytes = batchOf(["0"]).length;
@@ -45,7 +45,7 @@ Deno.test("A long poll waits for min_bytes over several appends and answers with
   assert.deepEqual(responses[0].partitions.map(({ records }) => fetchedValues(records)), [["0", "2"], ["1"]]);
 });
 
-Deno.test("A long poll that gets nothing answers empty, in every version, and no earlier record is lost", async () => {
+Deno.test("A delayed Fetch that times out returns what is available, even nothing or less than min_bytes", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   for (const version of versions) {
@@ -57,7 +57,7 @@ Deno.test("A long poll that gets nothing answers empty, in every version, and no
   assert.deepEqual(fetchedValues(records), ["a"], "too few bytes are answered all the same when the time is over");
 });
 
-Deno.test("More min_bytes than a reply may hold are not waited for", async () => {
+Deno.test("Fetch does not wait for min_bytes once it has reached max_bytes", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const bytes = batchOf(["0"]).length;
@@ -66,7 +66,7 @@ Deno.test("More min_bytes than a reply may hold are not waited for", async () =>
   assert.deepEqual(fetchedValues((await broker.fetch("t", 0, limits)).records), ["0"]);
 });
 
-Deno.test("min_bytes 0 and a request without partitions are answered at once", async () => {
+Deno.test("Fetch with min_bytes 0, or without partitions, returns at once", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const patient = { maxWaitMs: FOR_EVER_MS };
@@ -75,7 +75,7 @@ Deno.test("min_bytes 0 and a request without partitions are answered at once", a
   assert.deepEqual((await reply).responses, []);
 });
 
-Deno.test("A partition with an error answers a long poll at once, beside those without", async () => {
+Deno.test("Fetch returns at once if one of its partitions gets OFFSET_OUT_OF_RANGE", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 2);
   for (const version of versions) {
@@ -88,7 +88,7 @@ Deno.test("A partition with an error answers a long poll at once, beside those w
   }
 });
 
-Deno.test("Replies behind a long poll wait for it, and come in order when it ends", async () => {
+Deno.test("A request pipelined after a delayed Fetch is answered after it", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const client = await broker.connect();

@@ -28,7 +28,7 @@ function numbered(
   return buildBatch({ timestamp: 1_700_000_000_000, producerId, producerEpoch, baseSequence, records });
 }
 
-Deno.test("Five batches in flight are stored in order, and each duplicate is answered with its first offset", async () => {
+Deno.test("Five idempotent batches in flight are stored in order, and duplicates get their original offsets", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const producer = await newProducer(wire);
@@ -51,7 +51,7 @@ Deno.test("Five batches in flight are stored in order, and each duplicate is ans
   });
 });
 
-Deno.test("A gap in the sequence is refused, what follows in order is taken", async () => {
+Deno.test("Produce returns OUT_OF_ORDER_SEQUENCE_NUMBER for a sequence gap, then accepts the expected batch", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const producer = await newProducer(wire);
@@ -61,7 +61,7 @@ Deno.test("A gap in the sequence is refused, what follows in order is taken", as
   });
 });
 
-Deno.test("A gap of librdkafka is retriable, until librdkafka has repeated it three times", async () => {
+Deno.test("librdkafka gets a retriable NOT_LEADER_OR_FOLLOWER for a sequence gap, three times at most", async () => {
   await withWireBroker(async (wire) => {
     const { NONE, NOT_LEADER_OR_FOLLOWER: RETRY, OUT_OF_ORDER_SEQUENCE_NUMBER } = ErrorCode;
     await wire.createTopic("t");
@@ -93,7 +93,7 @@ Deno.test("A gap of librdkafka is retriable, until librdkafka has repeated it th
   });
 });
 
-Deno.test("A higher epoch begins with sequence 0, and the lower one is over", async () => {
+Deno.test("A new producer epoch must start at sequence 0, and the old one then gets INVALID_PRODUCER_EPOCH", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const producer = await newProducer(wire);
@@ -105,7 +105,7 @@ Deno.test("A higher epoch begins with sequence 0, and the lower one is over", as
   });
 });
 
-Deno.test("Sequences wrap behind the largest int32", async () => {
+Deno.test("Produce accepts sequence numbers that wrap from the largest int32 to 0", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const producer = await newProducer(wire);
@@ -115,7 +115,7 @@ Deno.test("Sequences wrap behind the largest int32", async () => {
   });
 });
 
-Deno.test("No two producers ever get the same id, whatever the version", async () => {
+Deno.test("InitProducerId v0-v5 returns a different producer ID each time", async () => {
   await withWireBroker(async (wire) => {
     const ids = new Set<number>();
     for (let version = 0; version <= 5; version++) {

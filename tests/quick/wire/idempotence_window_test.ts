@@ -28,7 +28,7 @@ async function stored(broker: WireBroker): Promise<(string | null)[]> {
   }
 }
 
-Deno.test("A resend is recognised after a restart, behind which the next sequence continues", () =>
+Deno.test("After a restart, Produce detects a duplicate batch and accepts the next sequence", () =>
   withTopic(async (broker) => {
     await broker.append("t", batch(0, ["a", "b"]));
     await broker.append("t", batch(2, ["c"]));
@@ -39,7 +39,7 @@ Deno.test("A resend is recognised after a restart, behind which the next sequenc
     assert.deepEqual(await stored(broker), ["a", "b", "c", "d"]);
   }));
 
-Deno.test("A batch older than the last five, a gap and an overlap are out of order", () =>
+Deno.test("A batch older than the last five, a gap and an overlap get OUT_OF_ORDER_SEQUENCE_NUMBER", () =>
   withTopic(async (broker) => {
     for (let sequence = 0; sequence < 6; sequence++) await broker.append("t", batch(sequence, [`${sequence}`]));
     const wrong = { "too old": batch(0, ["0"]), gap: batch(7, ["7"]), overlap: batch(5, ["5", "6"]) };
@@ -51,7 +51,7 @@ Deno.test("A batch older than the last five, a gap and an overlap are out of ord
     assert.deepEqual(await stored(broker), ["0", "1", "2", "3", "4", "5", "6"]);
   }));
 
-Deno.test("A refused batch leaves no trace: the batches pipelined behind it are out of order too", () =>
+Deno.test("After a producer's corrupt first batch, its second is accepted, and the first's retry is out of order", () =>
   withTopic(async (broker) => {
     const client = await broker.connect();
     const damaged = batch(0, ["a"]);
@@ -74,7 +74,7 @@ Deno.test("A refused batch leaves no trace: the batches pipelined behind it are 
     assert.deepEqual(await stored(broker), ["b"]);
   }));
 
-Deno.test("Sequences are counted for each partition and each producer alone, and wrap to 0", () =>
+Deno.test("Sequence numbers are tracked per partition and producer, and wrap to 0", () =>
   withTopic(async (broker) => {
     assert.equal(await broker.append("t", batch(0, ["a"])), 0);
     assert.equal(await broker.append("t", batch(0, ["b"]), { partition: 1 }), 0);
@@ -84,7 +84,7 @@ Deno.test("Sequences are counted for each partition and each producer alone, and
     assert.deepEqual(await stored(broker), ["a", "c", "d", "e"]);
   }));
 
-Deno.test("Producer id, epoch and sequence must be there together", () =>
+Deno.test("Produce rejects an idempotent batch with a negative producer ID, epoch or sequence", () =>
   withTopic(async (broker) => {
     assert.equal((await broker.produce("t", batch(0, ["a"], { producerId: -2 }))).errorCode, ErrorCode.INVALID_RECORD);
     const { errorCode } = await broker.produce("t", batch(0, ["a"], { producerEpoch: -2 }));
@@ -102,7 +102,7 @@ Deno.test("A duplicate is answered with the log append time of the original", as
   assert.deepEqual(await broker.produce("t", batch(0, ["a"])), original);
 });
 
-Deno.test("A resend with acks=0 or after its records were deleted stores nothing again", () =>
+Deno.test("A duplicate batch is not stored again with acks=0, or after DeleteRecords removed the original", () =>
   withTopic(async (broker) => {
     await broker.append("t", batch(0, ["a", "b"]));
     const client = await broker.connect();

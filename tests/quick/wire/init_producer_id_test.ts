@@ -17,7 +17,7 @@ function init(client: RawClient, version: number, asked: Partial<InputOf<typeof 
   });
 }
 
-Deno.test("Every version gives a new id with epoch 0 and no transaction, also when many ask at a time", async () => {
+Deno.test("InitProducerId returns a new producer ID with epoch 0 in every version, also to concurrent requests", async () => {
   await withWireBroker(async (wire) => {
     const ids = new Set<number>();
     for (const version of versions) {
@@ -38,7 +38,7 @@ Deno.test("Every version gives a new id with epoch 0 and no transaction, also wh
   });
 });
 
-Deno.test("An id that was given before a restart is not given after it", async () => {
+Deno.test("InitProducerId repeats no producer ID after a restart", async () => {
   await using wire = await WireBroker.start();
   const ids = [];
   for (let start = 0; start < 3; start++) {
@@ -48,7 +48,7 @@ Deno.test("An id that was given before a restart is not given after it", async (
   assert.equal(new Set(ids).size, ids.length, ids.join());
 });
 
-Deno.test("A producer that names its id and epoch gets another id; one that names half of it is refused", async () => {
+Deno.test("InitProducerId with a producer ID and epoch gets a new ID, and with only one of them INVALID_REQUEST", async () => {
   await withWireBroker(async (wire) => {
     for (const version of versions.slice(3)) {
       const { producerId } = await init(wire.client, version);
@@ -63,7 +63,7 @@ Deno.test("A producer that names its id and epoch gets another id; one that name
   });
 });
 
-Deno.test("An empty transactional id is refused in every version", async () => {
+Deno.test("InitProducerId returns INVALID_REQUEST for an empty transactional ID, in every version", async () => {
   await withWireBroker(async (wire) => {
     for (const version of versions) {
       const { errorCode, producerId } = await init(wire.client, version, { transactionalId: "" });

@@ -37,7 +37,7 @@ async function setting(wire: WireBroker, topic: string, name = "retention.ms") {
   return results[0].configs[0].value;
 }
 
-Deno.test("Committed offsets are exact, after a restart and on the command line", async () => {
+Deno.test("Committed offsets beyond 2^53 stay exact, after a restart and in kaas admin", async () => {
   await using wire = await WireBroker.start();
   const offsets = [...values, -LARGE];
   await wire.createTopic("t", {}, offsets.length);
@@ -55,7 +55,7 @@ Deno.test("Committed offsets are exact, after a restart and on the command line"
   assert.deepEqual(await committed(wire), offsets);
 });
 
-Deno.test("An offset that is committed in a transaction is exact", async () => {
+Deno.test("An offset beyond 2^53 that is committed in a transaction stays exact", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const { producerId, producerEpoch } = await wire.client.call(initProducerIdRequest, initProducerIdResponse, 5, {
@@ -73,7 +73,7 @@ Deno.test("An offset that is committed in a transaction is exact", async () => {
   assert.deepEqual(await committed(wire), [LARGE]);
 });
 
-Deno.test("Topic and broker settings are exact after a restart", async () => {
+Deno.test("Topic and broker settings beyond 2^53 stay exact after a restart", async () => {
   await using wire = await WireBroker.start({ "log.retention.bytes": `${LARGE}` });
   for (const value of values) await wire.createTopic(`t${value}`, { "retention.ms": `${value}` });
   await wire.createTopic("plain");
@@ -93,7 +93,7 @@ Deno.test("A settings file keeps the exact value of a 64-bit number", async () =
   assert.deepEqual([await setting(wire, "t"), await setting(wire, "t", "segment.ms")], [`${MAX_INT64}`, `${LARGE}`]);
 });
 
-Deno.test("A marker for a producer id that kaas cannot have assigned is refused", async () => {
+Deno.test("WriteTxnMarkers returns INVALID_PRODUCER_ID_MAPPING for a producer ID beyond 2^53", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const topics = [{ name: "t", partitionIndexes: [0] }];
@@ -105,7 +105,7 @@ Deno.test("A marker for a producer id that kaas cannot have assigned is refused"
   assert.equal(await wire.append("t", batchOf(["first"])), 0);
 });
 
-Deno.test("A volume of 8 EiB does not have a negative size", async () => {
+Deno.test("DescribeLogDirs caps the size of an 8 EiB volume at the largest int64", async () => {
   const disk = new HookedDisk();
   disk.space = () => Promise.resolve({ totalBytes: 2 ** 63, freeBytes: 2 ** 62 });
   await using wire = await WireBroker.start({}, { disk });
@@ -113,12 +113,12 @@ Deno.test("A volume of 8 EiB does not have a negative size", async () => {
   assert.deepEqual([results[0].totalBytes, results[0].usableBytes], [MAX_INT64, 2n ** 62n]);
 });
 
-Deno.test("An interval beyond 32 bits does not end at once", async () => {
+Deno.test("A timer whose delay exceeds 32 bits does not fire at once", async () => {
   const soon = new Promise((resolve) => setTimeout(resolve, 30));
   assert.ok(await finishesWithin(systemClock, Number.MAX_SAFE_INTEGER, soon));
 });
 
-Deno.test("Times in nanoseconds are limited and looked up exactly", async () => {
+Deno.test("Timestamps beyond 2^53 are validated by Produce, and found exactly by ListOffsets", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t", { "message.timestamp.after.max.ms": `${LARGE}` });
   for (const timestamp of [LARGE, LARGE + 1n]) await wire.append("t", batchOf(["v"], { timestamp }));

@@ -30,7 +30,7 @@ function fill(pool: MemoryPool, bytes = Math.ceil(pool.roomFor(CLIENT))): Dispos
   return stack;
 }
 
-Deno.test("At a limit", async (t) => {
+Deno.test("When a client reaches a memory limit or a quota", async (t) => {
   let broker!: Broker;
   const instruments: Instruments = {
     coordinatorClock: steadyClock,
@@ -62,7 +62,7 @@ Deno.test("At a limit", async (t) => {
     return outcome;
   }
 
-  await t.step("small requests pass, and a shrunken fetch is reported", async () => {
+  await t.step("small requests succeed, and a Fetch that is cut short is logged", async () => {
     using _responses = fill(responses);
     using _requests = fill(requests);
     await client.call("Metadata", { topics: null });
@@ -88,7 +88,7 @@ Deno.test("At a limit", async (t) => {
     const member = new Sharer(await wire.connect(), topicId);
     assert.equal(await afterWaiting(() => member.take({ maxWaitMs: 60_000 })), "0-1#1");
   });
-  await t.step("a batch that cannot queue for decompression is retried on its connection", async () => {
+  await t.step("Produce gets REQUEST_TIMED_OUT if the decompression queue is full, and a retry succeeds", async () => {
     using _ = fill(decompression);
     const batch = batchOf(["x".repeat(20_000_000)], { compression: Compression.gzip });
     const clients = [wire.client, await wire.connect()];
@@ -98,7 +98,7 @@ Deno.test("At a limit", async (t) => {
     }, "two batches at once");
     for (const client of clients) assert.equal((await wire.produce("t", batch, { client })).errorCode, 0);
   });
-  await t.step("so are a search by time and the fetch of an old consumer", async () => {
+  await t.step("ListOffsets by time and Fetch v3 get retriable errors if the decompression queue is full", async () => {
     await wire.createTopic("packed");
     await wire.append("packed", batchOf(["x".repeat(20_000_000)], { compression: Compression.gzip }));
     using _ = fill(decompression);
@@ -113,7 +113,7 @@ Deno.test("At a limit", async (t) => {
       for (const one of clients) assert.equal(await codeFor(one), ErrorCode.NONE);
     }
   });
-  await t.step("fixed bounds and quotas are reported", async () => {
+  await t.step("exceeding the topology size limit or producer_byte_rate is logged", async () => {
     const topology = topologyOf(...new Array(1001).fill({}));
     await client.call("StreamsGroupHeartbeat", { ...JOINING_THREAD, groupId: "s", topology });
     assert.ok(isReported("the bound on topologies"));

@@ -1,4 +1,4 @@
-/** ListOffsets: the special places, and times inside of batches. */
+/** ListOffsets: special timestamps, and lookups inside batches. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -10,7 +10,7 @@ import { failing, HookedDisk } from "../storage/support.ts";
 const Place = { latest: -1, earliest: -2, maxTimestamp: -3, earliestLocal: -4, latestTiered: -5 } as const;
 const TIME = 1_700_000_000_000;
 
-Deno.test("Places and times are found, also inside of a compressed batch", async () => {
+Deno.test("ListOffsets resolves special and real timestamps, also inside a compressed batch", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const records = [10, 20, 40, 30].map((ms) => ({ value: String(ms), timestamp: TIME + ms }));
@@ -34,7 +34,7 @@ Deno.test("Places and times are found, also inside of a compressed batch", async
   });
 });
 
-Deno.test("An empty log has its ends and no times", async () => {
+Deno.test("ListOffsets on an empty log returns 0 for earliest and latest, and -1 for timestamp lookups", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     assert.equal((await wire.listOffset("t", Place.earliest)).offset, 0);
@@ -44,7 +44,7 @@ Deno.test("An empty log has its ends and no times", async () => {
   });
 });
 
-Deno.test("Version 0 answers with a list, newest first", async () => {
+Deno.test("ListOffsets v0 returns a list of offsets, newest first", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (const value of ["a", "b"]) await wire.append("t", { records: [{ value }] });
@@ -53,7 +53,7 @@ Deno.test("Version 0 answers with a list, newest first", async () => {
   });
 });
 
-Deno.test("A special place that a version does not know, and a topic that is not there, are refused", async () => {
+Deno.test("ListOffsets rejects MAX_TIMESTAMP in v6, and an unknown topic", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const refused = await wire.listOffset("t", Place.maxTimestamp, { version: 6 });
@@ -62,7 +62,7 @@ Deno.test("A special place that a version does not know, and a topic that is not
   });
 });
 
-Deno.test("Every version finds the same and answers with the fields that it has", async () => {
+Deno.test("ListOffsets v1-v11 finds the same offset for a timestamp, with its leader epoch from v4 on", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (const ms of [1000, 2000]) await wire.append("t", { records: [{ value: "x", timestamp: TIME + ms }] });
@@ -86,7 +86,7 @@ Deno.test("Every version finds the same and answers with the fields that it has"
   });
 });
 
-Deno.test("Special places are known from their versions on; nothing is tiered, and nothing waits for it", async () => {
+Deno.test("ListOffsets accepts each special timestamp from its version on, and returns -1 for tiered offsets", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "x", timestamp: TIME }] });
@@ -101,7 +101,7 @@ Deno.test("Special places are known from their versions on; nothing is tiered, a
   });
 });
 
-Deno.test("Times are found inside of batches of every codec, also when the log is read from the volume", async () => {
+Deno.test("ListOffsets finds timestamps inside batches of every codec, also after a restart", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t", { "segment.bytes": "600" });
   const codecs = Object.entries(Compression);
@@ -120,7 +120,7 @@ Deno.test("Times are found inside of batches of every codec, also when the log i
   }
 });
 
-Deno.test("Nothing below the log's start is found, also where the log starts inside of a batch", async () => {
+Deno.test("ListOffsets returns no offset below the log start offset, even if that is inside a batch", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const times = [500, 100, 200, 300];
@@ -138,7 +138,7 @@ Deno.test("Nothing below the log's start is found, also where the log starts ins
   });
 });
 
-Deno.test("Version 0 lists the starts of segments, as many as asked for, before the time that is asked for", async () => {
+Deno.test("ListOffsets v0 returns segment base offsets, limited by the timestamp and max_num_offsets", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", { "segment.bytes": "200" });
     for (const ms of [1000, 2000, 3000]) {
@@ -161,7 +161,7 @@ Deno.test("Version 0 lists the starts of segments, as many as asked for, before 
   });
 });
 
-Deno.test("A partition that is named twice is refused both times, the others are answered", async () => {
+Deno.test("ListOffsets returns INVALID_REQUEST for both entries of a duplicate partition, and serves others", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 2);
     const partitions = [0, 1, 0].map((partitionIndex) => ({ partitionIndex, timestamp: Place.latest }));
@@ -178,7 +178,7 @@ Deno.test("A partition that is named twice is refused both times, the others are
   });
 });
 
-Deno.test("Topics and partitions that are not there are refused in the layout of every version", async () => {
+Deno.test("ListOffsets returns UNKNOWN_TOPIC_OR_PARTITION for unknown topics and partitions, in every version", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (let version = 0; version <= 11; version++) {
@@ -197,7 +197,7 @@ Deno.test("Topics and partitions that are not there are refused in the layout of
   });
 });
 
-Deno.test("A read error during a lookup by time fails that partition, and not the connection", async () => {
+Deno.test("ListOffsets by timestamp returns KAFKA_STORAGE_ERROR on a read error, and keeps the connection", async () => {
   const disk = new HookedDisk();
   await using wire = await WireBroker.start({}, { disk });
   await wire.createTopic("t");

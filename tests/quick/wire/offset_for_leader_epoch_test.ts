@@ -45,7 +45,7 @@ async function started(): Promise<{ wire: WireBroker; first: number; present: nu
   return { wire, first, present: await epochAt(wire, 3) };
 }
 
-Deno.test("An epoch ends where the next one with records begins, the present one at the log's end", async () => {
+Deno.test("OffsetForLeaderEpoch returns the next epoch's start offset, or the log end for the current epoch", async () => {
   const { wire, first, present } = await started();
   await using _ = wire;
   assert.ok(present > first + 1, `a restart raises the epoch: ${first} before two of them, ${present} now`);
@@ -61,7 +61,7 @@ Deno.test("An epoch ends where the next one with records begins, the present one
   assert.equal(end, 3);
 });
 
-Deno.test("A wrong current epoch is fenced or unknown, as in ListOffsets and Fetch", async () => {
+Deno.test("OffsetForLeaderEpoch and ListOffsets reject a current leader epoch that is too old or too new", async () => {
   const { wire, first, present } = await started();
   await using _ = wire;
   for (let version = 2; version <= newest; version++) {
@@ -80,7 +80,7 @@ Deno.test("A wrong current epoch is fenced or unknown, as in ListOffsets and Fet
   }
 });
 
-Deno.test("ListOffsets tells the epoch of the record that it found", async () => {
+Deno.test("ListOffsets returns the leader epoch of the offset that it found", async () => {
   const { wire, first, present } = await started();
   await using _ = wire;
   const epochs = [];
@@ -91,7 +91,7 @@ Deno.test("ListOffsets tells the epoch of the record that it found", async () =>
   assert.equal((await wire.listOffset("t", -1, { version: 3 })).leaderEpoch, -1, "a field of version 4");
 });
 
-Deno.test("An epoch whose records are gone ends where the log begins", async () => {
+Deno.test("OffsetForLeaderEpoch returns the log start offset for an epoch whose records are deleted", async () => {
   const { wire, first, present } = await started();
   await using _ = wire;
   await wire.deleteRecords("t", 4);
@@ -100,7 +100,7 @@ Deno.test("An epoch whose records are gone ends where the log begins", async () 
   assert.deepEqual(await endOf(wire, present), [present, 5]);
 });
 
-Deno.test("Topics and partitions that are not there are refused in every version", async () => {
+Deno.test("OffsetForLeaderEpoch returns UNKNOWN_TOPIC_OR_PARTITION for unknown partitions, in every version", async () => {
   const { wire, first } = await started();
   await using _ = wire;
   for (let version = 0; version <= newest; version++) {

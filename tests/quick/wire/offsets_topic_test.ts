@@ -45,7 +45,7 @@ async function loaded(wire: WireBroker): Promise<void> {
   await until(async () => (await wire.listOffset(OFFSETS_TOPIC, -1)).errorCode === ErrorCode.NONE, "the shard");
 }
 
-Deno.test("A waiting reader gets each commit, and continues after a restart with the deletion", async () => {
+Deno.test("Fetch of __consumer_offsets wakes on a commit, and returns commits and tombstones after a restart", async () => {
   await using wire = await start();
   const waiting = wire.fetch(OFFSETS_TOPIC, 0, { client: await wire.connect(), minBytes: 1, maxWaitMs: 600_000 });
   await commit(wire, 5);
@@ -61,7 +61,7 @@ Deno.test("A waiting reader gets each commit, and continues after a restart with
   assert.equal((await wire.fetch(OFFSETS_TOPIC, 0, { partition: 6 })).errorCode, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION);
 });
 
-Deno.test("A backlog is read in slices, and records are found by time", async () => {
+Deno.test("A large backlog of __consumer_offsets can be fetched completely, and searched by timestamp", async () => {
   await using wire = await start();
   const offsets = Array.from({ length: 80 }, (_, at) => at);
   for (const offset of offsets) await commit(wire, offset, "m".repeat(4000));
@@ -72,7 +72,7 @@ Deno.test("A backlog is read in slices, and records are found by time", async ()
   assert.deepEqual([await found(1), await found(newest.timestamp), await found(2 ** 50)], [0, newest.offset, -1]);
 });
 
-Deno.test("Offsets of a transaction appear when it commits, and never leave the end unreadable", async () => {
+Deno.test("Transactional offsets appear in __consumer_offsets only on commit, and its end stays reachable", async () => {
   await using wire = await start();
   const servers = { clock: systemClock, at: () => wire.client, topicIdOf: (name: string) => wire.topicId(name) };
   const producer = new TransactionalClient(servers, "x", 2);

@@ -33,7 +33,7 @@ function withSlowSyncs(test: (client: RawClient) => Promise<void>): Promise<void
   );
 }
 
-Deno.test("OffsetFetch sees the OffsetCommit before it", () =>
+Deno.test("OffsetFetch sees an OffsetCommit that is pipelined before it", () =>
   withSlowSyncs(async (client) => {
     await client.send(offsetCommitRequest, 8, commitOf("g", "t", { 0: { offset: 100 } }));
     await client.send(offsetFetchRequest, 7, { ...fetch, requireStable: false });

@@ -60,7 +60,7 @@ for (const format of [0, 1] as const) {
   }
 }
 
-Deno.test("Produce before version 3 answers with what its version has fields for", async () => {
+Deno.test("Produce v0-v2 stamps messages with LogAppendTime, and only v2 returns that time", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "message.timestamp.type": "LogAppendTime" });
   for (const version of [0, 1, 2]) {
@@ -74,7 +74,7 @@ Deno.test("Produce before version 3 answers with what its version has fields for
   assert.ok(stamped.every((timestamp) => timestamp >= now), "also messages without times get the append time");
 });
 
-Deno.test("A damaged message set is corrupt in the layout of its version and hurts no other partition", async () => {
+Deno.test("Produce v0-v2 returns CORRUPT_MESSAGE for a damaged message set, and appends to other partitions", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 2);
   const client = await broker.connect();
@@ -91,7 +91,7 @@ Deno.test("A damaged message set is corrupt in the layout of its version and hur
   assert.equal((await broker.fetch("t", 0)).highWatermark, 0);
 });
 
-Deno.test("A topic's rules hold for message sets: size, keys and times", async () => {
+Deno.test("Produce v0-v2 enforces a topic's limits on size, null keys and timestamps", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("small", { "max.message.bytes": "200" });
   await broker.createTopic("compacted", { "cleanup.policy": "compact" });
@@ -106,7 +106,7 @@ Deno.test("A topic's rules hold for message sets: size, keys and times", async (
   assert.equal((await broker.produce("recent", timeless, { version: 0 })).errorCode, ErrorCode.NONE);
 });
 
-Deno.test("compression.type packs converted messages too", async () => {
+Deno.test("compression.type also applies to up-converted message sets", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "compression.type": "lz4" });
   await broker.append("t", messageSet(1, sent), { version: 2 });
@@ -115,7 +115,7 @@ Deno.test("compression.type packs converted messages too", async () => {
   assert.deepEqual(fetchedRecords(batch).map(({ key }) => asText(key)), sent.map(({ key }) => key));
 });
 
-Deno.test("Message sets are refused from version 3 on", async () => {
+Deno.test("Produce v3 returns INVALID_RECORD for message sets of magic 0 and 1", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   for (const format of [0, 1] as const) {

@@ -32,7 +32,7 @@ function corrupt(batch: Uint8Array): Uint8Array {
   return changed;
 }
 
-Deno.test("The broker numbers records itself, whatever base offset and leader epoch a batch claims", async () => {
+Deno.test("Produce assigns offsets itself, whatever base offset and leader epoch a batch claims", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const offsets = [];
@@ -48,7 +48,7 @@ Deno.test("The broker numbers records itself, whatever base offset and leader ep
   }
 });
 
-Deno.test("acks=0 that fails closes the connection after the replies before it; its good partitions are stored", async () => {
+Deno.test("A partly failed acks=0 Produce stores its valid batches, and disconnects after earlier responses", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", {}, 2);
   const client = await broker.connect();
@@ -61,7 +61,7 @@ Deno.test("acks=0 that fails closes the connection after the replies before it; 
   assert.equal((await broker.fetch("t", 0, { partition: 1 })).highWatermark, 0);
 });
 
-Deno.test("A timeout of 0 or below does not keep a batch from being stored and acknowledged", async () => {
+Deno.test("Produce with a timeout of 0 or below still stores and acknowledges its batch", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   let stored = 0;
@@ -74,7 +74,7 @@ Deno.test("A timeout of 0 or below does not keep a batch from being stored and a
   }
 });
 
-Deno.test("An unknown topic or partition is refused in the layout of every version", async () => {
+Deno.test("Produce rejects an unknown topic or partition, in every version", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   for (const version of versions) {
@@ -89,7 +89,7 @@ Deno.test("An unknown topic or partition is refused in the layout of every versi
   assert.equal((await broker.fetch("t", 0)).highWatermark, 0);
 });
 
-Deno.test("From version 13 on topics are named by id, and the reply repeats the id", async () => {
+Deno.test("Produce v13 finds topics by ID and echoes the ID, also with UNKNOWN_TOPIC_ID", async () => {
   await using broker = await WireBroker.start();
   const topicId = await broker.createTopic("t");
   const client = await broker.connect();
@@ -103,7 +103,7 @@ Deno.test("From version 13 on topics are named by id, and the reply repeats the 
   );
 });
 
-Deno.test("The id of a deleted topic takes nothing for the topic that has its name now", async () => {
+Deno.test("Produce with a deleted topic's ID gets UNKNOWN_TOPIC_ID, and does not write to the recreated topic", async () => {
   await using broker = await WireBroker.start();
   const oldId = await broker.createTopic("t");
   await broker.deleteTopic("t");
@@ -117,7 +117,7 @@ Deno.test("The id of a deleted topic takes nothing for the topic that has its na
   assert.equal((await broker.fetch("t", 0)).highWatermark, 0);
 });
 
-Deno.test("A partition named twice in one request gets both batches, in order", async () => {
+Deno.test("Produce appends both batches, in order, for a partition that it lists twice", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const client = await broker.connect();
@@ -129,7 +129,7 @@ Deno.test("A partition named twice in one request gets both batches, in order", 
   assert.deepEqual(fetchedValues((await broker.fetch("t", 0)).records), ["a", "b"]);
 });
 
-Deno.test("Two batches, no bytes and null are refused; bytes behind the batch are never stored", async () => {
+Deno.test("Produce returns INVALID_RECORD for two batches or none, and drops bytes after a batch", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const two = joined([batchOf(["a"]), batchOf(["b"])]);
@@ -159,7 +159,7 @@ Deno.test("max.message.bytes is inclusive, overrides the broker's and counts com
   );
 });
 
-Deno.test("zstd is refused before version 7, and an unknown codec is in the newest", async () => {
+Deno.test("Produce returns UNSUPPORTED_COMPRESSION_TYPE for zstd before v7, and for an unknown codec", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const unknown = batchOf(["a"]);
@@ -172,7 +172,7 @@ Deno.test("zstd is refused before version 7, and an unknown codec is in the newe
   assert.equal((await broker.produce("t", unknown)).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
 });
 
-Deno.test("Records too old or too new are refused; from version 8 on the reply names them", async () => {
+Deno.test("Produce returns INVALID_TIMESTAMP for records too old or too new, with RecordErrors from v8 on", async () => {
   await using broker = await WireBroker.start();
   const limits = { "message.timestamp.before.max.ms": "60000", "message.timestamp.after.max.ms": "60000" };
   await broker.createTopic("t", limits);
@@ -228,7 +228,7 @@ Deno.test("Null and empty keys, values and header values come back as they were 
   assert.deepEqual(fetchedRecords((await broker.fetch("t", 0)).records), asSent);
 });
 
-Deno.test("LogAppendTime stamps the batch with the time that the reply tells, whatever the producer's times were", async () => {
+Deno.test("With LogAppendTime, fetched records have the timestamp of the Produce response", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t", { "message.timestamp.type": "LogAppendTime" });
   const before = Date.now();
@@ -241,7 +241,7 @@ Deno.test("LogAppendTime stamps the batch with the time that the reply tells, wh
   assert.deepEqual(fetchedRecords(records).map(({ timestamp }) => timestamp), [logAppendTimeMs, logAppendTimeMs]);
 });
 
-Deno.test("A client that claims append time on a topic with create time gets create time", async () => {
+Deno.test("A batch flagged as LogAppendTime is stored as CreateTime in a CreateTime topic", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const timestamp = Date.now() - 1000;
@@ -274,7 +274,7 @@ Deno.test("Produce requests of one connection are appended in the order they wer
   assert.deepEqual(fetchedValues((await broker.fetch("t", 0)).records), values);
 });
 
-Deno.test("A topic's altered settings hold from the next batch on", async () => {
+Deno.test("A topic's altered settings apply to the next produced batch", async () => {
   await using broker = await WireBroker.start();
   await broker.createTopic("t");
   const alter = async (name: string, value: string | null) => {

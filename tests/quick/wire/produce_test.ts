@@ -1,4 +1,4 @@
-/** Produce as it travels: every generation of the request, and what each wrong part of one comes to. */
+/** Produce on the wire: every version, and the error for each invalid field. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -51,7 +51,7 @@ for (const [version, magic] of [[0, 0], [1, 0], [2, 1]] as const) {
   }
 }
 
-Deno.test("Each version of Produce answers with the fields that it has", async () => {
+Deno.test("Produce v3-v13 returns the base offset, the log append time and, from v5 on, the log start offset", async () => {
   await withWireBroker(async (wire) => {
     const topicId = await wire.createTopic("t", { "message.timestamp.type": "LogAppendTime" });
     const before = Date.now();
@@ -71,7 +71,7 @@ Deno.test("Each version of Produce answers with the fields that it has", async (
   });
 });
 
-Deno.test("Nothing is answered to acks=0, and the next request is answered in its turn", async () => {
+Deno.test("Produce with acks=0 is stored and gets no response, and the next request is answered", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.client.send(produceRequest, 12, {
@@ -93,7 +93,7 @@ Deno.test("Nothing is answered to acks=0, and the next request is answered in it
   });
 });
 
-Deno.test("A failed produce with acks=0 closes the connection: nothing else could tell", async () => {
+Deno.test("A failed Produce with acks=0 closes the connection", async () => {
   await withWireBroker(async (wire) => {
     using other = await wire.connect();
     await other.send(produceRequest, 12, {
@@ -109,7 +109,7 @@ Deno.test("A failed produce with acks=0 closes the connection: nothing else coul
   }, { "auto.create.topics.enable": false });
 });
 
-Deno.test("What cannot be produced is refused by its code, whatever is wrong", async () => {
+Deno.test("Produce rejects each kind of invalid request with its error code, and stores nothing", async () => {
   await withWireBroker(async (wire) => {
     const compacted = { "cleanup.policy": "compact" };
     await wire.createTopic("t", {
@@ -166,7 +166,7 @@ Deno.test("What cannot be produced is refused by its code, whatever is wrong", a
   }, { "auto.create.topics.enable": false });
 });
 
-Deno.test("A batch larger than max.message.bytes is refused, also if it only becomes so by another compression", async () => {
+Deno.test("A batch over max.message.bytes gets MESSAGE_TOO_LARGE, also if only recompression makes it so", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("small", { "max.message.bytes": "2000" });
     await wire.createTopic("unpacked", { "max.message.bytes": "2000", "compression.type": "uncompressed" });
@@ -192,7 +192,7 @@ Deno.test("A topic's compression.type is what is stored, whatever the producer c
   });
 });
 
-Deno.test("One partition's refusal leaves the others of the request alone", async () => {
+Deno.test("A Produce error in one partition does not affect the request's other partitions", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t", {}, 3);
     const good = () => buildBatch({ timestamp: TIME, records: values("a") });
@@ -217,7 +217,7 @@ Deno.test("One partition's refusal leaves the others of the request alone", asyn
   });
 });
 
-Deno.test("What was produced is what is fetched, byte for byte behind the offset and the epoch", async () => {
+Deno.test("Fetch returns a produced batch byte for byte, apart from its base offset and leader epoch", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     const records = [{ key: null, value: "v", headers: [{ key: "h", value: null }, { key: "", value: "x" }] }];

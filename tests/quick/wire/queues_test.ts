@@ -45,7 +45,7 @@ Deno.test("A queue is consumed, described, reset and redriven from the command l
   await hasLag(-1);
 });
 
-Deno.test("The end of a connection releases its locks, and quotas throttle deliveries", async () => {
+Deno.test("A disconnect releases a share consumer's locks, and consumer_byte_rate throttles ShareFetch", async () => {
   await using wire = await WireBroker.start();
   const topicId = await wire.createTopic("t");
   const connection = await wire.connect();

@@ -28,7 +28,7 @@ async function limit(wire: WireBroker, key: string, value: number): Promise<void
 
 const batchOf = (bytes: number) => buildBatch({ timestamp: Date.now(), records: [{ value: "x".repeat(bytes) }] });
 
-Deno.test("A producer beyond its rate is served, told so in every version that can, and answered again later", async () => {
+Deno.test("Produce over producer_byte_rate is appended, and gets a throttle time", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await limit(wire, "producer_byte_rate", 20_000);
@@ -44,7 +44,7 @@ Deno.test("A producer beyond its rate is served, told so in every version that c
   }, settings);
 });
 
-Deno.test("A consumer beyond its rate gets empty replies with the time to wait, then all records", async () => {
+Deno.test("Fetch over consumer_byte_rate gets empty responses with a throttle time, and later all records", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     for (let i = 0; i < 6; i++) await wire.append("t", batchOf(10_000));
@@ -67,7 +67,7 @@ Deno.test("A consumer beyond its rate gets empty replies with the time to wait, 
   }, settings);
 });
 
-Deno.test("A session goes on over a reply that is withheld, and none begins with one", async () => {
+Deno.test("A throttled Fetch keeps an existing fetch session, and creates no new one", async () => {
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", batchOf(10_000));
@@ -87,7 +87,7 @@ Deno.test("A session goes on over a reply that is withheld, and none begins with
   }, { ...settings, "quota.window.size.seconds": 3 });
 });
 
-Deno.test("A client that uses too much broker time gets a throttle time in any response", async () => {
+Deno.test("Metadata gets a throttle time when its client exceeds request_percentage", async () => {
   await withWireBroker(async (wire) => {
     await limit(wire, "request_percentage", 0.0001);
     await wire.client.call(metadataRequest, metadataResponse, 12, {
@@ -102,7 +102,7 @@ Deno.test("A client that uses too much broker time gets a throttle time in any r
   }, settings);
 });
 
-Deno.test("The quota of anonymous clients does not hold up an authentication", async () => {
+Deno.test("An exhausted quota of anonymous clients does not throttle SaslHandshake", async () => {
   await withWireBroker(async (wire) => {
     await limit(wire, "request_percentage", 0.000001);
     const request = { topics: null, includeTopicAuthorizedOperations: false };

@@ -62,7 +62,7 @@ async function started(): Promise<WireBroker> {
 }
 
 for (const protocol of [1, 2] as const) {
-  Deno.test(`An open transaction of protocol ${protocol} holds back who reads committed records, and nobody else`, async () => {
+  Deno.test(`Transaction version ${protocol}: an open transaction holds back only read_committed consumers`, async () => {
     await using wire = await started();
     await wire.append("t", batchOf(["before"], { timestamp: Date.now() - 5000 }));
     const producer = await producerOf(wire, "p", protocol);
@@ -117,7 +117,7 @@ Deno.test("Aborted transactions are listed where they overlap what is fetched, a
   }
 });
 
-Deno.test("A committed reader's long poll goes on over what is not stable and ends with the transaction", async () => {
+Deno.test("A delayed read_committed Fetch ignores unstable records, and completes when the transaction commits", async () => {
   await using wire = await started();
   const producer = await producerOf(wire, "p");
   await write(producer, "inside");
@@ -134,7 +134,7 @@ Deno.test("A committed reader's long poll goes on over what is not stable and en
   assert.deepEqual(committedValues(await polling), ["inside", "more", "behind"]);
 });
 
-Deno.test("A session tells a committed reader of records that became stable without a new one", async () => {
+Deno.test("An incremental read_committed Fetch returns a transaction's records once it commits", async () => {
   await using wire = await started();
   const producer = await producerOf(wire, "p");
   await write(producer, "inside");
@@ -162,7 +162,7 @@ Deno.test("An open transaction survives a restart, holds readers back as before 
   assert.deepEqual(committedValues(await wire.fetch("t", 0, READ_COMMITTED)), ["inside"]);
 });
 
-Deno.test("Clients of message sets see every record and no marker", async () => {
+Deno.test("Fetch v0-v3 returns the records of aborted and open transactions, but no markers", async () => {
   await using wire = await started();
   const producer = await producerOf(wire, "p");
   await write(producer, "aborted");
@@ -175,7 +175,7 @@ Deno.test("Clients of message sets see every record and no marker", async () => 
   }
 });
 
-Deno.test("Who is in no transaction may not write as if, nor beside its own transaction", async () => {
+Deno.test("Produce rejects a non-transactional batch during its producer's transaction, and a transactional one after it", async () => {
   await using wire = await started();
   const producer = await producerOf(wire, "p");
   await write(producer, "inside");
@@ -188,7 +188,7 @@ Deno.test("Who is in no transaction may not write as if, nor beside its own tran
   assert.deepEqual(committedValues(await wire.fetch("t", 0, READ_COMMITTED)), ["inside"]);
 });
 
-Deno.test("The latest offset comes with the present leader epoch, though a transaction of an earlier one is open", async () => {
+Deno.test("ListOffsets returns the current leader epoch with a last stable offset from an earlier epoch", async () => {
   await using wire = await started();
   await write(await producerOf(wire, "p"), "inside");
   await wire.restart();

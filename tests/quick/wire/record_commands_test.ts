@@ -22,7 +22,7 @@ function commandsOf(wire: WireBroker) {
   return { start, says, fails };
 }
 
-Deno.test("produce and consume: lines, formats, files and JSON", async () => {
+Deno.test("Records round-trip through kaas produce and kaas consume as lines, custom formats, files and JSON", async () => {
   await using wire = await WireBroker.start();
   const { says } = commandsOf(wire);
   await says("produce lines -k k -H a=1=2 -H b -Z", "on", "e\n\ntw", "o");
@@ -54,7 +54,7 @@ Deno.test("produce and consume: lines, formats, files and JSON", async () => {
   assert.equal(JSON.parse(await says("consume files -n 1 --json")).value, "\ufeffa");
 });
 
-Deno.test("consume: positions and transactions", async () => {
+Deno.test("kaas consume obeys --from and --until, and prints uncommitted records only with --uncommitted", async () => {
   await using wire = await WireBroker.start();
   const { says } = commandsOf(wire);
   await says("produce t -f %T:%v", `1000:a\n2000:b\n3000:c\n4000:d\n${Date.now()}:e\n`);
@@ -95,7 +95,7 @@ Deno.test("consume: positions and transactions", async () => {
   assert.equal(await says("consume x -g g --uncommitted"), "", "the open transaction has not set the group back");
 });
 
-Deno.test("produce and consume: failures and exit codes", async () => {
+Deno.test("kaas produce and kaas consume exit with 1 on a failure and 2 on a usage error, and say why", async () => {
   await using wire = await WireBroker.start();
   const { says, fails } = commandsOf(wire);
   await wire.createTopic("small", { "max.message.bytes": "300" });
@@ -117,7 +117,7 @@ Deno.test("produce and consume: failures and exit codes", async () => {
   await fails(2, /whole topics/, "consume small:0 -g g");
 });
 
-Deno.test("consume: a group commits what was printed, and its members share the partitions", async () => {
+Deno.test("kaas consume -g commits only what it printed, and shares partitions with other members", async () => {
   await using wire = await WireBroker.start({
     "group.consumer.min.heartbeat.interval.ms": 50,
     "group.consumer.heartbeat.interval.ms": 50,
@@ -143,7 +143,7 @@ Deno.test("consume: a group commits what was printed, and its members share the 
   assert.equal(await says("consume t -g g"), "");
 });
 
-Deno.test("consume: a blocked output costs no session, and does not hold up a signal", async () => {
+Deno.test("kaas consume -g stays in its group while its output is blocked, and still stops on a signal", async () => {
   await using wire = await WireBroker.start({
     "group.consumer.min.heartbeat.interval.ms": 50,
     "group.consumer.heartbeat.interval.ms": 50,
@@ -165,7 +165,7 @@ Deno.test("consume: a blocked output costs no session, and does not hold up a si
   assert.equal(await says("consume t -g g"), "b\n");
 });
 
-Deno.test("produce: a signal ends it with the count of what was acknowledged", async () => {
+Deno.test("kaas produce exits with 1 on a signal, and reports how many records were acknowledged", async () => {
   await using wire = await WireBroker.start();
   async function* input() {
     yield "a\n";
@@ -178,7 +178,7 @@ Deno.test("produce: a signal ends it with the count of what was acknowledged", a
   assert.equal(code, 1);
 });
 
-Deno.test("Completion knows commands, flags, and the cluster's topics, groups and settings", async () => {
+Deno.test("kaas completion suggests commands, flags, and the cluster's topics, groups and settings", async () => {
   await using wire = await WireBroker.start();
   const { says } = commandsOf(wire);
   await says("produce orders", "a");

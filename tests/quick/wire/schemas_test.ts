@@ -23,7 +23,7 @@ function endpointOf({ broker }: WireBroker) {
   return { url, [Symbol.asyncDispose]: stop };
 }
 
-Deno.test("kaas schemas registers, checks, shows, compares and deletes; produce and consume speak JSON", async () => {
+Deno.test("kaas schemas manages schemas, with which kaas produce and consume convert from and to JSON", async () => {
   await using wire = await WireBroker.start();
   const kaas = commandsOf(wire);
   const order = (id: string) => record("Order", { id, to: "City" });
@@ -133,7 +133,7 @@ Deno.test("kaas schemas import --context keeps old records readable, and the set
   await to.is("GET /config", { compatibilityLevel: "BACKWARD" });
 });
 
-Deno.test("kaas schemas import keeps all IDs and settings that Confluent reveals, and names what it cannot take", async () => {
+Deno.test("kaas schemas import keeps a Confluent registry's IDs and settings, and lists what it cannot import", async () => {
   const answers: Record<string, unknown> = {
     "/subjects": ["a"],
     "/subjects/a/versions": [1, 2, 3],
@@ -204,7 +204,7 @@ Deno.test("A topic with schema validation takes only records that name a schema 
   await produce("k", [{ key: named(await rest.register(":.c:k-key", record("D"))) }], /Schema 2/);
 });
 
-Deno.test("A full registry refuses schemas until some are deleted", async () => {
+Deno.test("A schema registry at its memory limit rejects new schemas until some are deleted", async () => {
   await using wire = await WireBroker.start({ "client.memory.max.bytes": 16 << 20 });
   const rest = Rest.of(wire.broker);
   const large = (name: string) => ({ ...record(name), doc: "x".repeat(900_000) });
@@ -214,7 +214,7 @@ Deno.test("A full registry refuses schemas until some are deleted", async () => 
   await rest.register("E", large("E"));
 });
 
-Deno.test("No client fills the registry for the others, or for good", async () => {
+Deno.test("A client at its schema registry memory limit blocks no other, and deleting schemas frees the memory", async () => {
   await using wire = await WireBroker.start({ "client.memory.max.bytes": 16 << 20 });
   const [greedy, modest] = ["::1", "::2"].map((host) => Rest.of(wire.broker, host));
   const subject = "x".repeat(1000);
@@ -229,7 +229,7 @@ Deno.test("No client fills the registry for the others, or for good", async () =
   while (--count > 0) assert.ok(await add(greedy, count));
 });
 
-Deno.test("A client without memory for a call, its body or its response gets 429, and others go on", async () => {
+Deno.test("The schema registry returns 429 to a client at its memory limit, and serves other clients", async () => {
   await using wire = await WireBroker.start();
   await using endpoint = endpointOf(wire);
   const rest = Rest.at(endpoint.url);

@@ -15,7 +15,7 @@ const expected: readonly ErrorCode[] = [
   ErrorCode.NOT_LEADER_OR_FOLLOWER,
 ];
 
-Deno.test("Producers to a topic that is deleted are told that it is not there, and nobody else notices", async () => {
+Deno.test("Deleting a topic under load gives its producers only retriable errors, and affects no other topic", async () => {
   const lines: string[] = [];
   const logger = createLogger({
     level: "warn",
@@ -62,7 +62,7 @@ Deno.test("Producers to a topic that is deleted are told that it is not there, a
   );
 });
 
-Deno.test("A producer whose topic is deleted while its log opens is told that it is gone", async () => {
+Deno.test("Produce returns UNKNOWN_TOPIC_OR_PARTITION if the topic is deleted while its log opens", async () => {
   const disk = new HookedDisk();
   await withWireBroker(
     async (wire) => {

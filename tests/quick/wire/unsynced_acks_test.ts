@@ -5,7 +5,7 @@ import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { run } from "../../support/processes/command_line.ts";
 
-Deno.test("unsynced.acks.enable is named at the start and by kaas health, whose verdict stays", async () => {
+Deno.test("unsynced.acks.enable causes a warning at startup and in kaas health, which still exits with 0", async () => {
   for (const isEnabled of [false, true]) {
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };

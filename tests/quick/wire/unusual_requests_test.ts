@@ -19,7 +19,7 @@ Deno.test("DescribeConfigs with an empty list of names describes all settings", 
   }
 });
 
-Deno.test("Deleting an unknown setting does not prevent the other changes", async () => {
+Deno.test("kaas admin configs alter warns of --delete for an unknown setting, and applies the other changes", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   for (const [resource, name] of [["--topic t", "retention.ms"], ["--all-brokers", "log.retention.ms"]]) {
@@ -30,7 +30,7 @@ Deno.test("Deleting an unknown setting does not prevent the other changes", asyn
   assert.equal((await tryAdmin("configs alter --all-brokers --delete log.dirs", wire)).code, 0, "a read-only setting");
 });
 
-Deno.test("A fetch waits for an idle partition beside unknown ones, but not for unknown ones alone", async () => {
+Deno.test("Fetch waits if only some of its partitions are unknown, and returns at once if all are", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   for (const [version, unknown] of [[12, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION], [13, ErrorCode.UNKNOWN_TOPIC_ID]]) {
