@@ -56,7 +56,7 @@ function encoded(message: schema.AnyMessage, version: number, value: unknown): U
   return Uint8Array.from(chunks.flatMap((chunk) => [...chunk]));
 }
 
-Deno.test("Every message in every version is written and read as the interpreter does it", () => {
+Deno.test("The compiled codecs agree with the reference interpreter for every message and version", () => {
   versions((message, version) => {
     for (let round = 0; round < VALUES_PER_VERSION; round++) {
       const where = `${message.name} v${version}, seed ${round}`;
@@ -69,14 +69,14 @@ Deno.test("Every message in every version is written and read as the interpreter
   });
 });
 
-Deno.test("Reading begins at the offset, in bytes that are themselves a view", () => {
+Deno.test("decode() starts at the given offset, also in a subarray", () => {
   const value = { topics: [{ topicId: schema.ZERO_UUID, name: "orders" }] };
   const frame = new Uint8Array([9, 9, 9, ...encoded(metadataRequest, 1, value), 9]);
   const read = decode(metadataRequest, 1, frame.subarray(1, frame.length - 1), 2);
   assert.deepEqual(read.topics, [{ topicId: schema.ZERO_UUID, name: "orders" }]);
 });
 
-Deno.test("All versions of a message yield the same keys in the same order", () => {
+Deno.test("decode() returns the same properties in the same order for all versions of a message", () => {
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(1));
     const read = decode(message, version, encoded(message, version, value)) as object;
@@ -84,7 +84,7 @@ Deno.test("All versions of a message yield the same keys in the same order", () 
   });
 });
 
-Deno.test("Unknown tagged fields are skipped wherever they stand", () => {
+Deno.test("decode() skips unknown tagged fields at any depth", () => {
   versions((message, version) => {
     if (!message.isFlexible(version)) return;
     const random = new Seeded(version);
@@ -95,7 +95,7 @@ Deno.test("Unknown tagged fields are skipped wherever they stand", () => {
   });
 });
 
-Deno.test("A message cut at any byte is malformed", () => {
+Deno.test("decode() throws MalformedFrame for a message truncated at any byte", () => {
   using _ = withoutStackTraces();
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(3));
@@ -106,7 +106,7 @@ Deno.test("A message cut at any byte is malformed", () => {
   });
 });
 
-Deno.test("Bytes behind a message are malformed, unless only its front was asked for", () => {
+Deno.test("decode() throws MalformedFrame for trailing bytes, which decodeIgnoringTrailing() accepts", () => {
   versions((message, version) => {
     const value = randomMessage(message, version, new Seeded(4));
     const bytes = new Uint8Array([...encoded(message, version, value), 0]);
@@ -115,7 +115,7 @@ Deno.test("Bytes behind a message are malformed, unless only its front was asked
   });
 });
 
-Deno.test("Changed bytes give a message or MalformedFrame, as the interpreter finds them whole or not", () => {
+Deno.test("decode() of corrupted bytes agrees with the reference interpreter, and throws only MalformedFrame", () => {
   using _ = withoutStackTraces();
   versions((message, version) => {
     const random = new Seeded(5);
@@ -139,7 +139,7 @@ Deno.test("Changed bytes give a message or MalformedFrame, as the interpreter fi
   });
 });
 
-Deno.test("A count that the bytes left cannot hold is refused where it stands", () => {
+Deno.test("decode() rejects an array length that the remaining bytes cannot hold, before reading elements", () => {
   const counted = (count: number, rest: number) => {
     const bytes = new Uint8Array(4 + rest);
     new DataView(bytes.buffer).setInt32(0, count);
@@ -161,7 +161,7 @@ Deno.test("A count that the bytes left cannot hold is refused where it stands", 
   );
 });
 
-Deno.test("A request with more elements than any honest one is refused before they are read", () => {
+Deno.test("decode() rejects a request with more than MAX_REQUEST_ELEMENTS, before reading them", () => {
   const topics = (count: number) => {
     const writer = new Writer();
     writer.varint(count + 1);
@@ -176,7 +176,7 @@ Deno.test("A request with more elements than any honest one is refused before th
   );
 });
 
-Deno.test("Long strings, and the items under long names, count as many elements", () => {
+Deno.test("Long strings, and partitions of long topic names, weigh more in a request's element limit", () => {
   const decoded = <T>(message: schema.Message<T, unknown>, value: object) => {
     const writer = new Writer();
     encode(message, 4, value, writer);
@@ -196,13 +196,13 @@ Deno.test("Long strings, and the items under long names, count as many elements"
   }
 });
 
-Deno.test("A string that could not be sent again is refused", () => {
+Deno.test("decode() rejects invalid UTF-8 that would exceed 32,767 bytes when encoded again", () => {
   const request = (length: number) => Uint8Array.of(0, 0, 0, 1, length >> 8, length, ...new Array(length).fill(0xff));
   assert.equal(decode(metadataRequest, 1, request(10_922)).topics![0].name, "\ufffd".repeat(10_922));
   assert.throws(() => decode(metadataRequest, 1, request(10_923)), MalformedFrame);
 });
 
-Deno.test("Lengths of strings and varints have an end", () => {
+Deno.test("decode() rejects strings over 32,767 bytes and varints over 32 bits", () => {
   // One topic whose name claims 32,768 bytes, which no string has.
   const long = new Uint8Array([2, 0x81, 0x80, 0x02, ...new Array(40000).fill(65)]);
   assert.throws(() => decode(metadataRequest, 9, long), /string too long: 32768 bytes/);
@@ -210,7 +210,7 @@ Deno.test("Lengths of strings and varints have an end", () => {
   assert.throws(() => decode(metadataRequest, 9, new Uint8Array([0xff, 0xff, 0xff, 0xff, 0xff, 1])), /varint/);
 });
 
-Deno.test("A known tagged field must be as long as it claims", () => {
+Deno.test("decode() rejects a tagged field whose declared size is wrong", () => {
   const tagged = schema.message({ name: "Tagged", apiKey: -1, type: "data", versions: "1", flexible: "1+" }, {
     number: schema.int32().default(7).tagged(5, 1),
   });
@@ -236,7 +236,7 @@ Deno.test("A 64-bit number beyond 2⁵³ reads as ±2⁵³, and exactly where th
   }
 });
 
-Deno.test("What has a default may be left out and is then written as the default", () => {
+Deno.test("encode() writes the default for an omitted field", () => {
   const full = decode(
     fetchRequest,
     17,
@@ -258,7 +258,7 @@ Deno.test("What has a default may be left out and is then written as the default
   });
 });
 
-Deno.test("Null becomes the empty value in versions that cannot say null", () => {
+Deno.test("encode() writes null as an empty string in versions where the field is not nullable", () => {
   const topic = { errorCode: 100, name: null, topicId: schema.ZERO_UUID, partitions: [] };
   const value = { throttleTimeMs: 0, brokers: [], clusterId: null, topics: [topic], errorCode: 0 };
   assert.equal(decode(metadataResponse, 11, encoded(metadataResponse, 11, value)).topics[0].name, "");
@@ -266,7 +266,7 @@ Deno.test("Null becomes the empty value in versions that cannot say null", () =>
   assert.equal(decode(metadataResponse, 12, encoded(metadataResponse, 12, value)).topics[0].name, null);
 });
 
-Deno.test("A version the message does not have is the caller's fault, not a client's", () => {
+Deno.test("encode() and decode() throw AssertionError for a version that the message does not have", () => {
   assert.throws(() => decode(metadataRequest, 14, new Uint8Array(0)), { name: "AssertionError" });
   assert.throws(
     () => encode(metadataRequest, -1, { topics: null, includeTopicAuthorizedOperations: false }, new Writer()),
@@ -276,7 +276,7 @@ Deno.test("A version the message does not have is the caller's fault, not a clie
   );
 });
 
-Deno.test("Record bytes are a view into the frame, other bytes a copy", () => {
+Deno.test("decode() returns records as a view into the frame, and other bytes as a copy", () => {
   const both = schema.message({ name: "Both", apiKey: -1, type: "data", versions: "0", flexible: "none" }, {
     records: schema.records(),
     bytes: schema.bytes(),

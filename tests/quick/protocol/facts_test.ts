@@ -135,7 +135,7 @@ function hold(message: AnyMessage, fact: Fact): void {
 
 // The keys from 900 on are kaas's own.
 for (const message of allMessages.filter(({ apiKey }) => apiKey < 900)) {
-  Deno.test(`${message.name} is declared as Kafka has it`, () => {
+  Deno.test(`The schema of ${message.name} matches Apache Kafka's`, () => {
     const fact = facts.find(({ name }) => name === message.name);
     assert.ok(fact, `Kafka has no ${message.name}`);
     hold(message, fact);

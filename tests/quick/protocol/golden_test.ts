@@ -22,7 +22,7 @@ for (const [index, { message, version, value, bytes }] of messageBodies.entries(
   });
 }
 
-Deno.test("ApiVersions from the future is answered by 16 bytes in version 0 with error 35 and its own range", () => {
+Deno.test("The response to an unknown ApiVersions version is 16 bytes of v0 with UNSUPPORTED_VERSION", () => {
   // Whatever the body of version 99 is, the header can be read up to the client id.
   const request = golden("0012 0063 0000002a 0003 'new' deadbeef");
   const header = parseRequestHeader(request, () => 1);

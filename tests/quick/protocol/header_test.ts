@@ -21,7 +21,7 @@ function requestHeader(clientId: string | null, headerVersion: RequestHeaderVers
   return writer.finish()[0].slice();
 }
 
-Deno.test("Client ids of null, empty, long and non-ASCII text come back from every header version", () => {
+Deno.test("Null, empty, long and non-ASCII client IDs round-trip through request headers v1 and v2", () => {
   for (const headerVersion of [1, 2] as const) {
     for (const clientId of [null, "", "me", "é", LONG_ID]) {
       const bytes = requestHeader(clientId, headerVersion);
@@ -40,19 +40,19 @@ Deno.test("Client ids of null, empty, long and non-ASCII text come back from eve
   }
 });
 
-Deno.test("Header 2 keeps the two-byte client id and adds tagged fields, which are skipped", () => {
+Deno.test("Request header v2 has a non-compact client ID, and its tagged fields are skipped", () => {
   const bytes = golden("0003 0009 00000001 0001 'c'  02 00 01 ff 7f 02 aa bb  99");
   const header = parseRequestHeader(bytes, () => 2);
   assert.equal(header.clientId, "c");
   assert.equal(header.bodyOffset, bytes.length - 1);
 });
 
-Deno.test("Header 0 ends behind the correlation id", () => {
+Deno.test("Request header v0 ends after the correlation ID", () => {
   const header = parseRequestHeader(golden("0007 0000 00000001"), () => 0);
   assert.deepEqual([header.clientId, header.bodyOffset], [null, 8]);
 });
 
-Deno.test("A header cut at any byte is malformed", () => {
+Deno.test("parseRequestHeader throws MalformedFrame for a header truncated at any byte", () => {
   const bytes = golden("0003 0009 00000001 0002 'me'  01 05 02 aa bb");
   for (let length = 0; length < bytes.length; length++) {
     assert.throws(() => parseRequestHeader(bytes.subarray(0, length), () => 2), MalformedFrame, `${length}`);
@@ -64,7 +64,7 @@ Deno.test("A client id or tagged field longer than the frame is malformed", () =
   assert.throws(() => parseRequestHeader(golden("0003 0009 00000001 ffff 01 00 ffffffff0f"), () => 2), MalformedFrame);
 });
 
-Deno.test("Flexible versions have headers 2 and 1, others 1 and 0, and ApiVersions always answers with 0", () => {
+Deno.test("Flexible versions use request header v2 and response header v1, but ApiVersions responses use v0", () => {
   assert.deepEqual([5, 6].map((version) => requestHeaderVersion(offsetFetchRequest, version)), [1, 2]);
   assert.deepEqual([5, 6].map((version) => responseHeaderVersion(offsetFetchResponse, version)), [0, 1]);
   assert.deepEqual([2, 3].map((version) => requestHeaderVersion(apiVersionsRequest, version)), [1, 2]);

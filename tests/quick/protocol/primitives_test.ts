@@ -8,7 +8,7 @@ function view(text: string): DataView {
   return new DataView(golden(text).buffer);
 }
 
-Deno.test("Text of every length and script is read as it was written, a byte order mark included", () => {
+Deno.test("readText decodes UTF-8 of various lengths and scripts, and keeps a byte order mark", () => {
   for (
     const text of [
       "",
@@ -50,7 +50,7 @@ Deno.test("Varints of up to 32 bits are read, longer ones refused", () => {
   assert.throws(() => read("80"), RangeError);
 });
 
-Deno.test("Skipping tagged fields ends behind the last one", () => {
+Deno.test("skipTaggedFields stops after the last field, and throws MalformedFrame for a truncated one", () => {
   const cursor = { position: 1 };
   skipTaggedFields(view("ff 02 00 00 8001 02 aabb cc"), cursor);
   assert.equal(cursor.position, 9);

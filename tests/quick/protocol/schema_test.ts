@@ -11,7 +11,7 @@ import {
 } from "../../../lib/protocol/schema.ts";
 import * as schema from "../../../lib/protocol/schema.ts";
 
-Deno.test("A message knows its versions and where it became flexible", () => {
+Deno.test("A message schema reports its version range and its flexible versions", () => {
   const sample = message({ name: "Sample", apiKey: 1, type: "request", versions: "2-11", flexible: "6+" }, {});
   assert.deepEqual([1, 2, 11, 12].map((version) => sample.hasVersion(version)), [false, true, true, false]);
   assert.deepEqual([5, 6].map((version) => sample.isFlexible(version)), [false, true]);
@@ -19,7 +19,7 @@ Deno.test("A message knows its versions and where it became flexible", () => {
   assert.deepEqual([single.minVersion, single.maxVersion, single.isFlexible(0)], [0, 0, false]);
 });
 
-Deno.test("Mistakes in a declaration are found when it is made", () => {
+Deno.test("Declaring a message schema throws for invalid versions, field names or nullability", () => {
   const head = { name: "Sample", apiKey: 1, type: "request", versions: "0", flexible: "none" } as const;
   assert.throws(() => message({ ...head, versions: "0+" }, {}), /cannot be parsed/);
   assert.throws(() => message({ ...head, flexible: "3" }, {}), /cannot be parsed/);
@@ -28,7 +28,7 @@ Deno.test("Mistakes in a declaration are found when it is made", () => {
   assert.throws(() => int32().nullable(), /cannot be nullable/);
 });
 
-Deno.test("Defaults are Kafka's own where none is declared, and new objects each time", () => {
+Deno.test("defaultOf returns Kafka's implicit default for a field that declares none, in a new object each time", () => {
   const spec = struct({
     number: int32(),
     minusOne: int32().default(-1),
@@ -52,7 +52,7 @@ Deno.test("Defaults are Kafka's own where none is declared, and new objects each
   assert.notEqual(defaultOf(spec), defaultOf(spec));
 });
 
-Deno.test("Types follow from the declaration", () => {
+Deno.test("ValueOf requires every field of a schema, and InputOf only those without a default", () => {
   const sample = message({ name: "Sample", apiKey: 1, type: "request", versions: "0", flexible: "none" }, {
     name: string().nullable(),
     items: array(struct({ number: int32().default(3) })),

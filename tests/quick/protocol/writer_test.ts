@@ -13,7 +13,7 @@ function written(write: (writer: Writer) => void): Uint8Array {
   return joined(writer.finish());
 }
 
-Deno.test("Records from 8 KiB on are linked, smaller ones copied", () => {
+Deno.test("Writer references records of 8 KiB or more, and copies smaller ones", () => {
   const writer = new Writer(64);
   const small = new Uint8Array(LINKED_BYTES - 1).fill(1);
   const large = new Uint8Array(LINKED_BYTES).fill(2);
@@ -29,7 +29,7 @@ Deno.test("Records from 8 KiB on are linked, smaller ones copied", () => {
   assert.equal(writer.byteLength, 3 * LINKED_BYTES + 1);
 });
 
-Deno.test("A frame's length is filled in, wherever the buffer has moved since", () => {
+Deno.test("Writer.endFrame fills in the frame's length, also after the buffer has grown", () => {
   for (const before of [0, 1, 60, 64, 5000]) {
     for (const bodies of [[0], [3], [100], [9000], [10, 9000, 10], [9000, 9000, 100, 9000]]) {
       const writer = new Writer(64);
@@ -46,7 +46,7 @@ Deno.test("A frame's length is filled in, wherever the buffer has moved since", 
   }
 });
 
-Deno.test("Abandoning a frame leaves what stood before it and room for the next one", () => {
+Deno.test("Writer.abandonFrame discards only the current frame", () => {
   const random = new Seeded(7);
   for (let round = 0; round < 300; round++) {
     const writer = new Writer(64);
@@ -73,7 +73,7 @@ Deno.test("Abandoning a frame leaves what stood before it and room for the next 
   }
 });
 
-Deno.test("What finish gave stays as it is while more is written, until reset", () => {
+Deno.test("The chunks from Writer.finish are unchanged by later writes, and reset empties the writer", () => {
   const writer = new Writer(64);
   writer.int32(1);
   const first = writer.finish()[0];
@@ -86,7 +86,7 @@ Deno.test("What finish gave stays as it is while more is written, until reset", 
   assert.deepEqual(joined(writer.finish()), golden("01"));
 });
 
-Deno.test("A huge buffer is not kept after reset", () => {
+Deno.test("Writer.reset shrinks a large buffer to 1 MiB", () => {
   const writer = new Writer();
   writer.raw(new Uint8Array(5 << 20));
   writer.reset();
@@ -98,7 +98,7 @@ Deno.test("Varints take one to five bytes", () => {
   assert.deepEqual(bytes, golden("00 7f 8001 ff7f 808001 ffffffff0f"));
 });
 
-Deno.test("Strings of any script and length are written behind their length in bytes", () => {
+Deno.test("Writer prefixes strings and compact strings with their length in UTF-8 bytes", () => {
   for (
     const text of ["", "a", "é", "x".repeat(32), "x".repeat(33), "é".repeat(63), "é".repeat(64), "🦀".repeat(8191)]
   ) {
@@ -110,7 +110,7 @@ Deno.test("Strings of any script and length are written behind their length in b
   }
 });
 
-Deno.test("A string beyond 32,767 bytes cannot be written in either form", () => {
+Deno.test("Writer throws UnencodableValue for a string or compact string over 32,767 bytes", () => {
   const text = "é".repeat(16384);
   assert.throws(() => written((writer) => writer.string(text)), UnencodableValue);
   assert.throws(() => written((writer) => writer.compactString(text)), UnencodableValue);
@@ -123,7 +123,7 @@ Deno.test("A UUID is written as its 16 bytes, and only in canonical form", () =>
   assert.throws(() => written((writer) => writer.uuid("00112233")), UnencodableValue);
 });
 
-Deno.test("A size is put in front of what it measures, also when the buffer grows for it", () => {
+Deno.test("Writer.insertSize prefixes written bytes with their size, also when the buffer must grow", () => {
   for (const size of [0, 1, 60, 127, 128, 16384]) {
     const content = new Seeded(size).bytes(size);
     const bytes = written((writer) => {

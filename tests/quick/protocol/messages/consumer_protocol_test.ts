@@ -8,7 +8,7 @@ import { golden } from "../../../golden/message_bodies.ts";
 
 const FULL = { topics: ["t"], userData: null, ownedPartitions: [], generationId: 4, rackId: "r" };
 
-Deno.test("A subscription is read in each of its versions", () => {
+Deno.test("readSubscription parses consumer protocol subscriptions of v0 and v3", () => {
   const bytes = golden("0003 00000001 0001 't' ffffffff 00000000 00000004 0001 'r'");
   assert.deepEqual(readSubscription(bytes), { ...FULL, version: 3 });
   assert.deepEqual(readSubscription(golden("0000 00000001 0001 't' 00000001 aa")), {
@@ -21,7 +21,7 @@ Deno.test("A subscription is read in each of its versions", () => {
   });
 });
 
-Deno.test("A subscription of a later version is read as far as it is known", () => {
+Deno.test("readSubscription parses the known fields of a subscription of a future version", () => {
   const later = golden("0063 00000001 0001 't' ffffffff 00000000 00000004 0001 'r' c0ffee");
   assert.deepEqual(readSubscription(later), { ...FULL, version: 99 });
 });
@@ -34,7 +34,7 @@ Deno.test("An assignment is read back in every version, and trailing bytes are i
   }
 });
 
-Deno.test("Bytes that are no subscription are malformed", () => {
+Deno.test("readSubscription returns null for malformed bytes", () => {
   for (const text of ["", "00", "ffff", "0000", "0000 7fffffff", "0000 00000001 0005 't'"]) {
     assert.equal(readSubscription(golden(text)), null, text);
   }

@@ -3,7 +3,7 @@ import { subscribedTopics } from "../../../../lib/protocol/messages/consumer_pro
 import { subscriptionTo } from "../../../support/groups/group_world.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
 
-Deno.test("The topics of a subscription are read whatever follows them", () => {
+Deno.test("subscribedTopics returns a subscription's topics, and ignores the fields after them", () => {
   assert.deepEqual(subscribedTopics(subscriptionTo("orders", "größe", "")), ["orders", "größe", ""]);
   assert.deepEqual(subscribedTopics(subscriptionTo()), []);
   assert.deepEqual(subscribedTopics(Uint8Array.of(0, 3, 0, 0, 0, 1, 0, 1, 0x74)), ["t"]);
@@ -13,7 +13,7 @@ Deno.test("The topics of a subscription are read whatever follows them", () => {
   assert.deepEqual(subscribedTopics(bytes), ["t"]);
 });
 
-Deno.test("A subscription that is cut short is none, at whatever byte", () => {
+Deno.test("subscribedTopics returns null for a topic list truncated at any byte", () => {
   const whole = subscriptionTo("orders", "payments");
   // The last four bytes are user data, which nobody looks at.
   for (let length = 0; length < whole.length - 4; length++) {
@@ -21,7 +21,7 @@ Deno.test("A subscription that is cut short is none, at whatever byte", () => {
   }
 });
 
-Deno.test("Counts and lengths out of any proportion are no subscription", () => {
+Deno.test("subscribedTopics returns null for a negative or excessive topic count or name length", () => {
   const bytes = subscriptionTo("orders");
   const view = new DataView(bytes.buffer);
   for (const count of [-1, 2, 0x7fff_ffff, -0x8000_0000]) {
@@ -35,7 +35,7 @@ Deno.test("Counts and lengths out of any proportion are no subscription", () => 
   }
 });
 
-Deno.test("No bytes at all make it throw", () => {
+Deno.test("subscribedTopics never throws on random bytes", () => {
   const random = new SeededRandom(4);
   for (let round = 0; round < 2_000; round++) {
     const bytes = Uint8Array.from(

@@ -3,7 +3,7 @@ import * as batch from "../../../../lib/protocol/records/batch.ts";
 import { buildBatch } from "../../../../lib/protocol/records/record.ts";
 import { javaBatch } from "./golden.ts";
 
-Deno.test("Accessors read what Java's producer wrote", () => {
+Deno.test("The batch header accessors read a batch of the Java producer", () => {
   const bytes = javaBatch("v2 transactional");
   assert.equal(batch.baseOffset(bytes), 0);
   assert.equal(batch.sizeInBytes(bytes), bytes.length);
@@ -23,7 +23,7 @@ Deno.test("Accessors read what Java's producer wrote", () => {
   assert.equal(batch.isControl(bytes), false);
 });
 
-Deno.test("Accessors read a batch that does not lie at the start of the buffer", () => {
+Deno.test("The batch header accessors read a batch in the middle of a buffer", () => {
   const bytes = javaBatch("v2 log append time");
   const moved = new Uint8Array(bytes.length + 7);
   moved.set(bytes, 7);
@@ -58,7 +58,7 @@ Deno.test("int16 and int32 fields keep their sign", () => {
   }
 });
 
-Deno.test("Stamping base offset and leader epoch leaves the CRC right", () => {
+Deno.test("Setting a batch's base offset and leader epoch keeps its CRC valid", () => {
   const bytes = javaBatch("v2 none");
   batch.setBaseOffset(bytes, 0, 2 ** 40 + 5);
   batch.setLeaderEpoch(bytes, 0, 77);
@@ -67,7 +67,7 @@ Deno.test("Stamping base offset and leader epoch leaves the CRC right", () => {
   assert.equal(batch.checkBatch(bytes, 0), "whole");
 });
 
-Deno.test("Stamping append time sets the bit, the max timestamp and the CRC, and nothing else", () => {
+Deno.test("Applying LogAppendTime updates a batch's attribute, max timestamp and CRC, not its base timestamp", () => {
   const bytes = javaBatch("v2 none");
   batch.applyTimestampType(bytes, 0, "logAppendTime", 1800000000000);
   assert.equal(batch.timestampTypeOf(bytes), "logAppendTime");
@@ -76,7 +76,7 @@ Deno.test("Stamping append time sets the bit, the max timestamp and the CRC, and
   assert.equal(batch.checkBatch(bytes, 0), "whole");
 });
 
-Deno.test("Create time takes back a producer's claim of append time, and leaves an honest batch untouched", () => {
+Deno.test("Applying CreateTime clears a batch's LogAppendTime attribute, and leaves other batches unchanged", () => {
   const honest = javaBatch("v2 none");
   batch.applyTimestampType(honest, 0, "createTime", 5);
   assert.deepEqual(honest, javaBatch("v2 none"));
@@ -93,7 +93,7 @@ Deno.test("Sequences wrap from 2^31-1 to 0", () => {
   assert.equal(batch.lastSequence(buildBatch({ records: [{}] })), batch.NO_SEQUENCE);
 });
 
-Deno.test("checkBatch tells a cut batch from a corrupt one at every length and every flipped byte", () => {
+Deno.test("checkBatch reports a truncated batch as incomplete, and one with a flipped byte as corrupt", () => {
   const bytes = javaBatch("v2 gzip");
   for (let length = 0; length < bytes.length; length++) {
     assert.equal(batch.checkBatch(bytes.subarray(0, length), 0), "incomplete", `cut to ${length} bytes`);

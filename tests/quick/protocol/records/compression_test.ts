@@ -23,7 +23,7 @@ function faultOf(result: Uint8Array | RecordsFault): RecordsFault {
 }
 
 for (const [name, kind] of kinds) {
-  Deno.test(`${name}: bytes of many sizes come back as they were`, () => {
+  Deno.test(`${name}: inputs of many sizes round-trip through compress and decompress`, () => {
     const random = seeded(kind + 1);
     for (const length of [0, 1, 5, 13, 100, 5000, 32768, 65535, 65536, 65537, 200_000]) {
       const bytes = compressible(random, length);
@@ -33,7 +33,7 @@ for (const [name, kind] of kinds) {
 }
 
 for (const [name, kind] of packing) {
-  Deno.test(`${name}: a large batch of Java's producer unpacks`, () => {
+  Deno.test(`${name}: a large batch of the Java producer is decompressed`, () => {
     const batch = javaBatch(`v2 ${name as "gzip"} large`);
     assert.equal(compressionOf(batch), kind);
     const records = recordsOf(batch);
@@ -41,13 +41,13 @@ for (const [name, kind] of packing) {
     assert.deepEqual(records[0].value, largeValue);
   });
 
-  Deno.test(`${name}: what unpacks to more than the limit is refused, what just fits is taken`, () => {
+  Deno.test(`${name}: decompress accepts output up to the size limit, and rejects one byte more`, () => {
     const packed = compress(kind, new Uint8Array(100_000));
     assert.match(faultOf(decompress(kind, packed, 99_999)).message, /more than 99999 bytes/);
     assert.equal((decompress(kind, packed, 100_000) as Uint8Array).length, 100_000);
   });
 
-  Deno.test(`${name}: cut and damaged input ends in the right bytes or in a fault, never in an exception`, () => {
+  Deno.test(`${name}: decompress of corrupted input returns bounded output or INVALID_RECORD, and never throws`, () => {
     const random = seeded(kind + 77);
     const bytes = compressible(random, 3000);
     const packed = compress(kind, bytes);
@@ -58,7 +58,7 @@ for (const [name, kind] of packing) {
     }
   });
 
-  Deno.test(`${name}: input that was cut anywhere is a fault`, () => {
+  Deno.test(`${name}: decompress rejects input truncated at any byte`, () => {
     const packed = compress(kind, compressible(seeded(kind), 500));
     for (let length = 1; length < packed.length; length++) {
       const result = decompress(kind, packed.subarray(0, length), limit);
@@ -68,18 +68,18 @@ for (const [name, kind] of packing) {
     }
   });
 
-  Deno.test(`${name}: noise does not unpack to anything`, () => {
+  Deno.test(`${name}: decompress rejects random bytes`, () => {
     faultOf(decompress(kind, noise, limit));
   });
 }
 
 for (const codec of ["lz4", "zstd", "gzip"] as const) {
   for (const [name, frame] of framesOf(codec)) {
-    Deno.test(`${codec} of other libraries unpacks: ${name}`, () => {
+    Deno.test(`decompress reads ${codec} written by other libraries: ${name}`, () => {
       assert.deepEqual(decompress(Compression[codec], frame, limit), name === "noise" ? noise : text);
     });
 
-    Deno.test(`${codec} of other libraries keeps to the limit: ${name}`, () => {
+    Deno.test(`decompress enforces the size limit on ${codec} written by other libraries: ${name}`, () => {
       const expected = name === "noise" ? noise : text;
       faultOf(decompress(Compression[codec], frame, expected.length - 1));
       assert.deepEqual(decompress(Compression[codec], frame, expected.length), expected);
@@ -87,13 +87,13 @@ for (const codec of ["lz4", "zstd", "gzip"] as const) {
   }
 }
 
-Deno.test("zstd: a bomb is refused without unpacking it", () => {
+Deno.test("zstd: decompress rejects a decompression bomb", () => {
   const bomb = zstdCompressSync(new Uint8Array(50_000_000));
   assert.ok(bomb.length < 10_000);
   assert.match(faultOf(decompress(Compression.zstd, bomb, 1_000_000)).message, /more than 1000000/);
 });
 
-Deno.test("zstd: the limit counts all frames together", () => {
+Deno.test("zstd: the limit on decompressed size applies to all frames together", () => {
   const frame = zstdCompressSync(new Uint8Array(600));
   const two = new Uint8Array(frame.length * 2);
   two.set(frame);
@@ -103,7 +103,7 @@ Deno.test("zstd: the limit counts all frames together", () => {
   faultOf(decompress(Compression.zstd, two, 600));
 });
 
-Deno.test("zstd: a skippable frame is stepped over", () => {
+Deno.test("zstd: decompress ignores a skippable frame, unless it is truncated", () => {
   const frame = zstdCompressSync(text);
   const skippable = Uint8Array.of(0x53, 0x2a, 0x4d, 0x18, 3, 0, 0, 0, 9, 9, 9);
   const both = new Uint8Array(skippable.length + frame.length);
@@ -113,7 +113,7 @@ Deno.test("zstd: a skippable frame is stepped over", () => {
   faultOf(decompress(Compression.zstd, skippable.subarray(0, 10), limit));
 });
 
-Deno.test("A compression kind that Kafka does not know is refused as unsupported", () => {
+Deno.test("decompress returns UNSUPPORTED_COMPRESSION_TYPE for an unknown codec", () => {
   for (const kind of [5, 6, 7, -1]) {
     assert.equal(faultOf(decompress(kind, text, limit)).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
     assert.equal(isKnownCompression(kind), false);
@@ -122,7 +122,7 @@ Deno.test("A compression kind that Kafka does not know is refused as unsupported
   assert.deepEqual([0, 1, 2, 3, 4].map(compressionName), ["none", "gzip", "snappy", "lz4", "zstd"]);
 });
 
-Deno.test("zstd: a batch of very many frames is refused, one of some is taken", () => {
+Deno.test("zstd: decompress accepts 1,024 frames, and rejects more", () => {
   const frame = zstdCompressSync(new Uint8Array(1));
   const frames = (count: number) => {
     const all = new Uint8Array(frame.length * count);
@@ -133,7 +133,7 @@ Deno.test("zstd: a batch of very many frames is refused, one of some is taken", 
   assert.match(faultOf(decompress(Compression.zstd, frames(1025), 1_000_000)).message, /more than 1024 frames/);
 });
 
-Deno.test("Every codec decodes into scratch memory, continues beyond it, and keeps to the limit", () => {
+Deno.test("Every codec decompresses into a ScratchBuffer, also output larger than it, up to the size limit", () => {
   const scratch = new ScratchBuffer();
   for (const codec of [Compression.gzip, Compression.snappy, Compression.lz4, Compression.zstd]) {
     for (const size of [2_000_000, 1152 * 1024, 1000]) {

@@ -13,11 +13,11 @@ import { damaged, javaBatch, seeded } from "./golden.ts";
 for (const result of ["commit", "abort"] as const) {
   const marker = { result, producerId: 4711, producerEpoch: 3, coordinatorEpoch: 9 };
 
-  Deno.test(`The ${result} marker of Java's broker is read`, () => {
+  Deno.test(`readEndTransactionMarker parses Apache Kafka's ${result} marker`, () => {
     assert.deepEqual(readEndTransactionMarker(javaBatch(`v2 marker ${result}`)), marker);
   });
 
-  Deno.test(`The ${result} marker is written as Java's broker writes it`, () => {
+  Deno.test(`buildEndTransactionMarker writes the same ${result} marker as Apache Kafka`, () => {
     const batch = buildEndTransactionMarker(marker, 1700000000000);
     setBaseOffset(batch, 0, 42);
     setLeaderEpoch(batch, 0, 7);
@@ -27,7 +27,7 @@ for (const result of ["commit", "abort"] as const) {
   });
 }
 
-Deno.test("A data batch and control records of other types are no markers", () => {
+Deno.test("readEndTransactionMarker returns null for data batches and other control records", () => {
   assert.equal(readEndTransactionMarker(javaBatch("v2 transactional")), null);
   const leaderChange = buildBatch({
     records: [{ key: Uint8Array.of(0, 0, 0, 2), value: new Uint8Array(6) }],
@@ -38,14 +38,14 @@ Deno.test("A data batch and control records of other types are no markers", () =
   assert.equal(readEndTransactionMarker(buildBatch({ records: [{ key: "k", value: "v" }], isControl: true })), null);
 });
 
-Deno.test("A marker is found in the middle of a buffer", () => {
+Deno.test("readEndTransactionMarker reads a marker in the middle of a buffer", () => {
   const marker = javaBatch("v2 marker abort");
   const buffer = new Uint8Array(marker.length + 10);
   buffer.set(marker, 10);
   assert.equal(readEndTransactionMarker(buffer, 10)?.result, "abort");
 });
 
-Deno.test("A damaged marker is read as something or as null, never with an exception", () => {
+Deno.test("readEndTransactionMarker never throws on a corrupted marker", () => {
   const random = seeded(61);
   for (const broken of damaged(javaBatch("v2 marker commit"), random, 2000)) {
     const marker = readEndTransactionMarker(broken);

@@ -32,7 +32,7 @@ for (const [name, compute] of Object.entries({ crc32c, crc32cByTables })) {
   });
 }
 
-Deno.test("crc32c folds larger inputs on this runtime", () => {
+Deno.test("The fast (folding) implementation of crc32c is available on this runtime", () => {
   assert.notEqual(makeFoldedCrc32c(() => 0), null);
 });
 

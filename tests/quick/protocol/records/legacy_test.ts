@@ -68,7 +68,7 @@ for (const format of [0, 1] as const) {
       assert.deepEqual(found.map((record) => record.offset), [0, 1, 2, 3]);
     });
 
-    Deno.test(`Down-conversion to magic ${format} with ${name} comes back with offsets, keys and values`, () => {
+    Deno.test(`Down-conversion to magic ${format} with ${name} keeps offsets, keys and values`, () => {
       const batch = buildBatch({ records: smallRecords, compression: Compression[name], baseOffset: 5000 });
       const set = downConvert(batch, format);
       assert.ok(!(set instanceof RecordsFault));
@@ -80,7 +80,7 @@ for (const format of [0, 1] as const) {
   }
 
   for (const name of ["gzip", "snappy", "lz4"] as const) {
-    Deno.test(`A large wrapper of magic ${format} with ${name} unpacks`, () => {
+    Deno.test(`upConvert reads a large ${name} wrapper message of magic ${format}`, () => {
       assert.deepEqual(
         plainRecords(converted(javaBatch(`v${format} ${name} large`)))[0].value,
         readable(largeValue),
@@ -89,7 +89,7 @@ for (const format of [0, 1] as const) {
   }
 
   for (const name of ["gzip", "snappy", "lz4"] as const) {
-    Deno.test(`Down-conversion to magic ${format} with ${name} wraps the very message set that Java wraps`, () => {
+    Deno.test(`Down-conversion to magic ${format} with ${name} gives the same inner message set as Java`, () => {
       const valueAt = format === 0 ? 26 : 34;
       const unwrap = (wrapper: Uint8Array) =>
         decompress(Compression[name], wrapper.subarray(valueAt), 10_000, { lz4BrokenHeaderChecksum: format === 0 });
@@ -104,23 +104,23 @@ for (const format of [0, 1] as const) {
     });
   }
 
-  Deno.test(`Uncompressed down-conversion to magic ${format} gives Java's very bytes`, () => {
+  Deno.test(`Uncompressed down-conversion to magic ${format} gives the same bytes as Java`, () => {
     assert.deepEqual(downConvert(javaBatch("v2 none"), format), javaBatch(`v${format} none`));
   });
 }
 
-Deno.test("A wrapper stamped with append time gives its time to all messages inside", () => {
+Deno.test("upConvert gives a LogAppendTime wrapper's timestamp to all its inner messages", () => {
   const records = plainRecords(converted(javaBatch("v1 gzip log append time"), { timestampAfterMaxMs: 1e12 }));
   assert.deepEqual(records.map((record) => record.timestamp), Array(4).fill(1700000009999));
 });
 
-Deno.test("Several wrappers of one set become one batch in their order", () => {
+Deno.test("upConvert merges several wrapper messages into one batch, in order", () => {
   const batch = converted(concatenate([javaBatch("v1 gzip"), javaBatch("v1 none"), javaBatch("v1 gzip")]));
   assert.deepEqual(plainRecords(batch), [...expectedRecords(1), ...expectedRecords(1), ...expectedRecords(1)]);
   assert.equal(compressionOf(batch), Compression.gzip);
 });
 
-Deno.test("A cut last message is dropped, a set without a whole message is corrupt", () => {
+Deno.test("upConvert drops a truncated last message, and rejects a set without a complete message", () => {
   const whole = javaBatch("v1 none");
   const firstEnd = sizeInBytes(whole);
   assert.deepEqual(plainRecords(converted(whole.subarray(0, firstEnd + 20))), expectedRecords(1).slice(0, 1));
@@ -130,7 +130,7 @@ Deno.test("A cut last message is dropped, a set without a whole message is corru
   assert.equal(refusal(null).errorCode, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("A wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
+Deno.test("upConvert rejects a wrong CRC-32, of an outer or an inner message", () => {
   for (const name of ["v0 none", "v1 none", "v0 gzip", "v1 lz4"] as JavaBatch[]) {
     const set = javaBatch(name);
     set[set.length - 1] ^= 1;
@@ -154,7 +154,7 @@ Deno.test("A wrong CRC-32 is corrupt, outside and inside a wrapper", () => {
   assert.deepEqual(plainRecords(converted(sealed(whole))), expectedRecords(1));
 });
 
-Deno.test("Impossible sizes and magics are corrupt; impossible field lengths under a valid CRC are invalid", () => {
+Deno.test("upConvert returns CORRUPT_MESSAGE for a bad size or magic, INVALID_RECORD for a bad field length", () => {
   const corrupt: [string, (message: Uint8Array) => void][] = [
     ["size 0", (message) => writeInt32(message, 8, 0)],
     ["size 13", (message) => writeInt32(message, 8, 13)],
@@ -178,12 +178,12 @@ Deno.test("Impossible sizes and magics are corrupt; impossible field lengths und
   }
 });
 
-Deno.test("Messages of different magic in one set are invalid", () => {
+Deno.test("upConvert returns INVALID_RECORD for a message set that mixes magic 0 and 1", () => {
   const mixed = concatenate([javaBatch("v0 none"), javaBatch("v1 none")]);
   assert.equal(refusal(mixed).errorCode, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("zstd and unknown compression in old messages are unsupported", () => {
+Deno.test("upConvert returns UNSUPPORTED_COMPRESSION_TYPE for zstd and unknown codecs", () => {
   for (const kind of [Compression.zstd, 5, 7]) {
     const set = javaBatch("v1 gzip");
     set[17] = kind;
@@ -191,7 +191,7 @@ Deno.test("zstd and unknown compression in old messages are unsupported", () => 
   }
 });
 
-Deno.test("A topic's rules hold for converted batches too", () => {
+Deno.test("upConvert enforces a topic's limits on null keys, timestamps and size", () => {
   const keyless = refusal(javaBatch("v1 none"), { requiresKeys: true });
   assert.equal(keyless.errorCode, ErrorCode.INVALID_RECORD);
   assert.deepEqual(keyless.recordErrors.map((error) => error.batchIndex), [1]);
@@ -208,7 +208,7 @@ Deno.test("A topic's rules hold for converted batches too", () => {
   assert.equal(refusal(javaBatch("v0 none"), { maxMessageBytes: 60 }).errorCode, ErrorCode.MESSAGE_TOO_LARGE);
 });
 
-Deno.test("A batch of magic 2 in an old request is checked as it is", () => {
+Deno.test("upConvert validates a batch of magic 2, and passes it on unchanged", () => {
   assert.deepEqual(converted(javaBatch("v2 gzip")), javaBatch("v2 gzip"));
   assert.equal(refusal(javaBatch("v2 zstd")).errorCode, ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
   const twoFaults = buildBatch({ records: [{ value: "v" }, { key: "k", value: "v", timestamp: 2 ** 50 }] });
@@ -232,7 +232,7 @@ Deno.test("upConvert never throws, whatever the bytes", () => {
   }
 });
 
-Deno.test("Down-conversion leaves out control batches, batches without records and what lies before the offset", () => {
+Deno.test("Down-conversion omits control batches, empty batches and records before the fetch offset", () => {
   const first = buildBatch({ records: [{ value: "a" }, { value: "b" }, { value: "c" }] });
   const marker = buildEndTransactionMarker(
     { result: "commit", producerId: 1, producerEpoch: 0, coordinatorEpoch: 0 },
@@ -248,7 +248,7 @@ Deno.test("Down-conversion leaves out control batches, batches without records a
   assert.deepEqual(downConvert(marker, 0), new Uint8Array(0));
 });
 
-Deno.test("Down-conversion to magic 1 carries append time, to magic 0 no time", () => {
+Deno.test("Down-conversion keeps LogAppendTime for magic 1, and drops its attribute for magic 0", () => {
   const batch = buildBatch({ records: smallRecords, compression: Compression.lz4 });
   applyTimestampType(batch, 0, "logAppendTime", 1700000001111);
   const set = downConvert(batch, 1);
@@ -260,7 +260,7 @@ Deno.test("Down-conversion to magic 1 carries append time, to magic 0 no time", 
   assert.equal(old[17], Compression.lz4);
 });
 
-Deno.test("lz4 for magic 0 has the header checksum that those clients compute", () => {
+Deno.test("Down-conversion writes Java's lz4 frame header, with the broken checksum for magic 0", () => {
   const set = downConvert(javaBatch("v2 lz4"), 0);
   assert.ok(!(set instanceof RecordsFault));
   const java = javaBatch("v0 lz4");
@@ -270,7 +270,7 @@ Deno.test("lz4 for magic 0 has the header checksum that those clients compute", 
   assert.deepEqual(next.subarray(34, 41), javaBatch("v1 lz4").subarray(34, 41));
 });
 
-Deno.test("zstd cannot be down-converted, and cut batches are a fault", () => {
+Deno.test("downConvert rejects zstd and truncated batches", () => {
   for (const format of [0, 1] as const) {
     const zstd = downConvert(javaBatch("v2 zstd"), format);
     assert.ok(zstd instanceof RecordsFault);
@@ -280,7 +280,7 @@ Deno.test("zstd cannot be down-converted, and cut batches are a fault", () => {
   }
 });
 
-Deno.test("Small records that would take too much in an old format are a fault", () => {
+Deno.test("downConvert rejects a batch whose converted size would exceed the limit", () => {
   const batch = buildBatch({ compression: Compression.gzip, records: Array.from({ length: 1000 }, () => ({})) });
   const limit = 9000; // they take 7 or 8 bytes each in the batch, and 26 or 34 in a set
   for (const format of [0, 1] as const) {
@@ -290,7 +290,7 @@ Deno.test("Small records that would take too much in an old format are a fault",
   }
 });
 
-Deno.test("What many wrappers unpack to counts together", () => {
+Deno.test("upConvert applies the limit on decompressed size to all wrapper messages together", () => {
   const setIn = (compression: Compression) =>
     downConvert(buildBatch({ records: [{ value: new Uint8Array(2000) }], compression }), 1) as Uint8Array;
   const two = concatenate([setIn(Compression.gzip), setIn(Compression.gzip)]);
@@ -301,7 +301,7 @@ Deno.test("What many wrappers unpack to counts together", () => {
   }
 });
 
-Deno.test("A set that makes too large a batch in any case is refused as it is", () => {
+Deno.test("upConvert returns MESSAGE_TOO_LARGE for a message set far over max.message.bytes", () => {
   const message = javaBatch("v1 none");
   const messages = new Uint8Array(6 * rules.maxMessageBytes);
   messages.set(message);
@@ -309,7 +309,7 @@ Deno.test("A set that makes too large a batch in any case is refused as it is", 
   assert.deepEqual([errorCode, isTooLarge], [ErrorCode.MESSAGE_TOO_LARGE, false]);
 });
 
-Deno.test("Many tiny wrappers exceed the limit on decompressed bytes", () => {
+Deno.test("upConvert counts an overhead per wrapper message towards the limit on decompressed size", () => {
   const wrapper = downConvert(buildBatch({ records: [{}], compression: Compression.gzip }), 0) as Uint8Array;
   const set = Uint8Array.from(Array(100).fill([...wrapper]).flat());
   const outcome = upConvert(set, rules, 50_000);

@@ -62,10 +62,11 @@ const unportable: Record<string, [Compression, Uint8Array]> = {
 };
 
 for (const [name, [codec, payload]] of Object.entries(unportable)) {
-  Deno.test(`A batch with ${name} is compressed anew`, () => assert.deepEqual(stored(codec, payload), batchIn(codec)));
+  Deno.test(`Produce recompresses a batch with ${name}`, () =>
+    assert.deepEqual(stored(codec, payload), batchIn(codec)));
 }
 
-Deno.test("An lz4 block that just follows the rules for its end is stored as it is", () => {
+Deno.test("Produce does not recompress an lz4 block that only just meets the end-of-block rules", () => {
   const payload = lz4Frame(0x60, 0x40, strictBlock);
   assert.deepEqual(stored(lz4, payload).subarray(HEADER_BYTES), payload);
 });

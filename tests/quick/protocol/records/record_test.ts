@@ -53,7 +53,7 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("buildBatch writes the very bytes that Java's producer writes", () => {
+Deno.test("buildBatch writes the same bytes as the Java producer", () => {
   assert.deepEqual(buildBatch({ records: smallRecords }), javaBatch("v2 none"));
   const transactional = buildBatch({
     records: smallRecords,
@@ -65,7 +65,7 @@ Deno.test("buildBatch writes the very bytes that Java's producer writes", () => 
   assert.deepEqual(transactional, javaBatch("v2 transactional"));
 });
 
-Deno.test("Records of a batch with append time all have it", () => {
+Deno.test("recordsOf gives every record of a LogAppendTime batch the batch's timestamp", () => {
   const found = readableRecords(recordsOf(javaBatch("v2 log append time")));
   assert.deepEqual(found.map((record) => record.timestamp), Array(4).fill(1700000009999));
   assert.deepEqual(found.map((record) => record.offset), [100, 101, 102, 103]);
@@ -86,13 +86,13 @@ Deno.test("buildBatch keeps gaps in the offsets and the given header fields", ()
   assert.deepEqual(found.map((record) => [record.offset, record.timestamp]), [[13, 5], [70_010, 8]]);
 });
 
-Deno.test("A batch without records keeps its range and reads as none", () => {
+Deno.test("A batch without records is valid, and recordsOf returns an empty list for it", () => {
   const batch = buildBatch({ records: [], lastOffsetDelta: 9 });
   assert.equal(checkBatch(batch, 0), "whole");
   assert.deepEqual(recordsOf(batch), []);
 });
 
-Deno.test("forEachRecord stops when the visitor says so", () => {
+Deno.test("forEachRecord stops when its callback returns false", () => {
   const seen: number[] = [];
   const fault = forEachRecord(javaBatch("v2 zstd"), (record) => {
     seen.push(record.offset);
@@ -102,7 +102,7 @@ Deno.test("forEachRecord stops when the visitor says so", () => {
   assert.deepEqual(seen, [0, 1]);
 });
 
-Deno.test("A cursor opens one batch after the other, and none of a batch that cannot be opened", () => {
+Deno.test("RecordCursor can be rewound and reused, and yields no records for a corrupt batch", () => {
   const cursor = new RecordCursor(new ScratchBuffer());
   const offsets = () => {
     const found: number[] = [];
@@ -135,7 +135,7 @@ Deno.test("openRecords reads a batch in the middle of a buffer", () => {
   assert.deepEqual(keys, ["key-0", null, "gone", ""]);
 });
 
-Deno.test("A wrong records count is a fault, in both directions", () => {
+Deno.test("recordsOf returns INVALID_RECORD if a batch's record count is too low or too high", () => {
   for (const count of [3, 5]) {
     const batch = javaBatch("v2 none");
     writeInt32(batch, 57, count);
@@ -146,12 +146,12 @@ Deno.test("A wrong records count is a fault, in both directions", () => {
   }
 });
 
-Deno.test("Records that unpack to more than the limit are a fault", () => {
+Deno.test("recordsOf rejects records that decompress to more than the limit", () => {
   const batch = javaBatch("v2 gzip large");
   assert.ok(recordsOf(batch, 1000) instanceof RecordsFault);
 });
 
-Deno.test("Wrong lengths inside a record are faults", () => {
+Deno.test("recordsOf rejects a record with a wrong length in any field", () => {
   const good = buildBatch({ records: [{ key: "k", value: "v", headers: [{ key: "h", value: "x" }] }] });
   // length 24, attributes 0, time 0, offset 0, key 2 k, value 2 v, count 2, key 2 h, value 2 x (zigzag)
   assert.equal(good.length, HEADER_BYTES + 13);
@@ -175,7 +175,7 @@ Deno.test("Wrong lengths inside a record are faults", () => {
   }
 });
 
-Deno.test("Reading damaged records ends in records or a fault, never in an exception", () => {
+Deno.test("recordsOf never throws on corrupted records", () => {
   const random = seeded(31);
   const batch = javaBatch("v2 none");
   for (const payload of damaged(batch.slice(HEADER_BYTES), random, 3000)) {
@@ -188,7 +188,7 @@ Deno.test("Reading damaged records ends in records or a fault, never in an excep
   }
 });
 
-Deno.test("Stamped append time is what readers see, also where records have times beyond 2^53", () => {
+Deno.test("recordsOf returns the log append time even if the records' own timestamps are extreme", () => {
   const batch = buildBatch({ records: [{ timestamp: Number.MAX_SAFE_INTEGER }, { timestamp: 0 }] });
   setMaxTimestampAndType(batch, 0, 1234, "logAppendTime");
   assert.deepEqual(readableRecords(recordsOf(batch)).map((record) => record.timestamp), [1234, 1234]);

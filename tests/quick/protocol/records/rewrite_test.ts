@@ -27,7 +27,7 @@ function source(compression: Compression): Uint8Array {
 }
 
 for (const name of kinds) {
-  Deno.test(`filterBatch with ${name} keeps the range, the producer and the kept records as they were`, () => {
+  Deno.test(`filterBatch with ${name} preserves the offset range, the producer fields and the retained records`, () => {
     const batch = source(Compression[name]);
     const before = ok(recordsOf(batch));
     const after = ok(filterBatch(batch, 0, (record) => record.offset === 901 || record.offset === 902));
@@ -69,7 +69,7 @@ for (const name of kinds) {
   }
 }
 
-Deno.test("A batch whose records all go keeps its range", () => {
+Deno.test("filterBatch keeps a batch's offset range when it removes all records", () => {
   for (const name of kinds) {
     const after = ok(filterBatch(source(Compression[name]), 0, () => false));
     assert.equal(header.checkBatch(after, 0), "whole");
@@ -80,27 +80,27 @@ Deno.test("A batch whose records all go keeps its range", () => {
   }
 });
 
-Deno.test("Append time stays when records go", () => {
+Deno.test("filterBatch keeps a batch's log append time when it removes records", () => {
   const batch = javaBatch("v2 log append time");
   const after = ok(filterBatch(batch, 0, (record) => record.offset === 103));
   assert.equal(header.maxTimestamp(after), 1700000009999);
   assert.equal(ok(recordsOf(after))[0].timestamp, 1700000009999);
 });
 
-Deno.test("filterBatch has room for the smallest records, which grow most under another base timestamp", () => {
+Deno.test("filterBatch keeps tiny records intact when a delete horizon enlarges their timestamp deltas", () => {
   const batch = buildBatch({ records: Array.from({ length: 1_000 }, () => ({})), timestamp: 0 });
   const after = ok(filterBatch(batch, 0, () => true, { deleteHorizonMs: 2 ** 52 }));
   assert.deepEqual(ok(recordsOf(after)), ok(recordsOf(batch)));
 });
 
-Deno.test("filterBatch leaves the batch it reads as it was", () => {
+Deno.test("filterBatch does not modify its input", () => {
   const batch = source(Compression.none);
   const copy = batch.slice();
   ok(filterBatch(batch, 0, () => true, { deleteHorizonMs: 5 }));
   assert.deepEqual(batch, copy);
 });
 
-Deno.test("Records that cannot be read are a fault", () => {
+Deno.test("filterBatch and recompressBatch return a RecordsFault for corrupt records", () => {
   const batch = source(Compression.gzip);
   batch.fill(7, 61);
   assert.ok(filterBatch(batch, 0, () => true) instanceof RecordsFault);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { ScratchBuffer } from "../../../../lib/protocol/records/scratch_buffer.ts";
 
-Deno.test("Scratch memory is used again after it was cleared, and not before, however much is taken", () => {
+Deno.test("ScratchBuffer reuses memory only after clear(), and does not keep large allocations", () => {
   const scratch = new ScratchBuffer();
   const taken = [10, 100_000, 3_000_000, 5_000_000, 20].map((length, i) => scratch.take(length).fill(i + 1));
   for (const [i, bytes] of taken.entries()) assert.ok(bytes.every((byte) => byte === i + 1), `piece ${i}`);

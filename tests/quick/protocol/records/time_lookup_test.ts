@@ -12,7 +12,7 @@ const firstSince = (batch: Uint8Array, timestampMs: number, fromOffset = 0) =>
 const newest = (batch: Uint8Array, fromOffset = 0) => findByTime(batch, { timestampMs: null, fromOffset });
 
 for (const name of kinds) {
-  Deno.test(`The first record since a time is found inside the batch (${name})`, () => {
+  Deno.test(`findByTime returns a batch's first record at or after a timestamp (${name})`, () => {
     const batch = batchOf([100, 200, 300, 400], Compression[name]);
     assert.deepEqual(firstSince(batch, 250), { offset: 2, timestamp: 300 });
     assert.deepEqual(firstSince(batch, 300), { offset: 2, timestamp: 300 });
@@ -21,20 +21,20 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("The first record goes by offset, not by time, and no further back than the log", () => {
+Deno.test("findByTime returns the lowest matching offset from fromOffset on, not the closest timestamp", () => {
   const batch = batchOf([300, 100, 250], Compression.none, 50);
   assert.deepEqual(firstSince(batch, 200), { offset: 50, timestamp: 300 });
   assert.deepEqual(firstSince(batch, 200, 51), { offset: 52, timestamp: 250 });
   assert.equal(firstSince(batch, 200, 53), null);
 });
 
-Deno.test("The first of the newest records is found", () => {
+Deno.test("findByTime without a timestamp returns the first record that has the maximum timestamp", () => {
   assert.deepEqual(newest(batchOf([100, 400, 300, 400])), { offset: 1, timestamp: 400 });
   assert.deepEqual(newest(batchOf([100, 400, 300, 400]), 2), { offset: 3, timestamp: 400 });
   assert.equal(newest(batchOf([100]), 1), null);
 });
 
-Deno.test("With append time every record has the batch's time, and the first one is found", () => {
+Deno.test("findByTime returns the first record of a LogAppendTime batch, with the batch's timestamp", () => {
   const batch = batchOf([100, 400, 300]);
   applyTimestampType(batch, 0, "logAppendTime", 1000);
   setBaseOffset(batch, 0, 7);
@@ -43,13 +43,13 @@ Deno.test("With append time every record has the batch's time, and the first one
   assert.deepEqual(newest(batch), { offset: 7, timestamp: 1000 });
 });
 
-Deno.test("A batch without records has no record at any time", () => {
+Deno.test("findByTime returns null for a batch without records", () => {
   const batch = buildBatch({ records: [], lastOffsetDelta: 5 });
   assert.equal(firstSince(batch, 0), null);
   assert.equal(newest(batch), null);
 });
 
-Deno.test("Records that cannot be read are a fault", () => {
+Deno.test("findByTime returns a RecordsFault for corrupt records", () => {
   const batch = batchOf([100], Compression.gzip);
   batch.fill(0, 61);
   assert.ok(firstSince(batch, 0) instanceof RecordsFault);

@@ -50,23 +50,23 @@ function assertValid(records: Uint8Array, overrides: Partial<ProduceRules> = {})
 }
 
 for (const name of kinds) {
-  Deno.test(`A batch of Java's producer with ${name} is valid as it is`, () => {
+  Deno.test(`validateProduced accepts the Java producer's batch unchanged (${name})`, () => {
     const batch = javaBatch(`v2 ${name}`);
     assert.deepEqual(validateProduced(batch, rules), { kind: "valid", batch });
   });
 }
 
-Deno.test("No records, or records of length 0, are invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for null or empty records", () => {
   assertRefused(null, ErrorCode.INVALID_RECORD);
   assertRefused(new Uint8Array(0), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("Two batches are invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for two batches", () => {
   assertRefused(concatenate([javaBatch("v2 none"), javaBatch("v2 gzip")]), ErrorCode.INVALID_RECORD);
   assertRefused(concatenate([javaBatch("v2 none"), javaBatch("v1 none")]), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("Bytes behind the batch that are no whole batch are left out", () => {
+Deno.test("validateProduced drops an incomplete batch after the first one", () => {
   const batch = javaBatch("v2 none");
   for (const rest of [Uint8Array.of(1), new Uint8Array(11), javaBatch("v2 gzip").subarray(0, 80)]) {
     assert.deepEqual(validateProduced(concatenate([batch, rest]), rules), { kind: "valid", batch });
@@ -74,18 +74,18 @@ Deno.test("Bytes behind the batch that are no whole batch are left out", () => {
   assertRefused(concatenate([batch, new Uint8Array(12)]), ErrorCode.CORRUPT_MESSAGE);
 });
 
-Deno.test("Messages of magic 0 and 1 are invalid from Produce v3 on", () => {
+Deno.test("validateProduced returns INVALID_RECORD for magic 0 and 1", () => {
   assertRefused(javaBatch("v0 none"), ErrorCode.INVALID_RECORD);
   assertRefused(javaBatch("v1 gzip"), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("An unknown magic is corrupt", () => {
+Deno.test("validateProduced returns CORRUPT_MESSAGE for an unknown magic", () => {
   for (const magic of [3, 127, 128, 255]) {
     assertRefused(changed((batch) => batch[16] = magic), ErrorCode.CORRUPT_MESSAGE);
   }
 });
 
-Deno.test("A wrong CRC is corrupt, whichever covered byte changed", () => {
+Deno.test("validateProduced returns CORRUPT_MESSAGE if any byte of the records fails the CRC", () => {
   const good = javaBatch("v2 none");
   for (let at = HEADER_BYTES; at < good.length; at++) {
     const batch = good.slice();
@@ -93,7 +93,7 @@ Deno.test("A wrong CRC is corrupt, whichever covered byte changed", () => {
     assertRefused(batch, ErrorCode.CORRUPT_MESSAGE);
   }
 });
-Deno.test("A count of records that the batch has no room for is invalid: it would take as many offsets", () => {
+Deno.test("validateProduced returns INVALID_RECORD for a record count that the batch cannot hold", () => {
   for (const [kind, count] of [["none", 1_000_000], ["gzip", 2 ** 31 - 1]] as const) {
     const batch = changed((batch) => {
       writeInt16(batch, 21, Compression[kind]);
@@ -104,13 +104,13 @@ Deno.test("A count of records that the batch has no room for is invalid: it woul
   }
 });
 
-Deno.test("Base offset and leader epoch as sent do not matter", () => {
+Deno.test("validateProduced accepts any base offset and leader epoch", () => {
   assertValid(changed((batch) => writeInt64(batch, 0, 999)));
   assertValid(changed((batch) => writeInt64(batch, 0, -5)));
   assertValid(changed((batch) => writeInt32(batch, 12, 7)));
 });
 
-Deno.test("Lengths that are negative, too small or beyond the buffer are refused", () => {
+Deno.test("validateProduced rejects a batch length that is negative, too small or beyond the buffer", () => {
   for (const length of [-1, -2147483648, 0, 1]) {
     assertRefused(unsealed((batch) => writeInt32(batch, 8, length)), ErrorCode.CORRUPT_MESSAGE);
   }
@@ -124,7 +124,7 @@ Deno.test("Lengths that are negative, too small or beyond the buffer are refused
   }
 });
 
-Deno.test("A batch of max.message.bytes is valid, one byte more is too large", () => {
+Deno.test("validateProduced accepts max.message.bytes, and returns MESSAGE_TOO_LARGE for one byte more", () => {
   const batch = javaBatch("v2 none");
   assertValid(batch, { maxMessageBytes: batch.length });
   assertRefused(batch, ErrorCode.MESSAGE_TOO_LARGE, { maxMessageBytes: batch.length - 1 });
@@ -137,13 +137,13 @@ Deno.test("zstd is unsupported before Produce v7", () => {
   assertValid(javaBatch("v2 lz4"), { apiVersion: 3 });
 });
 
-Deno.test("Compression types 5 to 7 are unsupported", () => {
+Deno.test("validateProduced returns UNSUPPORTED_COMPRESSION_TYPE for compression types 5 to 7", () => {
   for (const kind of [5, 6, 7]) {
     assertRefused(changed((batch) => batch[22] |= kind), ErrorCode.UNSUPPORTED_COMPRESSION_TYPE);
   }
 });
 
-Deno.test("A count that is not positive or does not fit the offsets is invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD if the record count does not match the last offset delta", () => {
   for (const count of [0, -1, 3, 5, 2147483647]) {
     assertRefused(changed((batch) => writeInt32(batch, 57, count)), ErrorCode.INVALID_RECORD);
   }
@@ -152,12 +152,12 @@ Deno.test("A count that is not positive or does not fit the offsets is invalid",
   }
 });
 
-Deno.test("Control batches from clients are invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for a control batch", () => {
   assertRefused(javaBatch("v2 marker commit"), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => batch[22] |= 0x20), ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("Producer fields must make sense together", () => {
+Deno.test("validateProduced rejects a transactional batch with a negative producer ID, epoch or sequence", () => {
   assertValid(javaBatch("v2 transactional"));
   assertRefused(changed((batch) => writeInt32(batch, 53, -1)), ErrorCode.INVALID_RECORD);
   assertRefused(changed((batch) => writeInt16(batch, 51, -2)), ErrorCode.INVALID_PRODUCER_EPOCH);
@@ -169,7 +169,7 @@ const hour = 3_600_000;
 const at = (...offsetsMs: number[]): RecordInput[] => offsetsMs.map((ms) => ({ timestamp: nowMs + ms, value: "v" }));
 
 for (const name of kinds) {
-  Deno.test(`Records too far in the future are named (${name})`, () => {
+  Deno.test(`validateProduced lists records too far in the future with INVALID_TIMESTAMP (${name})`, () => {
     const compression = Compression[name];
     assertValid(buildBatch({ records: at(0, hour, -hour), compression }));
     const outcome = refusal(buildBatch({ records: at(0, hour + 1, -5, 2 * hour), compression }));
@@ -178,7 +178,7 @@ for (const name of kinds) {
     assert.match(outcome.recordErrors[0].message, new RegExp(`Timestamp ${nowMs + hour + 1} of message with offset 1`));
   });
 
-  Deno.test(`Records too far in the past are named, also behind a newer first record (${name})`, () => {
+  Deno.test(`validateProduced lists records too far in the past with INVALID_TIMESTAMP (${name})`, () => {
     const limits = { timestampBeforeMaxMs: hour };
     const compression = Compression[name];
     assertValid(buildBatch({ records: at(0, -hour), compression }), limits);
@@ -188,11 +188,11 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("Records without timestamp pass the limits", () => {
+Deno.test("validateProduced applies no timestamp limit to records without a timestamp", () => {
   assertValid(buildBatch({ records: [{ value: "a" }, { value: "b" }] }), { timestampBeforeMaxMs: 1 });
 });
 
-Deno.test("Limits of Long.MAX are none, and with append time there are none", () => {
+Deno.test("validateProduced applies no timestamp limit if it is Long.MAX_VALUE, or with LogAppendTime", () => {
   const old = buildBatch({ records: [{ timestamp: 0 }] });
   const future = buildBatch({ records: [{ timestamp: nowMs * 3 }] });
   assertValid(old, { timestampBeforeMaxMs: 2 ** 63 });
@@ -206,14 +206,14 @@ for (const name of kinds) {
   const records = at(-5, 7, 2);
   const right = { kind: "valid", batch: buildBatch({ records, compression }) };
 
-  Deno.test(`The max timestamp is computed from the records, and limits apply to them (${name})`, () => {
+  Deno.test(`validateProduced recomputes the max timestamp, and checks the records' own timestamps (${name})`, () => {
     for (const maxTimestamp of [-1, 0, nowMs, nowMs * 2]) {
       assert.deepEqual(validateProduced(buildBatch({ records, compression, maxTimestamp }), rules), right);
       assertRefused(buildBatch({ records: at(0, 7_200_000), compression, maxTimestamp }), ErrorCode.INVALID_TIMESTAMP);
     }
   });
 
-  Deno.test(`Records are renumbered, and flags that only a broker may set are cleared (${name})`, () => {
+  Deno.test(`validateProduced corrects offset deltas, and clears broker-only attributes (${name})`, () => {
     for (const deltas of [[0, 0, 0], [2, 1, 0], [0, 1, 300], [-1, 0, 1]]) {
       const wrong = records.map((record, index) => ({ ...record, offsetDelta: deltas[index] }));
       assert.deepEqual(validateProduced(buildBatch({ records: wrong, compression, lastOffsetDelta: 2 }), rules), right);
@@ -222,7 +222,7 @@ for (const name of kinds) {
     assert.deepEqual(validateProduced(flagged, rules), right);
   });
 
-  Deno.test(`A malformed record is invalid, and is named by its index (${name})`, () => {
+  Deno.test(`validateProduced returns INVALID_RECORD with the index of a malformed record (${name})`, () => {
     const random = new SeededRandom(compression);
     for (const flaw of recordFlaws) {
       const { batch, flawedIndex } = generateBatch(random, { flaw, compression, timestamp: nowMs });
@@ -232,7 +232,7 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("Records are refused if renumbering would take them over the limit for decompression", () => {
+Deno.test("validateProduced rejects a batch whose corrected offset deltas exceed the decompressed size limit", () => {
   const records = Array.from({ length: 100 }, () => ({ value: "x", timestamp: nowMs, offsetDelta: 0 }));
   const unpackedBytes = buildBatch({ records, lastOffsetDelta: 99 }).length - HEADER_BYTES;
   const kindWithin = (limit: number) =>
@@ -240,7 +240,7 @@ Deno.test("Records are refused if renumbering would take them over the limit for
   assert.deepEqual([kindWithin(unpackedBytes), kindWithin(unpackedBytes + 36)], ["refused", "valid"]);
 });
 
-Deno.test("A producer id that cannot be represented exactly is invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for a producer ID of 2^53", () => {
   assertRefused(
     buildBatch({ records: at(0), producerId: 2 ** 53, producerEpoch: 0, baseSequence: 0 }),
     ErrorCode.INVALID_RECORD,
@@ -258,14 +258,14 @@ for (const name of kinds) {
   });
 }
 
-Deno.test("Records that cannot be read are invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for records that cannot be parsed or decompressed", () => {
   const broken = changed((batch) => batch[61] = 0xff);
   assertRefused(broken, ErrorCode.INVALID_RECORD);
   const notGzip = changed((batch) => batch[22] |= Compression.gzip);
   assertRefused(notGzip, ErrorCode.INVALID_RECORD);
 });
 
-Deno.test("A bomb is invalid", () => {
+Deno.test("validateProduced returns INVALID_RECORD for a batch that decompresses to more than the limit", () => {
   const bomb = buildBatch({ records: [{ key: "k", value: new Uint8Array(500_000) }], compression: Compression.zstd });
   assertValid(bomb, { requiresKeys: true });
   const outcome = validateProduced(bomb, { ...rules, requiresKeys: true }, 400_000);
@@ -273,7 +273,7 @@ Deno.test("A bomb is invalid", () => {
   assert.equal(errorName(outcome.errorCode), errorName(ErrorCode.INVALID_RECORD));
 });
 
-Deno.test("A refusal names 1000 records at most", () => {
+Deno.test("validateProduced returns 1,000 record errors at most", () => {
   const records = Array.from({ length: 5000 }, () => ({ value: "" }));
   assert.equal(refusal(buildBatch({ records }), { requiresKeys: true }).recordErrors.length, 1000);
 });

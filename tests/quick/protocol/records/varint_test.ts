@@ -53,7 +53,7 @@ Deno.test("A varlong is exact over the whole range of int64", () => {
   }
 });
 
-Deno.test("A cut or endless varint marks the reader bad", () => {
+Deno.test("VarintReader sets its error flag on a truncated or overlong varint", () => {
   const endless = new Uint8Array(20).fill(0xff);
   for (const read of [(reader: VarintReader) => reader.varint(), (reader: VarintReader) => reader.varlong()]) {
     for (const bytes of [new Uint8Array(0), Uint8Array.of(0x80), endless]) {
@@ -64,7 +64,7 @@ Deno.test("A cut or endless varint marks the reader bad", () => {
   }
 });
 
-Deno.test("skip stays in place for null and marks the reader bad past the end", () => {
+Deno.test("VarintReader.skip ignores the null length -1, and sets the error flag past the end", () => {
   const reader = new VarintReader(new Uint8Array(5));
   reader.skip(-1);
   reader.skip(5);

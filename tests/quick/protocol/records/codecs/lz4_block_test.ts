@@ -35,7 +35,7 @@ Deno.test("Linked lz4 blocks decode with any distance and length, also after the
   }
 });
 
-Deno.test("An lz4 block that leaves its input or output is refused", () => {
+Deno.test("Lz4BlockDecoder rejects a block that would read or write out of bounds", () => {
   const decoder = new Lz4BlockDecoder();
   const blocks = {
     "empty": [],

@@ -22,7 +22,7 @@ Deno.test("lz4Compress writes independent blocks of 64 KiB, as Java's consumer d
   assert.equal(at + 4, packed.length);
 });
 
-Deno.test("lz4Compress stores what does not shrink", () => {
+Deno.test("lz4Compress writes incompressible data as uncompressed blocks", () => {
   const random = seeded(3);
   const bytes = Uint8Array.from({ length: 70_000 }, () => Math.floor(random() * 256));
   const packed = lz4Compress(bytes);
@@ -30,7 +30,7 @@ Deno.test("lz4Compress stores what does not shrink", () => {
   assert.deepEqual(lz4Decompress(packed, limit), bytes);
 });
 
-Deno.test("lz4Compress comes back for random inputs of random sizes", () => {
+Deno.test("Random inputs of random sizes round-trip through lz4Compress and lz4Decompress", () => {
   const random = seeded(8);
   for (let round = 0; round < 60; round++) {
     const bytes = compressible(random, Math.floor(random() ** 3 * 150_000));
@@ -66,7 +66,7 @@ Deno.test("lz4Decompress verifies header, block and content checksums and the co
   assert.match(faultAt(-1), /content checksum/);
 });
 
-Deno.test("lz4Decompress takes the header checksum of magic 0 only where it is asked to", () => {
+Deno.test("lz4Decompress accepts the broken header checksum of magic 0 only on request", () => {
   const old = lz4Compress(text, true);
   assert.notEqual(old[6], lz4Compress(text)[6]);
   assert.deepEqual(lz4Decompress(old, limit, true), text);

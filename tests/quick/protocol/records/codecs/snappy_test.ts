@@ -23,7 +23,7 @@ Deno.test("snappyCompress writes the framing of snappy-java with blocks of 32 Ki
   assert.equal(blocks, 3);
 });
 
-Deno.test("snappyDecompress reads streams joined with their headers", () => {
+Deno.test("snappyDecompress reads concatenated streams that each have a header", () => {
   const one = snappyCompress(text);
   const joined = new Uint8Array(one.length * 2);
   joined.set(one);
@@ -33,7 +33,7 @@ Deno.test("snappyDecompress reads streams joined with their headers", () => {
   assert.deepEqual(unpacked.subarray(text.length), text);
 });
 
-Deno.test("snappyDecompress refuses a literal whose length wraps around, instead of running in circles", () => {
+Deno.test("snappyDecompress rejects a literal whose length overflows, instead of looping forever", () => {
   const literal = Uint8Array.of(10, 0xfc, 0xf9, 0xff, 0xff, 0xff, 1, 2, 3);
   assert.ok(isFault(snappyDecompress(literal, limit)));
 });

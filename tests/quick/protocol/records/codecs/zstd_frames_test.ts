@@ -6,7 +6,7 @@ import { compressible, damaged, framesOf, seeded, text } from "../golden.ts";
 
 const frame = (name: string) => framesOf("zstd").find(([found]) => found === name)![1];
 
-Deno.test("zstdFrames finds the frames and what they say they unpack to", () => {
+Deno.test("zstdFrames splits its input into frames, with their declared content sizes", () => {
   const frames = zstdFrames(frame("two frames"));
   assert.ok(!(frames instanceof RecordsFault));
   assert.deepEqual(frames.map((found) => found.contentBytes), [70_000, null]);
@@ -22,7 +22,7 @@ Deno.test("zstdFrames reads content sizes of every width", () => {
   }
 });
 
-Deno.test("zstdFrames sees every cut", () => {
+Deno.test("zstdFrames returns a RecordsFault for a frame truncated at any byte", () => {
   const whole = frame("checksum");
   for (let length = 1; length < whole.length; length++) {
     assert.ok(zstdFrames(whole.subarray(0, length)) instanceof RecordsFault, `cut to ${length}`);
@@ -30,7 +30,7 @@ Deno.test("zstdFrames sees every cut", () => {
   assert.deepEqual(zstdFrames(new Uint8Array(0)), []);
 });
 
-Deno.test("zstdFrames of damaged frames stays within the bytes", () => {
+Deno.test("zstdFrames never returns more bytes than its corrupted input has", () => {
   const random = seeded(12);
   for (const broken of damaged(zstdCompressSync(compressible(random, 3000)), random, 300)) {
     const frames = zstdFrames(broken);
