@@ -4,7 +4,7 @@ import { FrameBuffers } from "../../../lib/network/server/frame_buffers.ts";
 import { FrameReader, SMALL_TLS_BUFFER_BYTES } from "../../../lib/network/server/frame_reader.ts";
 import { StreamSocket } from "../../../lib/network/stream_socket.ts";
 
-Deno.test("Frames arrive intact from a buffer that is reused, and leave only the small buffer behind", async () => {
+Deno.test("StreamSocket delivers frames intact from a reused read buffer, and no large buffer is retained", async () => {
   const socket = new StreamSocket(new PassThrough());
   const reader = new FrameReader(1 << 20, new FrameBuffers(), undefined, SMALL_TLS_BUFFER_BYTES);
   const shared = new Uint8Array(5000);

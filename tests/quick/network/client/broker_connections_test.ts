@@ -25,7 +25,7 @@ Deno.test("Requests to another broker go over one connection, and each gets its 
   connections.close();
 });
 
-Deno.test("A connection that has ended is reopened", async () => {
+Deno.test("BrokerConnections reconnects after the other broker has closed the connection", async () => {
   await using toy = toyBroker();
   const { connections, ask } = connectionsTo(() => toy.port);
   assert.equal(await ask("1"), 1);
@@ -36,7 +36,7 @@ Deno.test("A connection that has ended is reopened", async () => {
   connections.close();
 });
 
-Deno.test("A broker that is unknown, or does not listen, gives nothing", async () => {
+Deno.test("BrokerConnections returns null for a broker that is unknown or not listening", async () => {
   const { connections, ask } = connectionsTo(() => null);
   assert.equal(await ask("1"), null);
   connections.close();
@@ -48,7 +48,7 @@ Deno.test("A broker that is unknown, or does not listen, gives nothing", async (
   nobody.connections.close();
 });
 
-Deno.test("A broker that does not answer in time gives nothing, and the next request gets a new connection", async () => {
+Deno.test("BrokerConnections returns null on a timeout, and uses a new connection for the next request", async () => {
   const silent: Toys = { heartbeat: (request) => request.groupId === "never" ? new Promise(() => {}) : beat(request) };
   await using toy = toyBroker(silent);
   const { connections, ask, clock } = connectionsTo(() => toy.port);
@@ -61,7 +61,7 @@ Deno.test("A broker that does not answer in time gives nothing, and the next req
   connections.close();
 });
 
-Deno.test("Closing the connections ends what waits", async () => {
+Deno.test("BrokerConnections returns null for pending and later requests once it is closed", async () => {
   await using toy = toyBroker({ heartbeat: () => new Promise(() => {}) });
   const { connections, ask } = connectionsTo(() => toy.port);
   const waiting = ask("never");
@@ -71,7 +71,7 @@ Deno.test("Closing the connections ends what waits", async () => {
   assert.equal(await ask("1"), null);
 });
 
-Deno.test("Calls that wait for a connect that hangs go on with the next connection", async () => {
+Deno.test("BrokerConnections moves requests that wait for a hung connect to a new connection", async () => {
   await using toy = toyBroker();
   const { connections, ask, clock } = connectionsTo(() => toy.port);
   const { connect } = Deno;

@@ -19,7 +19,7 @@ function connectTo({ port, clock }: ToyBroker, logIn?: Transport["logIn"]) {
   };
 }
 
-Deno.test("A session is renewed once, after the requests in flight and before later requests", async () => {
+Deno.test("A client connection re-authenticates once, after the requests in flight and before later ones", async () => {
   const arrived = Promise.withResolvers<void>();
   const gate = Promise.withResolvers<void>();
   const events: string[] = [];
@@ -55,7 +55,7 @@ Deno.test("The timeout of one request fails all requests of its connection", asy
   await Promise.all([...calls, client.ask("2")].map((call) => assert.rejects(call, /no response within 100 ms/)));
 });
 
-Deno.test("A refused authentication is not a failure that clients retry", async () => {
+Deno.test("A client connection reports a failed authentication as a non-retriable error", async () => {
   await using toy = toyBroker();
   using client = connectTo(toy, () => Promise.reject(new Error("wrong password")));
   const error = await client.ask("1").catch((error) => error);

@@ -34,7 +34,7 @@ function lossy({ client }: WireBroker): Brokers {
   };
 }
 
-Deno.test("A retry duplicates nothing, deleted records are skipped, and a new topic is not taken for the old", async () => {
+Deno.test("RecordWriter retries without duplicates; RecordReader skips deleted records and detects a recreated topic", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const leaders = new Leaders(lossy(wire), systemClock);
@@ -52,7 +52,7 @@ Deno.test("A retry duplicates nothing, deleted records are skipped, and a new to
   await assert.rejects(reader.poll(), /deleted and created again/);
 });
 
-Deno.test("A client notices partitions that were added", async () => {
+Deno.test("The record client finds new partitions once its cached metadata has expired", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const clock = new ManualClock();
@@ -68,7 +68,7 @@ Deno.test("A client notices partitions that were added", async () => {
   assert.equal((await leaders.partitionsOf("t")).length, 3);
 });
 
-Deno.test("Partitions take turns if only the first record of each poll is taken", async () => {
+Deno.test("RecordReader rotates over partitions if only the first record of each poll is consumed", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t", {}, 2);
   const leaders = new Leaders(lossy(wire), systemClock);

@@ -21,7 +21,7 @@ import { fetched, fetchOf, heartbeat, produceOf, toyBroker } from "./toy_broker.
 const MIB = 1 << 20;
 const frame = requestFrame(produceRequest, 9, produceOf(0, 200_000), { correlationId: 1 });
 
-Deno.test("An unfinished request has a deadline, which is short if another request waits for its memory", async () => {
+Deno.test("A partly received request times out, and sooner if another request waits for its memory", async () => {
   const memory = memoryBudget(undefined, MIB / 2);
   await using broker = toyBroker({}, { memory });
   for (const isContended of [false, true]) {
@@ -40,7 +40,7 @@ Deno.test("An unfinished request has a deadline, which is short if another reque
   assert.equal(broker.handled.length, 1);
 });
 
-Deno.test("Unread responses hold up the further fetches of their client for a while, and not its heartbeats", async () => {
+Deno.test("A client's unread responses delay its other Fetch requests until a timeout, but not its heartbeats", async () => {
   const memory = memoryBudget(32 * MIB);
   await using broker = toyBroker({ fetch: ({ maxBytes }) => fetched(maxBytes) }, { memory });
   const deaf = await broker.connect();
@@ -57,7 +57,7 @@ Deno.test("Unread responses hold up the further fetches of their client for a wh
   await until(() => memory.responses.usedBytes === 0, "the release");
 });
 
-Deno.test("A connection that makes progress keeps contended memory, unlike one that trickles", () => {
+Deno.test("A connection keeps contended memory only while it transfers a minimum number of bytes", () => {
   for (const [direction, pool] of [["received", "requests"], ["sent", "responses"]] as const) {
     const clock = new SimulatedClock();
     const budget = memoryBudget();
@@ -73,7 +73,7 @@ Deno.test("A connection that makes progress keeps contended memory, unlike one t
   }
 });
 
-Deno.test("The progress that keeps a request's memory grows with that memory", () => {
+Deno.test("The transfer rate that a request needs to keep contended memory grows with its size", () => {
   const clock = new SimulatedClock();
   const budget = memoryBudget();
   const memory = new ConnectionMemory(budget, clock, { client: () => "a", admits: () => true, granted() {} });
@@ -86,7 +86,7 @@ Deno.test("The progress that keeps a request's memory grows with that memory", (
   }
 });
 
-Deno.test("Far beyond its share, a client gets an error instead of a large response, and can retry", async () => {
+Deno.test("A client far over its response memory gets a retriable error instead of a large Fetch response", async () => {
   const memory = memoryBudget(6 * MIB);
   const fetch = ({ maxBytes }: { maxBytes: number }) => {
     memory.responses.charge("127.0.0.1", maxBytes);

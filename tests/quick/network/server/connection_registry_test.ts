@@ -35,7 +35,7 @@ Deno.test("A connection beyond max.connections is closed as it arrives, until an
   ]);
 });
 
-Deno.test("A connection beyond its address's limit is closed as it arrives", async () => {
+Deno.test("A connection beyond max.connections.per.ip is closed as it arrives", async () => {
   await using broker = toyBroker({}, { limits: { maxConnectionsOf: (host) => host === "127.0.0.1" ? 1 : 0 } });
   const first = await broker.connect();
   assert.equal(await (await broker.connect()).receiveFrame(), null);
@@ -45,7 +45,7 @@ Deno.test("A connection beyond its address's limit is closed as it arrives", asy
   assert.ok(await isServed(await broker.connect()));
 });
 
-Deno.test("Limits come from the settings, an address's own count before the general one", () => {
+Deno.test("Connection limits follow the broker's settings, and per-IP overrides take precedence", () => {
   const config = BrokerConfig.of({
     "max.connections": 7,
     "max.connections.per.ip": 3,
@@ -62,7 +62,7 @@ Deno.test("Limits come from the settings, an address's own count before the gene
   assert.throws(() => BrokerConfig.of({ "max.connections.per.ip.overrides": "10.0.0.1:9092:5" }), /HOST:COUNT/);
 });
 
-Deno.test("An idle connection is closed after its time, one that sends meanwhile is not", async () => {
+Deno.test("A connection is closed after connections.max.idle.ms, unless it has sent a request meanwhile", async () => {
   await using broker = toyBroker({}, { limits: { maxIdleMs: () => 600_000 } });
   const idle = await broker.connect();
   const busy = await broker.connect();
@@ -74,7 +74,7 @@ Deno.test("An idle connection is closed after its time, one that sends meanwhile
   assert.ok(await isServed(busy));
 });
 
-Deno.test("A connection that waits for a reply is not idle; it is once the reply has left", async () => {
+Deno.test("A connection does not count as idle until its pending response has been sent", async () => {
   const reply = Promise.withResolvers<HeartbeatResponse>();
   await using broker = toyBroker({ heartbeat: () => deferReply(reply.promise) }, { limits: { maxIdleMs: () => 1000 } });
   const client = await broker.connect();
@@ -96,7 +96,7 @@ Deno.test("Without an idle limit no connection is closed for being idle", async 
   assert.ok(await isServed(client));
 });
 
-Deno.test("Finishing closes connections that owe nothing at once, the others when their time is over", async () => {
+Deno.test("A shutdown closes idle connections at once, and those with pending responses after a timeout", async () => {
   await using broker = toyBroker({ heartbeat: () => deferReply(new Promise(() => {})) });
   const idle = await broker.connect();
   const waiting = await broker.connect();

@@ -70,7 +70,7 @@ function promises() {
   return { of, resolve: (number: number) => of(number).resolve(beat(number)) };
 }
 
-Deno.test("Replies leave in the order of their requests, whatever order they become ready in", async () => {
+Deno.test("Responses are sent in request order, whatever order they become ready in", async () => {
   const replies = promises();
   await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
@@ -114,7 +114,7 @@ Deno.test("Requests that come byte by byte are answered", async () => {
   assert.deepEqual(await receiveBeats(client, 3), [1, 2, 3]);
 });
 
-Deno.test("A request of many megabytes is handed over whole", async () => {
+Deno.test("A request of many megabytes reaches its handler intact", async () => {
   const sizes: number[] = [];
   await using broker = toyBroker({
     produce({ topicData }) {
@@ -147,7 +147,7 @@ Deno.test("Large record bytes arrive unchanged among small replies", async () =>
   }
 });
 
-Deno.test("A request whose handler keeps the frame holds up the next one, and its frame stays as it is", async () => {
+Deno.test("A handler that still uses its request's buffer delays the next request, and the buffer stays intact", async () => {
   const waiting = Promise.withResolvers<void>();
   const seen: number[][] = [];
   await using broker = toyBroker({
@@ -169,7 +169,7 @@ Deno.test("A request whose handler keeps the frame holds up the next one, and it
   assert.deepEqual(seen, [[1000, -1], [400_000, -1]]);
 });
 
-Deno.test("A request without a reply leaves no gap in the order", async () => {
+Deno.test("A Produce request with acks=0 does not disturb the order of the responses around it", async () => {
   const replies = promises();
   await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
@@ -182,7 +182,7 @@ Deno.test("A request without a reply leaves no gap in the order", async () => {
   assert.deepEqual(await receiveBeats(client, 2), [1, 2]);
 });
 
-Deno.test("A request with a large reply waits until every earlier reply has left; others go on behind it", async () => {
+Deno.test("A pipelined Fetch starts only once all earlier responses have been sent", async () => {
   const replies = promises();
   let unreleased = 0;
   let most = 0;
@@ -240,7 +240,7 @@ Deno.test("The bytes of the requests in flight on a connection are limited", asy
   for (const reply of replies) reply();
 });
 
-Deno.test("A client that does not read its replies holds bounded memory and holds up nobody else", async () => {
+Deno.test("A client that does not read its responses uses bounded memory, and blocks no other client", async () => {
   const replyBytes = 200_000;
   const requests = 1000;
   let unreleased = 0;
@@ -275,7 +275,7 @@ Deno.test("A client that does not read its replies holds bounded memory and hold
   assert.equal(unreleased, 0);
 });
 
-Deno.test("Small replies that nobody reads stop the reading of requests as well", async () => {
+Deno.test("A connection stops reading requests when its client leaves many small responses unread", async () => {
   await using broker = toyBroker({ heartbeat: () => beat(0) });
   const client = await broker.connect();
   const connection = broker.latest();
@@ -300,7 +300,7 @@ Deno.test("Small replies that nobody reads stop the reading of requests as well"
   await sending;
 });
 
-Deno.test("Replies that became ready behind a pending one are encoded only as they can be written", async () => {
+Deno.test("Responses queued after a pending one are encoded only as fast as they can be written", async () => {
   const replies = promises();
   const name = "n".repeat(30_000);
   const responses = upTo(20).map(() => ({ name, topicId: ZERO_UUID, partitionResponses: [] }));
@@ -320,7 +320,7 @@ Deno.test("Replies that became ready behind a pending one are encoded only as th
   }
 });
 
-Deno.test("Other work runs between costly requests that arrive together", async () => {
+Deno.test("A connection yields to the event loop between slow pipelined requests", async () => {
   const turnsSeen = new Set<number>();
   let turns = 0;
   await using broker: ToyBroker = toyBroker({
@@ -360,7 +360,7 @@ Deno.test("A malformed request closes its connection alone, after the replies to
   assert.equal(await receiveBeat(bystander), 8);
 });
 
-Deno.test("A length beyond the limit closes the connection at once, without a reply and with one line", async () => {
+Deno.test("An oversized or negative frame length closes the connection without a response, and is logged once", async () => {
   for (
     const start of [new TextEncoder().encode("GET "), Uint8Array.of(0x06, 0x40, 0, 1), Uint8Array.of(0xff, 0, 0, 0)]
   ) {
@@ -374,7 +374,7 @@ Deno.test("A length beyond the limit closes the connection at once, without a re
   }
 });
 
-Deno.test("The limit of a length is the setting's", async () => {
+Deno.test("A request of the configured maximum size is served, and one byte more closes the connection", async () => {
   await using broker = toyBroker({}, { maxRequestBytes: 1000 });
   const most = await broker.connect();
   const more = await broker.connect();
@@ -402,7 +402,7 @@ Deno.test("An acks=0 request that fails closes the connection after the replies 
   assert.equal(await client.receiveFrame(), null);
 });
 
-Deno.test("A later reply that cannot be given closes the connection, and nothing behind it is sent", async () => {
+Deno.test("A deferred response that fails closes the connection, and later responses are not sent", async () => {
   const fatal = Promise.withResolvers<never>();
   let released = 0;
   await using broker = toyBroker({
@@ -420,7 +420,7 @@ Deno.test("A later reply that cannot be given closes the connection, and nothing
   await until(() => released === 3, "everything to be released");
 });
 
-Deno.test("No request starts behind one that has failed, though an earlier one is still pending", async () => {
+Deno.test("No request starts after one that closes the connection, even while an earlier one is pending", async () => {
   const first = Promise.withResolvers<HeartbeatResponse>();
   await using broker = toyBroker({
     heartbeat: () => deferReply(first.promise),
@@ -435,7 +435,7 @@ Deno.test("No request starts behind one that has failed, though an earlier one i
   assert.deepEqual([await client.receiveFrame(), broker.handled.length], [null, 2]);
 });
 
-Deno.test("A client that hangs up during a long poll aborts its signal", async () => {
+Deno.test("A disconnect during a delayed Fetch aborts the request's AbortSignal", async () => {
   const signals: AbortSignal[] = [];
   await using broker = toyBroker({
     fetch: (_, { signal }) =>
@@ -455,7 +455,7 @@ Deno.test("A client that hangs up during a long poll aborts its signal", async (
   await until(() => broker.registry.connections.size === 0, "the connection to be gone");
 });
 
-Deno.test("A client that hangs up is noticed while a handler keeps its frame", async () => {
+Deno.test("A disconnect aborts a request whose handler blocks the connection's later requests", async () => {
   const signals: AbortSignal[] = [];
   await using broker = toyBroker({
     heartbeat: (request, { signal }) =>
@@ -484,7 +484,7 @@ Deno.test("A client that closes only its sending half gets the replies to all it
   assert.equal(await client.receiveFrame(), null);
 });
 
-Deno.test("Requests without replies are all handled when their client hangs up right after them", async () => {
+Deno.test("All acks=0 requests are handled if their client disconnects right after sending them", async () => {
   let handled = 0;
   await using broker = toyBroker({
     async produce() {
@@ -500,7 +500,7 @@ Deno.test("Requests without replies are all handled when their client hangs up r
   await until(() => handled === 100, "all requests");
 });
 
-Deno.test("A reply that never comes holds up the end of a connection for a bounded time", async () => {
+Deno.test("A half-closed connection is closed after a timeout if its response never becomes ready", async () => {
   await using broker = toyBroker({ heartbeat: () => deferReply(new Promise(() => {})) });
   const client = await broker.connect();
   const connection = broker.latest();
@@ -514,7 +514,7 @@ Deno.test("A reply that never comes holds up the end of a connection for a bound
   await until(() => broker.registry.connections.size === 0, "the connection to be gone");
 });
 
-Deno.test("What replies hold is released once, also when the connection dies before they are written", async () => {
+Deno.test("Each response's resources are released once, also if the connection closes before it is written", async () => {
   const releases: number[] = [];
   const replies = promises();
   await using broker = toyBroker({
@@ -537,7 +537,7 @@ Deno.test("What replies hold is released once, also when the connection dies bef
   assert.deepEqual(releases.toSorted(), [1, 2, 3, 4]);
 });
 
-Deno.test("A connection that finishes starts nothing more and closes when its replies have left", async () => {
+Deno.test("Connection.finish starts no new request, and closes after the pending responses", async () => {
   const replies = promises();
   await using broker = toyBroker({ heartbeat: ({ groupId }) => deferReply(replies.of(Number(groupId)).promise) });
   const client = await broker.connect();
@@ -553,7 +553,7 @@ Deno.test("A connection that finishes starts nothing more and closes when its re
   assert.equal(broker.handled.length, 2);
 });
 
-Deno.test("A handler's failure is seen by its request alone", async () => {
+Deno.test("A handler's exception gives UNKNOWN_SERVER_ERROR to its own request only", async () => {
   await using broker = toyBroker({
     heartbeat(request) {
       if (request.groupId === "2") throw new TypeError("a bug");
@@ -568,7 +568,7 @@ Deno.test("A handler's failure is seen by its request alone", async () => {
   assert.equal(await receiveBeat(client), 3);
 });
 
-Deno.test("ApiVersions from the future is answered and the connection serves a lower version after it", async () => {
+Deno.test("A connection answers an unknown ApiVersions version, and then serves a retry with v0", async () => {
   await using broker = toyBroker();
   const client = await broker.connect();
   await client.sendBytes(Uint8Array.of(0, 0, 0, 12, 0, 18, 0, 99, 0, 0, 0, 5, 0, 0, 1, 2));
@@ -577,7 +577,7 @@ Deno.test("ApiVersions from the future is answered and the connection serves a l
   assert.equal((await client.call(apiVersionsRequest, apiVersionsResponse, 0, software)).errorCode, 0);
 });
 
-Deno.test("A client that is to be silent is answered at once, and nothing more of it is started until then", async () => {
+Deno.test("A throttled client gets its response at once, and its next request waits for the throttle time", async () => {
   await using broker = toyBroker({
     heartbeat(request, context) {
       if (request.groupId === "1") context.throttle(5000);
@@ -599,7 +599,7 @@ Deno.test("A client that is to be silent is answered at once, and nothing more o
   assert.deepEqual([late.correlationId, late.body.throttleTimeMs], [2, 0]);
 });
 
-Deno.test("A silence without a reply holds up the next request as well", async () => {
+Deno.test("After a throttled acks=0 Produce, the next request is served once the throttle time has passed", async () => {
   await using broker = toyBroker({
     produce(_, context) {
       context.throttle(1000);
@@ -616,7 +616,7 @@ Deno.test("A silence without a reply holds up the next request as well", async (
   assert.equal(broker.handled.length, 2);
 });
 
-Deno.test("A connection that always has data lets the event loop turn", async () => {
+Deno.test("A connection that always has data to read still yields to the event loop", async () => {
   await using broker = toyBroker();
   const frame = new Uint8Array(16 << 20);
   new DataView(frame.buffer).setInt32(0, frame.length);

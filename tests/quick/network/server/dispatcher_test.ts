@@ -62,7 +62,7 @@ function frameOf<Input>(
 /** Source fields of every line about the connection of these tests. */
 const source = { connection: 5, client: "10.0.0.1", listener: "TOY" };
 
-Deno.test("ApiVersions of a version nobody serves is answered in version 0 with the own range, its body unread", () => {
+Deno.test("Dispatcher answers an unknown ApiVersions version with UNSUPPORTED_VERSION in v0, ignoring the body", () => {
   const { handle, reply, logged } = setUp();
   for (const version of [99, apiVersionsRequest.maxVersion + 1, -1, 0x7fff]) {
     const frame = Uint8Array.of(0, 18, version >> 8 & 255, version & 255, 0, 0, 0, 77, 0, 1, 99, 0xff, 0xfe, 0xfd);
@@ -86,7 +86,7 @@ Deno.test("ApiVersions has response header 0 in every version, flexible ones inc
   }
 });
 
-Deno.test("Other responses have header 1 from their first flexible version on", () => {
+Deno.test("Heartbeat responses use header v1 from their first flexible version on", () => {
   const { handle, reply } = setUp();
   for (let version = heartbeatRequest.minVersion; version <= heartbeatRequest.maxVersion; version++) {
     const bytes = reply(handle(frameOf(heartbeatRequest, version, heartbeat("5")))!);
@@ -131,7 +131,7 @@ Deno.test("An unsupported version closes the connection and is logged with its A
   assert.deepEqual(logged, []);
 });
 
-Deno.test("A frame that breaks off in its header closes the connection, at whatever byte", () => {
+Deno.test("A request header truncated at any byte closes the connection", () => {
   const { handle, logged } = setUp();
   const whole = frameOf(heartbeatRequest, 4, heartbeat("1"), "client");
   for (let bytes = 0; bytes < 17; bytes++) {
@@ -141,14 +141,14 @@ Deno.test("A frame that breaks off in its header closes the connection, at whate
   assert.deepEqual(logged, []);
 });
 
-Deno.test("Bytes behind a complete body are not looked at, as librdkafka's Metadata requests need it", () => {
+Deno.test("Bytes after a complete request body are ignored, as librdkafka's Metadata requests require", () => {
   const { handle, logged } = setUp();
   const whole = frameOf(heartbeatRequest, 4, heartbeat("1"), "client");
   assert.equal(handle(joined([whole, Uint8Array.of(1, 0, 0)]))?.state, "ready");
   assert.deepEqual(logged, []);
 });
 
-Deno.test("A body that breaks off ends the connection and is logged once", () => {
+Deno.test("A truncated request body closes the connection, and is logged once", () => {
   const { handle, logged } = setUp();
   const whole = frameOf(heartbeatRequest, 4, heartbeat("1"), "client");
   const headerBytes = 17;
@@ -166,7 +166,7 @@ Deno.test("A body that breaks off ends the connection and is logged once", () =>
   assert.deepEqual(logged, []);
 });
 
-Deno.test("A handler that fails is answered with UNKNOWN_SERVER_ERROR in the asked version, and logged", async () => {
+Deno.test("A handler's exception is logged, and answered with UNKNOWN_SERVER_ERROR in the request's version", async () => {
   const failures: Toys["heartbeat"][] = [
     () => {
       throw new TypeError("a bug");
@@ -189,7 +189,7 @@ Deno.test("A handler that fails is answered with UNKNOWN_SERVER_ERROR in the ask
   }
 });
 
-Deno.test("A failure of a request whose response has no error code at its top ends the connection", () => {
+Deno.test("A handler's exception closes the connection if the response has no top-level error code", () => {
   const { handle, logged } = setUp({
     produce: () => {
       throw new TypeError("a bug");
@@ -222,7 +222,7 @@ Deno.test("CloseConnection ends the connection and its reason is logged", () => 
   ]);
 });
 
-Deno.test("A reply that cannot be encoded leaves nothing behind and becomes UNKNOWN_SERVER_ERROR", () => {
+Deno.test("A response that cannot be encoded is replaced by a well-formed one with UNKNOWN_SERVER_ERROR", () => {
   const { handle, reply, logged } = setUp({ heartbeat: () => ({}) as never });
   const exchange = handle(frameOf(heartbeatRequest, 4, heartbeat("1")))!;
   exchange.response = { throttleTimeMs: 0, errorCode: Symbol("no number") };
@@ -232,7 +232,7 @@ Deno.test("A reply that cannot be encoded leaves nothing behind and becomes UNKN
   assert.equal(logged.length, 1);
 });
 
-Deno.test("A plain promise keeps the frame until it settles, a later reply gives it back at once", async () => {
+Deno.test("A handler's promise holds the request's buffer until it settles, while deferReply frees it at once", async () => {
   const waiting = Promise.withResolvers<ReturnType<typeof beat>>();
   const plain = setUp({ heartbeat: () => waiting.promise });
   const kept = plain.handle(frameOf(heartbeatRequest, 4, heartbeat("1")))!;
@@ -248,7 +248,7 @@ Deno.test("A plain promise keeps the frame until it settles, a later reply gives
   assert.deepEqual(pipelined.source.moved, [given]);
 });
 
-Deno.test("Replies come through promises and conditions in any order around each other", async () => {
+Deno.test("Dispatcher unwraps a withRelease response from a promise, from deferReply, or from both", async () => {
   const released: string[] = [];
   const reply = () => withRelease(beat(9), () => released.push("released"));
   const heartbeats: Toys["heartbeat"][] = [
@@ -267,7 +267,7 @@ Deno.test("Replies come through promises and conditions in any order around each
   assert.deepEqual(released, Array(heartbeats.length).fill("released"));
 });
 
-Deno.test("A handler sees who asks, on which listener", () => {
+Deno.test("A handler's context has the request's header fields, the client's address and the listener", () => {
   let seen: unknown;
   const { handle } = setUp({
     heartbeat(request, context) {

@@ -48,7 +48,7 @@ function reader(maxBytes = MAX_BYTES): FrameReader {
   return new FrameReader(maxBytes, new FrameBuffers());
 }
 
-Deno.test("A frame that comes byte by byte is given out when its last byte is here", () => {
+Deno.test("FrameReader returns a frame that arrives byte by byte as soon as it is complete", () => {
   const frames = reader();
   const bytes = framed(filled(5, 1), filled(0, 0), filled(3, 2));
   const out: { after: number; frame: Uint8Array }[] = [];
@@ -63,7 +63,7 @@ Deno.test("A frame that comes byte by byte is given out when its last byte is he
   ]);
 });
 
-Deno.test("Many small frames of one read come out in order", () => {
+Deno.test("FrameReader returns many small frames of one read in order", () => {
   const frames = reader();
   const sent = Array.from({ length: 200 }, (_, at) => filled(20, at));
   put(frames, framed(...sent));
@@ -71,7 +71,7 @@ Deno.test("Many small frames of one read come out in order", () => {
   assert.equal(take(frames), null);
 });
 
-Deno.test("A frame in use stays as it is, however much is received behind it", () => {
+Deno.test("FrameReader reads ahead a bounded amount, and does not overwrite the frame in use", () => {
   for (const bytes of [10, 5000, SMALL_BUFFER_BYTES - 4, SMALL_BUFFER_BYTES * 3]) {
     const frames = reader();
     put(frames, framed(filled(bytes, 7)));
@@ -90,7 +90,7 @@ Deno.test("A frame in use stays as it is, however much is received behind it", (
   }
 });
 
-Deno.test("A claimed length alone takes no memory", () => {
+Deno.test("FrameReader allocates in proportion to the bytes received, not to the declared length", () => {
   const frames = reader();
   const claimed = 100_000_000;
   put(frames, lengthOf(claimed));
@@ -102,7 +102,7 @@ Deno.test("A claimed length alone takes no memory", () => {
   }
 });
 
-Deno.test("A frame larger than any before it does not take memory for one that was proven", () => {
+Deno.test("FrameReader preallocates for a huge declared length only about as much as an earlier frame took", () => {
   const frames = reader();
   put(frames, framed(filled(1_000_000, 1)));
   assert.deepEqual(take(frames), filled(1_000_000, 1));
@@ -112,7 +112,7 @@ Deno.test("A frame larger than any before it does not take memory for one that w
   assert.ok(frames.heldBytes <= 2_500_000, `${frames.heldBytes} bytes held`);
 });
 
-Deno.test("A large frame is read to its end and no further, so that it is received in place", () => {
+Deno.test("FrameReader does not read past the end of a large frame", () => {
   const frames = reader();
   const large = filled(500_000, 3);
   const bytes = framed(large, filled(10, 4));
@@ -123,7 +123,7 @@ Deno.test("A large frame is read to its end and no further, so that it is receiv
   assert.deepEqual(take(frames), filled(10, 4));
 });
 
-Deno.test("A length is accepted up to the limit and refused above it or below zero", () => {
+Deno.test("FrameReader accepts a length up to its limit, and rejects a larger or negative one", () => {
   const most = reader(1000);
   put(most, framed(filled(1000, 1)));
   assert.deepEqual(take(most), filled(1000, 1));
@@ -140,7 +140,7 @@ Deno.test("A length is accepted up to the limit and refused above it or below ze
   }
 });
 
-Deno.test("The buffer of a frame that is in use when the connection ends goes to nobody else", () => {
+Deno.test("A disposed FrameReader returns a buffer to the pool only once its frame is no longer in use", () => {
   const buffers = new FrameBuffers();
   const ended = new FrameReader(MAX_BYTES, buffers);
   put(ended, framed(filled(200_000, 5)));
@@ -153,7 +153,7 @@ Deno.test("The buffer of a frame that is in use when the connection ends goes to
   assert.ok(buffers.keptBytes > 0, "after its use the buffer waits for the next frame");
 });
 
-Deno.test("A large frame gets no buffer while another one is in use", () => {
+Deno.test("FrameReader allocates no buffer for a second large frame while the first is in use", () => {
   const frames = reader();
   put(frames, framed(filled(1_000_000, 5)));
   frames.next();
@@ -167,7 +167,7 @@ Deno.test("A large frame gets no buffer while another one is in use", () => {
   assert.deepEqual(take(frames), filled(1_000_000, 6));
 });
 
-Deno.test("Any frames in any pieces, taken at any time, come out as they went in", () => {
+Deno.test("FrameReader returns random frames intact, however they are split and whenever they are consumed", () => {
   for (let seed = 1; seed <= 60; seed++) {
     const random = new SeededRandom(seed);
     const below = (limit: number) => Math.floor(random.next() * limit);

@@ -4,7 +4,7 @@ import { planListeners } from "../../../../lib/network/server/listener_plan.ts";
 
 const plan = (given: Parameters<typeof BrokerConfig.of>[0]) => planListeners(BrokerConfig.of(given), "node-0");
 
-Deno.test("A listener is advertised as it is unless it says otherwise", () => {
+Deno.test("A listener advertises its bind address unless advertised.listeners overrides it", () => {
   assert.deepEqual(
     plan({ listeners: "IN://10.0.0.1:9092,OUT://[::1]:0", "advertised.listeners": "OUT://kaas.example:19093" }),
     [
@@ -14,13 +14,13 @@ Deno.test("A listener is advertised as it is unless it says otherwise", () => {
   );
 });
 
-Deno.test("A listener on all addresses is known to clients by the host's name", () => {
+Deno.test("A listener that binds all addresses advertises the machine's host name", () => {
   assert.deepEqual(plan({ listeners: "PLAINTEXT://:9092" }), [
     { name: "PLAINTEXT", hostname: "", port: 9092, advertisedHost: "node-0", advertisedPort: null },
   ]);
 });
 
-Deno.test("What no client could use is a problem that names the setting", () => {
+Deno.test("Invalid listeners or advertised.listeners are rejected with a message that names the setting", () => {
   const cases: [Parameters<typeof BrokerConfig.of>[0], RegExp][] = [
     [{ listeners: "" }, /^listeners: expected at least one NAME:\/\/HOST:PORT$/],
     [{ listeners: "A://h:1,A://h:2" }, /^listeners: A is listed twice/],
@@ -40,6 +40,6 @@ Deno.test("What no client could use is a problem that names the setting", () => 
   }
 });
 
-Deno.test("Two listeners may both take any free port", () => {
+Deno.test("Two listeners may both use port 0", () => {
   assert.equal((plan({ listeners: "A://h:0,B://h:0" }) as unknown[]).length, 2);
 });

@@ -6,7 +6,7 @@ import { software, toyBroker } from "./toy_broker.ts";
 
 const address = { name: "TOY", hostname: "127.0.0.1", port: 0, advertisedHost: "toy.example", advertisedPort: null };
 
-Deno.test("A listener tells clients its bound port unless another one is advertised", () => {
+Deno.test("A listener advertises its bound port unless another one is configured", () => {
   const bound = BrokerListener.bind(address);
   assert.deepEqual(bound.info, { name: "TOY", advertisedHost: "toy.example", advertisedPort: bound.port });
   bound.close();
@@ -21,7 +21,7 @@ Deno.test("An address in use cannot be bound", () => {
   first.close();
 });
 
-Deno.test("Clients that come between binding and serving are served", async () => {
+Deno.test("A client that connects after a listener binds, but before it accepts, is served", async () => {
   await using broker = toyBroker();
   const listener = BrokerListener.bind(address);
   const client = await RawClient.connect(listener.port);
@@ -33,7 +33,7 @@ Deno.test("Clients that come between binding and serving are served", async () =
   client.close();
 });
 
-Deno.test("Connections go on when their listener is closed, and nobody else comes in", async () => {
+Deno.test("A closed listener refuses new connections, and existing ones keep working", async () => {
   await using broker = toyBroker();
   const client = await broker.connect();
   broker.listener.close();
@@ -73,7 +73,7 @@ Deno.test("A failing accept is logged once and tried again at growing intervals"
   client.close();
 });
 
-Deno.test("A client that left before it was accepted is no error", async () => {
+Deno.test("A listener logs nothing and keeps accepting if a client disconnects before it is accepted", async () => {
   await using broker = toyBroker();
   const bound = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   let accepts = 0;
