@@ -3,7 +3,7 @@ import { atNextTick, nextTurn, onTicks, until, yieldToEventLoop } from "../../..
 import { Unhandled } from "../../support/processes/unhandled.ts";
 import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
-Deno.test("Polls that were started at different times run at the same moments", () => {
+Deno.test("onTicks fires at multiples of its interval, whenever it was started", () => {
   const clock = new SimulatedClock();
   const fast: number[] = [];
   const slow: number[] = [];
@@ -15,7 +15,7 @@ Deno.test("Polls that were started at different times run at the same moments", 
   assert.deepEqual([fast, slow], [[250, 500, 750, 1000], [500, 1000]]);
 });
 
-Deno.test("A timer that fires just before its beat does not run again for that beat", () => {
+Deno.test("atNextTick skips a tick that is less than a millisecond away", () => {
   const clock = new SimulatedClock();
   clock.advance(249.5);
   const fired: number[] = [];
@@ -24,7 +24,7 @@ Deno.test("A timer that fires just before its beat does not run again for that b
   assert.deepEqual(fired, [500.5]);
 });
 
-Deno.test("Waits for the same beat share a timer, which ends with the last of them", () => {
+Deno.test("atNextTick callbacks for one tick share a timer, which is cancelled with the last of them", () => {
   const clock = new SimulatedClock();
   const schedule = clock.schedule.bind(clock);
   let timers = 0;
@@ -44,7 +44,7 @@ Deno.test("Waits for the same beat share a timer, which ends with the last of th
   assert.deepEqual(fired, ["kept"]);
 });
 
-Deno.test("A poll that throws is reported, and ends neither itself nor the others of its beat", () => {
+Deno.test("An onTicks callback that throws is reported, and it and the other callbacks keep running", () => {
   using unhandled = new Unhandled();
   const clock = new SimulatedClock();
   let runs = 0;
@@ -54,7 +54,7 @@ Deno.test("A poll that throws is reported, and ends neither itself nor the other
   assert.deepEqual([unhandled.errors.length, runs], [4, 4]);
 });
 
-Deno.test("A poll that began before the deadline is not the last, however long the process pauses", async () => {
+Deno.test("until() checks its condition once more if the deadline passed during the previous check", async () => {
   const clock = new SimulatedClock();
   let polls = 0;
   const pausing = () => {
@@ -68,7 +68,7 @@ Deno.test("A poll that began before the deadline is not the last, however long t
   assert.deepEqual([await waiting, polls], [false, 2]);
 });
 
-Deno.test("Yielding to an event loop with long turns ends after few of them", async () => {
+Deno.test("yieldToEventLoop resumes within a few event loop turns if the turns are slow", async () => {
   let turns = 0;
   let hasResumed = false;
   void yieldToEventLoop().then(() => hasResumed = true);

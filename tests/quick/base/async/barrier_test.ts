@@ -19,7 +19,7 @@ function tasks() {
   };
 }
 
-Deno.test("Tasks go on when the last has arrived or failed", async () => {
+Deno.test("Barrier releases its tasks when the last one has arrived or failed", async () => {
   const { start, passed } = tasks();
   const [a, b, c] = ["a", "b", "c"].map(start);
   a.resolve();
@@ -29,7 +29,7 @@ Deno.test("Tasks go on when the last has arrived or failed", async () => {
   assert.deepEqual(await passed(), ["a", "c"]);
 });
 
-Deno.test("A task that hangs delays the others once, and does not wait when it arrives", async () => {
+Deno.test("Barrier waits for a hung task only once, and lets it pass at once when it arrives", async () => {
   const { clock, start, passed } = tasks();
   const hung = start("hung");
   start("a").resolve();

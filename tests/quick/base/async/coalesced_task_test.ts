@@ -17,7 +17,7 @@ async function settle(): Promise<void> {
   for (let i = 0; i < 10; i++) await null;
 }
 
-Deno.test("A sync answers those who asked before it began; who comes later shares the next", async () => {
+Deno.test("CoalescedTask shares a run among those who called before it began, and later callers share the next", async () => {
   const { syncs, shared } = slowFolder();
   const answered: string[] = [];
   const ask = (name: string) => shared.run("/folder").then(() => answered.push(name));
@@ -37,7 +37,7 @@ Deno.test("A sync answers those who asked before it began; who comes later share
   assert.deepEqual(answered, ["a", "b", "c", "d"]);
 });
 
-Deno.test("A failed sync fails those who shared it, not those behind", async () => {
+Deno.test("A failed CoalescedTask run rejects its own callers, not those of the next run", async () => {
   const { syncs, shared } = slowFolder();
   const first = [shared.run("/folder"), shared.run("/folder")];
   await settle();

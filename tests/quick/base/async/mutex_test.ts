@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { KeyedMutex, Mutex } from "../../../../lib/base/async/mutex.ts";
 import { nextTurn } from "../../../../lib/base/clock.ts";
 
-Deno.test("Operations run one at a time, also after a failure and when an operation queues the next", async () => {
+Deno.test("Mutex runs operations one at a time, also after a failure and when one queues the next", async () => {
   const mutex = new Mutex();
   const events: string[] = [];
   const first = mutex.run(async () => {
@@ -18,7 +18,7 @@ Deno.test("Operations run one at a time, also after a failure and when an operat
   assert.ok(mutex.isIdle);
 });
 
-Deno.test("A key waits only for its own operations, and is busy until the last has ended", async () => {
+Deno.test("KeyedMutex locks each key separately, and reports it busy until its last operation ends", async () => {
   const mutex = new KeyedMutex();
   const gate = Promise.withResolvers<void>();
   const first = mutex.run("a", () => gate.promise);

@@ -21,7 +21,7 @@ Deno.test("Retries back off up to the maximum, and end with a success, a final e
   assert.deepEqual(await attempts({ timeoutMs: 50 }), ["failed", 0, 10, 30, 70]);
 });
 
-Deno.test("Jitter takes up to half of a delay, and a reset starts again at the minimum", () => {
+Deno.test("Backoff's jitter shortens a delay by up to half, and reset() restarts at the minimum", () => {
   const delays = new Backoff(backoff, { next: () => 0, uuid: () => "" });
   assert.deepEqual([delays.nextMs(), delays.nextMs()], [5, 10]);
   delays.reset();

@@ -17,7 +17,7 @@ const program = `
   Deno.exit();`;
 
 Deno.test(
-  "Without free descriptors a call fails, and the thread starts later",
+  "A DiskThread call fails without free file descriptors, and succeeds once there are some",
   { ignore: Deno.build.os === "windows" },
   async () => {
     const args = ["-c", 'ulimit -n 256 && exec "$0" eval "$1"', Deno.execPath(), program];

@@ -9,7 +9,7 @@ import { withSimulatedBroker } from "../../../support/brokers/simulated_broker.t
 import type { TestBroker } from "../../../support/brokers/test_broker.ts";
 import { batchOf, fetchOf } from "../../../support/brokers/wire_broker.ts";
 
-Deno.test("Short work does not yield until it adds up to a long run", async () => {
+Deno.test("Yielder yields only once the work adds up to a time slice", async () => {
   let turns = 0;
   const work = new Yielder(() => Promise.resolve(void turns++));
   work.worked(SLICE_MS - 1);
@@ -20,7 +20,7 @@ Deno.test("Short work does not yield until it adds up to a long run", async () =
   assert.equal(work.beforeNext(), null);
 });
 
-Deno.test("Of several that wait one goes on at a time, each after a turn of its own", async () => {
+Deno.test("Yielder resumes one waiter per event loop turn if each uses a whole time slice", async () => {
   const log: string[] = [];
   const work = new Yielder(() => Promise.resolve(void log.push("turn")));
   work.worked(SLICE_MS);
@@ -32,7 +32,7 @@ Deno.test("Of several that wait one goes on at a time, each after a turn of its 
   assert.deepEqual(log, ["turn", "a", "turn", "b", "turn", "c"]);
 });
 
-Deno.test("A client with many waiting steps delays another by one of them", async () => {
+Deno.test("Yielder lets a client with many queued steps delay another client by only one step", async () => {
   const log: string[] = [];
   const work = new Yielder(() => Promise.resolve());
   work.worked(2 * SLICE_MS, "a");
@@ -44,7 +44,7 @@ Deno.test("A client with many waiting steps delays another by one of them", asyn
   assert.equal(log.join(""), "abaaa");
 });
 
-Deno.test("After a long step its client is paused, and others do not", async () => {
+Deno.test("Yielder pauses a client after a long step, while other clients continue", async () => {
   const rest = Promise.withResolvers<void>();
   const work = new Yielder(() => Promise.resolve(), () => rest.promise);
   work.worked(500, "greedy");
@@ -73,7 +73,7 @@ function watching(count: () => number): { end(): number[] } {
   };
 }
 
-Deno.test("Whatever a request names many of is begun in turns with others, and answered in order", async () => {
+Deno.test("YieldingItems.map yields to the event loop during a long list, and returns results in order", async () => {
   const items = Array.from({ length: 2500 }, (_, at) => at);
   let begun = 0;
   const others = watching(() => begun);
@@ -86,7 +86,7 @@ Deno.test("Whatever a request names many of is begun in turns with others, and a
   assert.ok(seen.some((count) => count > 0 && count < items.length), seen.join());
 });
 
-Deno.test("Lists inside lists are begun in turns, too", async () => {
+Deno.test("YieldingItems.map also yields during nested lists", async () => {
   let begun = 0;
   const others = watching(() => begun);
   const inner = Array.from({ length: 900 }, (_, at) => at);
@@ -101,7 +101,7 @@ Deno.test("Lists inside lists are begun in turns, too", async () => {
   assert.ok(seen.some((count) => count > 0 && count < 6 * 900), seen.join());
 });
 
-Deno.test("An item that fails before the last one has begun fails them all, once", async () => {
+Deno.test("YieldingItems.map rejects with the error of an item that fails before all have started", async () => {
   const items = Array.from({ length: 2500 }, (_, at) => at);
   const failing = new YieldingItems().map(items, (item) => item === 3 ? Promise.reject(new Error("three")) : item);
   await assert.rejects(failing, /three/);
@@ -118,7 +118,7 @@ function countTurns(broker: TestBroker): { turns: number } {
 
 const three = [0, 0, 0];
 
-Deno.test("A Produce request for many batches that take long to check lets others have their turn in between", async () => {
+Deno.test("Produce yields to the event loop between batches that are slow to validate", async () => {
   await withSimulatedBroker(async (broker) => {
     const count = countTurns(broker);
     const records = batchOf(["x"], { timestamp: broker.clock.wallMs(), compression: Compression.gzip });
@@ -134,7 +134,7 @@ Deno.test("A Produce request for many batches that take long to check lets other
   });
 });
 
-Deno.test("A Fetch request that has many batches converted lets others have their turn in between", async () => {
+Deno.test("Fetch yields to the event loop between batches that are slow to down-convert", async () => {
   await withSimulatedBroker(async (broker) => {
     for (const value of ["a", "b", "c"]) {
       const records = batchOf([value], { timestamp: broker.clock.wallMs() });

@@ -26,7 +26,7 @@ Deno.test("Each audit level adds a kind of event, whatever the log level", () =>
   assert.deepEqual(written, ["", "denial", "denial,change", "denial,change,login"]);
 });
 
-Deno.test("A flood of denials is counted and hides no change", () => {
+Deno.test("The audit log summarizes a flood of denials as a count, and still logs changes", () => {
   const { audit, clock, logged } = trail("all");
   for (let count = 0; count < 1000; count++) audit.denied("no", actor, { name: count >> 1 });
   audit.changed("yes", actor);
@@ -35,7 +35,7 @@ Deno.test("A flood of denials is counted and hides no change", () => {
   assert.deepEqual(logged.slice(199).map((line) => line.name ?? line.events ?? line.message), [199, "yes", 800, 0]);
 });
 
-Deno.test("Strangers cannot hide what a user was refused", () => {
+Deno.test("A flood of failed authentications does not suppress a user's denial in the audit log", () => {
   const { audit, logged } = trail("denials");
   for (let reason = 0; reason < 1000; reason++) {
     audit.denied("authentication failed", { clientHost: "::2" }, { reason });

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { metricsResponse } from "../../../../lib/base/observability/exposition.ts";
 import { metricBuilders } from "../../../../lib/base/observability/metric.ts";
 
-Deno.test("A large metric has one head and all its series, and other work runs while it is written", async () => {
+Deno.test("A large metric is written with one HELP and TYPE and all its series, yielding to the event loop", async () => {
   const rows = Array.from({ length: 30_000 }, (_, row) => row);
   const metric = metricBuilders(rows, (row) => ({ row })).counter("rows_total", "Rows.", (row) => row || null);
   const lines = rows.slice(1).map((row) => `rows_total{row="${row}"} ${row}\n`).join("");
@@ -13,7 +13,7 @@ Deno.test("A large metric has one head and all its series, and other work runs w
   assert.ok(hasYielded);
 });
 
-Deno.test("A scrape says which worker did not answer", async () => {
+Deno.test("kaas_worker_up is 0 for a worker that does not answer a scrape", async () => {
   const text = await metricsResponse([], null, () => Promise.resolve([null, new Map()])).text();
   assert.deepEqual(text.match(/^\w.*/gm), [1, 0, 1].map((isUp, at) => `kaas_worker_up{worker="${at}"} ${isUp}`));
 });

@@ -29,7 +29,7 @@ async function withServer(
   }
 }
 
-Deno.test("Each question has a status for machines and reasons for people", async () => {
+Deno.test("/livez, /readyz and /healthz return 200, or 503 with the reasons", async () => {
   await withServer({ ready: ["no session", "another thing"], healthy: ["slow"] }, async (ask) => {
     const live = await ask("/livez");
     const ready = await ask("/readyz");
@@ -42,7 +42,7 @@ Deno.test("Each question has a status for machines and reasons for people", asyn
   await withServer({}, async (ask) => assert.equal((await ask("/healthz")).status, 200));
 });
 
-Deno.test("Lists get their query, HEAD has no body, and what makes no sense says what would", async () => {
+Deno.test("The health server passes query parameters on, serves HEAD, and lists valid choices in 404 and 405", async () => {
   await withServer({}, async (ask) => {
     assert.deepEqual(JSON.parse((await ask("/partitions?topic=a%20b")).text), ["a b"]);
     const head = await ask("/livez", { method: "HEAD" });
@@ -60,7 +60,7 @@ Deno.test("Lists get their query, HEAD has no body, and what makes no sense says
   });
 });
 
-Deno.test("What is no HTTP, or too much of it, ends that connection and nothing else", async () => {
+Deno.test("The health server keeps serving after a malformed or oversized request", async () => {
   await withServer({}, async (ask, port) => {
     for (
       const bytes of [
@@ -78,7 +78,7 @@ Deno.test("What is no HTTP, or too much of it, ends that connection and nothing 
   });
 });
 
-Deno.test("An address that is taken is named", async () => {
+Deno.test("The health server fails to start on an address in use, and names it", async () => {
   await withServer({}, (_, port) => {
     const source = { livez: no, readyz: no, healthz: no, details: () => ({}) };
     assert.throws(() => serveHealth({ hostname: "127.0.0.1", port }, source, open), {
@@ -92,7 +92,7 @@ function no(): HealthVerdict {
   return { ok: false, reasons: ["no"] };
 }
 
-Deno.test("Connections that are idle or stuck displace one another, and not a client that keeps asking", () =>
+Deno.test("At its connection limit, the health server closes idle or stuck connections, not an active one", () =>
   withServer({}, async (ask, port) => {
     using sockets = new DisposableStack();
     const connect = async () => sockets.use(await Deno.connect({ hostname: "127.0.0.1", port }));

@@ -31,17 +31,17 @@ function answers(facts: Partial<BrokerHealthState>): boolean[] {
   return [brokerIsAlive, brokerIsReady, brokerIsHealthy].map((ask) => ask({ ...well, ...facts }).ok);
 }
 
-Deno.test("A broker that serves all that it was given is alive, ready and healthy", () => {
+Deno.test("A broker that serves all its assigned partitions is alive, ready and healthy", () => {
   assert.deepEqual(answers({}), [true, true, true]);
 });
 
-Deno.test("A broker is not ready before it serves, nor before all that it was given is open", () => {
+Deno.test("A broker is not ready until it has started and opened all its assigned partitions", () => {
   assert.deepEqual(answers({ isStarted: false, hasSession: false }), [true, false, false]);
   assert.deepEqual(answers({ toOpen: 3 }), [true, false, false]);
   assert.deepEqual(brokerIsReady({ ...well, toOpen: 3 }).reasons, ["3 partitions to be opened"]);
 });
 
-Deno.test("A partition that the volume refuses makes a broker unhealthy, not unready: a roll-out goes on", () => {
+Deno.test("A stalled partition makes a broker unhealthy, but leaves it ready", () => {
   const stalled = ["a/0 is stalled: no space"];
   assert.deepEqual(answers({ stalled }), [true, true, false]);
   assert.deepEqual(brokerIsHealthy({ ...well, stalled }).reasons, stalled);
@@ -50,7 +50,7 @@ Deno.test("A partition that the volume refuses makes a broker unhealthy, not unr
   assert.deepEqual([reasons.length, reasons.at(-1)], [11, "and 15 partitions more"]);
 });
 
-Deno.test("A volume that hangs is reported before it costs the session; without a session nothing is served", () => {
+Deno.test("A broker is unhealthy after half a session timeout without a lease renewal, and reports a lost session", () => {
   assert.deepEqual(answers({ sinceRenewalMs: 2900 }), [true, true, true]);
   assert.deepEqual(answers({ sinceRenewalMs: 3100 }), [true, true, false]);
   const { reasons } = brokerIsHealthy({ ...well, hasSession: false, sinceRenewalMs: 12_000 });
@@ -60,19 +60,19 @@ Deno.test("A volume that hangs is reported before it costs the session; without 
   ]);
 });
 
-Deno.test("A broker that leaves is ready until everything was handed over; one that is drained by order stays so", () => {
+Deno.test("A stopping broker is ready until it has handed everything over, and a drained one stays ready", () => {
   assert.deepEqual(answers({ isStopping: true, isDraining: true }), [true, true, true]);
   assert.deepEqual(answers({ isStopping: true, isDraining: true, duties: 0 }), [true, false, false]);
   assert.deepEqual(answers({ isDraining: true, duties: 0 }), [true, true, true]);
 });
 
-Deno.test("Only a process that can never serve again is not alive", () => {
+Deno.test("A broker whose node ID was taken by another process is not alive", () => {
   const superseded = "node id 2 was taken";
   assert.deepEqual(answers({ superseded }), [false, false, false]);
   assert.deepEqual(brokerIsAlive({ ...well, superseded }).reasons, [superseded]);
 });
 
-Deno.test("A controller that stands by is as ready as the active one", () => {
+Deno.test("An inactive controller is ready and healthy like the active one, unless it is absent, slow or stopping", () => {
   const facts: ControllerHealthState = {
     violations: [],
     isStopping: false,
@@ -90,7 +90,7 @@ Deno.test("A controller that stands by is as ready as the active one", () => {
   assert.deepEqual(ask({ isStopping: true }), [false, false]);
 });
 
-Deno.test("A recent expiry and a slow volume are problems; a stall and a full volume are outages", () => {
+Deno.test("A recently lost session or a slow folder is a problem; a stalled partition or a full folder an outage", () => {
   const folder = { path: "d", totalBytes: 100, freeBytes: 50, isFull: false, hungOperations: 0, syncP99Ms: 5 };
   const problems = (ofBroker: object, ofFolder = {}) =>
     brokerProblems({

@@ -90,14 +90,14 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     await client.expect(new RegExp(`1 ${scheme}://kaas/.* 500 .*failed(?!.*3 http).*4 ${scheme}://kaas/`, "s"));
   });
 
-  Deno.test(`${scheme}: a client of HTTP/1.0 gets the whole response, and then the end`, async () => {
+  Deno.test(`${scheme}: an HTTP/1.0 client gets the whole response, and then the connection closes`, async () => {
     await using client = await connected(settings, () => Promise.resolve(new Response("whole")));
     client.socket.write("GET / HTTP/1.0\r\n\r\n");
     await client.expect(/whole$/);
     await until(() => client.socket.resume().destroyed, "the end");
   });
 
-  Deno.test(`${scheme}: requests behind an unanswered one stay in the socket`, async () => {
+  Deno.test(`${scheme}: the server stops reading pipelined requests while one is unanswered`, async () => {
     let count = 0;
     await using client = await connected(settings, () => new Promise(() => count++));
     assert.ok(await flood(client.socket, GET.repeat(10_000)) <= MAX_BUFFERED_BYTES);
@@ -133,7 +133,7 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     await client.expect(new RegExp(`size ${MAX_BUFFERED_BYTES + MIB}`));
   });
 
-  Deno.test(`${scheme}: a client whose body is refused learns why, and can go on`, async () => {
+  Deno.test(`${scheme}: a request with an oversized body gets a response, and its connection stays usable`, async () => {
     await using client = await connected(
       settings,
       async (request) => textOf(await bodyOf(request, (size) => size < 100, "the bound on bodies") ?? "too large"),
@@ -162,7 +162,7 @@ for (const [scheme, settings] of Object.entries({ http: undefined, https: secure
     await until(() => isCancelled, "the cancellation");
   });
 
-  Deno.test(`${scheme}: a text counts as sent when its client has left before the answer`, async () => {
+  Deno.test(`${scheme}: a response's onSent runs even if the client has already disconnected`, async () => {
     const asked = Promise.withResolvers<void>();
     let isSent = false;
     await using client = await connected(settings, async () => {

@@ -78,7 +78,7 @@ async function assertAnswered(sockets: readonly net.Socket[], request = ""): Pro
   for (const text of await Promise.all(sockets.map((one) => responseOf(one, request)))) assert.match(text, /200 OK/);
 }
 
-Deno.test("Above the limit, new connections wait for requests in flight, and all are answered", async () => {
+Deno.test("Over the HTTP connection limit, new connections wait for requests in flight, and all are answered", async () => {
   await using port = new Port();
   const first = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
   await until(() => port.requests === LIMIT, "the first requests");
@@ -89,14 +89,14 @@ Deno.test("Above the limit, new connections wait for requests in flight, and all
   assert.deepEqual(new Set(port.reports), new Set(["the bound on connections to the port: 127.0.0.1"]));
 });
 
-Deno.test("Connections that are slow to send their first request stay open", async () => {
+Deno.test("Over the HTTP connection limit, connections that are slow to send their first request stay open", async () => {
   await using port = new Port();
   const sockets = await port.crowd("");
   port.nowMs += MAX_WAIT_MS / 2;
   await Promise.all(sockets.map((one) => assertAnswered([one], get("/")).then(() => one.destroy())));
 });
 
-Deno.test("An idle connection gives way, and older ones with a request in flight stay", async () => {
+Deno.test("At the HTTP connection limit, an idle connection is closed rather than older, busy ones", async () => {
   await using port = new Port();
   const busy = await Array.fromAsync({ length: LIMIT - 1 }, () => port.connect(get("/held")));
   await until(() => port.requests === busy.length, "the requests");
@@ -110,7 +110,7 @@ Deno.test("An idle connection gives way, and older ones with a request in flight
   await assertAnswered(busy);
 });
 
-Deno.test("A queue that moves may stand for longer than the bound on the wait", async () => {
+Deno.test("No busy HTTP connection is closed while the accept queue advances, even after maxWaitMs", async () => {
   await using port = new Port();
   let busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
   for (let round = 1; round <= 16; round++) {
@@ -126,7 +126,7 @@ Deno.test("A queue that moves may stand for longer than the bound on the wait", 
   }
 });
 
-Deno.test("Clients that never pause take turns with a new connection, and none of their requests fails", async () => {
+Deno.test("Constantly busy HTTP clients do not starve a new connection, and none of their requests fails", async () => {
   await using port = new Port();
   const ask = async (client: Deno.HttpClient) =>
     assert.equal(await (await fetch(`http://127.0.0.1:${port.server.port}`, { method: "POST", client })).text(), "ok");
@@ -152,7 +152,7 @@ const attacks = {
 };
 for (const [what, sent] of Object.entries(attacks)) {
   // Only Linux has further loopback addresses by default.
-  Deno.test(`Sockets that ${what} lock no probe out, and close nothing of another address`, {
+  Deno.test(`HTTP clients that ${what} block no health probe, and evict no other address`, {
     ignore: Deno.build.os !== "linux",
   }, async () => {
     await using port = new Port();
@@ -171,7 +171,7 @@ for (const [what, sent] of Object.entries(attacks)) {
   });
 }
 
-Deno.test("A flood that goes on holds new connections up only once", async () => {
+Deno.test("A sustained flood of HTTP connections delays new ones by maxWaitMs only once", async () => {
   await using port = new Port();
   await port.crowd(get("/held"));
   port.nowMs += MAX_WAIT_MS;
@@ -182,7 +182,7 @@ Deno.test("A flood that goes on holds new connections up only once", async () =>
   }
 });
 
-Deno.test("Connections that are reset before they are accepted cause no pause", async () => {
+Deno.test("HTTP connections that are reset before they are accepted cause no accept backoff", async () => {
   await using port = new Port();
   const busy = await Array.fromAsync({ length: LIMIT }, () => port.connect(get("/held")));
   await until(() => port.requests === LIMIT, "the requests");
@@ -194,7 +194,7 @@ Deno.test("Connections that are reset before they are accepted cause no pause", 
   assert.ok(port.delays.every((delayMs) => delayMs < 100), `${port.delays}`);
 });
 
-Deno.test("A server stops while new connections wait", async () => {
+Deno.test("Closing the HTTP server also closes the connections that wait over its limit", async () => {
   await using port = new Port();
   const sockets = await port.crowd("");
   await port.server.close(0);

@@ -14,7 +14,7 @@ function recorder(options: Partial<LoggerOptions> = {}) {
   return { lines, logger };
 }
 
-Deno.test("A JSON line holds time, level, message and the fields", () => {
+Deno.test("A JSON log line holds time, level, message and the fields", () => {
   const { lines, logger } = recorder();
   logger.with({ topic: "t" }).warn("it happened", { partition: 3, big: 2n ** 60n, none: undefined });
   assert.deepEqual(lines, [
@@ -22,7 +22,7 @@ Deno.test("A JSON line holds time, level, message and the fields", () => {
   ]);
 });
 
-Deno.test("A text line is for reading, and quotes what would be misread", () => {
+Deno.test("A text log line has key=value fields, and quotes values that are empty or contain spaces", () => {
   const { lines, logger } = recorder({ format: "text" });
   logger.info("started", { port: 9092, name: "a b", path: "/data", empty: "", list: [1, 2] });
   assert.deepEqual(lines, ['03:04:05.006 INFO  started  port=9092 name="a b" path=/data empty="" list=[1,2]\n']);
@@ -37,7 +37,7 @@ Deno.test("Levels below the logger's are not written", () => {
   assert.deepEqual([logger.writes("info"), logger.writes("warn")], [false, true]);
 });
 
-Deno.test("One event is one line whatever is in it", () => {
+Deno.test("A log entry stays on one line, even with line breaks or control characters in it", () => {
   for (const format of ["text", "json"] as const) {
     const { lines, logger } = recorder({ format });
     logger.info("two\nlines\u2028", { "field": "a\r\nb\u001b[31m", error: new Error("x\ny") });
@@ -46,14 +46,14 @@ Deno.test("One event is one line whatever is in it", () => {
   }
 });
 
-Deno.test("A field cannot overwrite time, level or message", () => {
+Deno.test("A log field cannot overwrite the entry's level or message", () => {
   const { lines, logger } = recorder();
   logger.info("real", { message: "fake", level: "fake" });
   const entry = JSON.parse(lines[0]);
   assert.deepEqual([entry.message, entry.level, entry.message_, entry.level_], ["real", "info", "fake", "fake"]);
 });
 
-Deno.test("Errors are written with what caused them, and cycles do no harm", () => {
+Deno.test("The logger writes an error with its cause, and accepts circular objects", () => {
   const error = new TypeError("outer", { cause: new Error("inner") });
   assert.equal(errorText(error), "TypeError: outer, caused by Error: inner");
   const cycle: Record<string, unknown> = {};
@@ -63,7 +63,7 @@ Deno.test("Errors are written with what caused them, and cycles do no harm", () 
   assert.equal(JSON.parse(lines[0]).error, "TypeError: outer, caused by Error: inner");
 });
 
-Deno.test("An output that takes no lines stops nothing, and the loss is reported when it takes them again", () => {
+Deno.test("The logger drops lines while its output fails, and reports their count when it recovers", () => {
   let broken = true;
   const lines: string[] = [];
   const { logger } = recorder({

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { Timings } from "../../../../lib/base/observability/timings.ts";
 
-Deno.test("Quantiles forget old durations, and the histogram keeps them", () => {
+Deno.test("Timings drops old durations from its quantiles, and keeps them in its histogram", () => {
   let nowMs = 0;
   const timings = new Timings({ monotonicMs: () => nowMs });
   for (let ms = 1; ms <= 100; ms++) timings.recordSince(-ms);
