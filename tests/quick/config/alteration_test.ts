@@ -23,7 +23,7 @@ function alter(own: ConfigOverrides, ...changes: ConfigChange[]) {
 
 const { SET, DELETE, APPEND, SUBTRACT } = AlterOperation;
 
-Deno.test("SET and DELETE change only what they name", () => {
+Deno.test("The config operations SET and DELETE change only the named settings", () => {
   const own = new Map([["retention.ms", 5], ["segment.ms", 6]]);
   const next = alter(
     own,
@@ -34,7 +34,7 @@ Deno.test("SET and DELETE change only what they name", () => {
   assert.deepEqual(own.get("retention.ms"), 5);
 });
 
-Deno.test("APPEND adds to the list in effect what is not there yet, SUBTRACT takes away", () => {
+Deno.test("APPEND adds missing items to a setting's effective list, and SUBTRACT removes items", () => {
   const appended = alter(new Map(), { name: "cleanup.policy", operation: APPEND, value: "compact,delete" });
   assert.deepEqual(appended, new Map([["cleanup.policy", ["delete", "compact"]]]));
   const both = new Map([["cleanup.policy", ["delete", "compact"]]]);
@@ -42,7 +42,7 @@ Deno.test("APPEND adds to the list in effect what is not there yet, SUBTRACT tak
   assert.deepEqual(subtracted, new Map([["cleanup.policy", ["compact"]]]));
 });
 
-Deno.test("Wrong changes are refused with Kafka's error code", () => {
+Deno.test("Invalid incremental config changes get INVALID_CONFIG or INVALID_REQUEST", () => {
   const table: [ConfigChange[], number][] = [
     [[{ name: "no.such", operation: SET, value: "1" }], ErrorCode.INVALID_CONFIG],
     [[{ name: "retention.ms", operation: SET, value: "x" }], ErrorCode.INVALID_CONFIG],
@@ -61,7 +61,7 @@ Deno.test("Wrong changes are refused with Kafka's error code", () => {
   }
 });
 
-Deno.test("A replacement forgets what is not named", () => {
+Deno.test("A non-incremental config change removes the overrides that it omits", () => {
   const own = new Map([["retention.ms", 5], ["segment.ms", 6]]);
   assert.deepEqual(
     applyAlteration(own, { kind: "replace", entries: [{ name: "segment.ms", value: "8" }] }, scope(own)),
@@ -69,14 +69,14 @@ Deno.test("A replacement forgets what is not named", () => {
   );
 });
 
-Deno.test("No list grows beyond what the wire can carry", () => {
+Deno.test("APPEND returns INVALID_CONFIG if the list would not fit in a protocol string", () => {
   const name = "leader.replication.throttled.replicas";
   const entries = (from: number) => Array.from({ length: 3000 }, (_, index) => `${from + index}:0`);
   const outcome = alter(new Map([[name, entries(0)]]), { name, operation: APPEND, value: entries(10000).join(",") });
   assert.equal("errorCode" in outcome && outcome.errorCode, ErrorCode.INVALID_CONFIG);
 });
 
-Deno.test("A refusal quotes no more than fits into a reply", () => {
+Deno.test("The error message for a very long invalid config value is truncated", () => {
   const outcome = alter(new Map(), { name: "retention.ms", operation: SET, value: "x".repeat(30000) });
   assert.ok("message" in outcome && typeof outcome.message === "string" && outcome.message.length < 2000);
 });

@@ -9,7 +9,7 @@ Deno.test("BrokerConfig.parse() returns every problem, each naming its setting",
   assert.match(outcome.problems[1], /no\.such\.thing/);
 });
 
-Deno.test("A broker-wide retention of 0 is refused, and so is a number that could not be stored", () => {
+Deno.test("BrokerConfig rejects an effective log retention of 0, and a number that overflows to infinity", () => {
   const isValid = (name: string, value: string) => BrokerConfig.parse([[name, value]]) instanceof BrokerConfig;
   for (const name of ["log.retention.ms", "log.retention.minutes", "log.retention.hours"]) {
     assert.deepEqual(["-1", "0", "1"].map((value) => isValid(name, value)), [true, false, true], name);
@@ -21,7 +21,7 @@ Deno.test("A broker-wide retention of 0 is refused, and so is a number that coul
   ]);
 });
 
-Deno.test("The strongest layer that has a setting gives its value", () => {
+Deno.test("A dynamic per-broker setting overrides the dynamic default, which overrides the static value", () => {
   const config = BrokerConfig.of({ "log.retention.ms": 1000 });
   assert.equal(config.get("log.retention.ms"), 1000);
   config.replaceAltered("dynamic-default", new Map([["log.retention.ms", 2000]]));
@@ -37,7 +37,7 @@ Deno.test("The strongest layer that has a setting gives its value", () => {
   assert.equal(config.get("log.retention.ms"), 2000);
 });
 
-Deno.test("A setting that nothing sets has its default", () => {
+Deno.test("BrokerConfig returns the default for a setting that is not set", () => {
   const config = BrokerConfig.of();
   assert.equal(config.get("num.partitions"), 1);
   assert.equal(config.get("log.retention.ms"), null);
@@ -45,7 +45,7 @@ Deno.test("A setting that nothing sets has its default", () => {
   assert.deepEqual(config.layersOf("log.retention.ms"), []);
 });
 
-Deno.test("Listeners hear which settings an alteration changed, and nothing when it changed none", () => {
+Deno.test("BrokerConfig.onChange reports the changed settings, and does not fire if none changed", () => {
   const config = BrokerConfig.of();
   const heard: string[][] = [];
   config.onChange((changed) => heard.push([...changed]));

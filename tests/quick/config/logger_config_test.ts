@@ -18,7 +18,7 @@ function setUp() {
 const set = (value: string | null, name = "root") => ({ name, operation: 0, value });
 const remove = { name: "root", operation: 1, value: null };
 
-Deno.test("The level of the one logger is shown, changed for all that log, and set back", () => {
+Deno.test("Altering the root logger's level shows in its description, and applies to child loggers", () => {
   const { lines, logger } = setUp();
   const child = logger.with({ part: 1 });
   const shown = () => describeLogger(logger, describeValues).map(({ name, value }) => `${name}=${value}`);
@@ -32,7 +32,7 @@ Deno.test("The level of the one logger is shown, changed for all that log, and s
   assert.deepEqual([lines.length, shown()], [1, ["root=WARN"]]);
 });
 
-Deno.test("What makes no sense changes nothing, nor does a mere check", () => {
+Deno.test("An invalid or validate-only change of a broker logger leaves the log level unchanged", () => {
   const { logger } = setUp();
   const codeOf = (...changes: Parameters<typeof alterLogger>[1]) => alterLogger(logger, changes, false)?.errorCode;
   assert.equal(codeOf(set("LOUD")), ErrorCode.INVALID_CONFIG);
@@ -45,7 +45,7 @@ Deno.test("What makes no sense changes nothing, nor does a mere check", () => {
   assert.equal(logger.level(), "warn");
 });
 
-Deno.test("Other names than the logger's are left out of its description", () => {
+Deno.test("describeLogger returns nothing for a logger name other than root", () => {
   const { logger } = setUp();
   assert.deepEqual(describeLogger(logger, { ...describeValues, keys: ["kafka"] }), []);
 });

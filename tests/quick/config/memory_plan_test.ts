@@ -15,7 +15,7 @@ import { FolderResources } from "../../../lib/storage/log/resources.ts";
 
 const MIB = 1 << 20;
 
-Deno.test("A limit that is too small is refused with the least that would do", () => {
+Deno.test("fitToMemory rejects a memory limit that is too small, and names the minimum", () => {
   for (const [workers, diskThreads, least] of [[1, 0, 256], [1, 4, 416], [3, 4, 1088]]) {
     const config = BrokerConfig.of({ "num.workers": `${workers}` });
     assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
@@ -23,7 +23,7 @@ Deno.test("A limit that is too small is refused with the least that would do", (
   }
 });
 
-Deno.test("Backups take their memory before the clients get theirs", () => {
+Deno.test("fitToMemory needs 128 MiB more when backups are enabled", () => {
   const config = BrokerConfig.of({ "backup.url": "s3://backups" });
   for (const [diskThreads, least] of [[0, 384], [4, 544]]) {
     assert.throws(() => fitToMemory(config, least * MIB - 1, diskThreads), new RegExp(`at least ${least} MiB`));
@@ -31,7 +31,7 @@ Deno.test("Backups take their memory before the clients get theirs", () => {
   }
 });
 
-Deno.test("Defaults shrink and never grow, and given settings stay", () => {
+Deno.test("fitToMemory lowers defaults under a small limit, never raises them, and keeps explicit settings", () => {
   const config = BrokerConfig.of({ "log.cleaner.dedupe.buffer.size": 100 * MIB });
   const small = fitToMemory(config, 256 * MIB, 0);
   assert.equal(small.get("log.cleaner.dedupe.buffer.size"), 100 * MIB);
@@ -51,7 +51,7 @@ Deno.test("Defaults shrink and never grow, and given settings stay", () => {
   ]);
 });
 
-Deno.test("A restore or standby in a broker's container has buffers that fit there", () => {
+Deno.test("The buffers of a restore or a standby are sized by the container's memory limit", () => {
   assert.deepEqual([128, 384, 1824, Infinity].map((mib) => commandSizes(mib * MIB).stores), [
     { objectsAtOnce: 1, cacheBytes: 8 * MIB, maxGarbageBytes: 8 * MIB },
     { objectsAtOnce: 1, cacheBytes: 8 * MIB, maxGarbageBytes: 8 * MIB },
@@ -60,7 +60,7 @@ Deno.test("A restore or standby in a broker's container has buffers that fit the
   ]);
 });
 
-Deno.test("A new batch may decompress to the protocol's limit, and to 4 MiB in the smallest broker", () => {
+Deno.test("A produced batch may decompress to MAX_UNPACKED_BYTES by default, and to 4 MiB in a 256 MiB broker", () => {
   assert.equal(FULL_SIZES.producedBatchBytes, MAX_UNPACKED_BYTES);
   assert.equal(bufferSizes(fitToMemory(BrokerConfig.of({}), 256 * MIB, 0)).producedBatchBytes, 4 * MIB);
 });

@@ -72,21 +72,21 @@ Deno.test("A topic's default is the default of the broker setting that it falls 
   }
 });
 
-Deno.test("Retention takes -1 for ever, and by size also anything below", () => {
+Deno.test("retention.ms accepts no value below -1, while retention.bytes does", () => {
   assert.equal(parsed("retention.ms", "-1"), -1);
   assert.equal(parsed("retention.bytes", "-1"), -1);
   assert.match(refusalOf("retention.ms", "-2"), /retention\.ms.*"-2".*at least -1/);
   assert.equal(parsed("retention.bytes", "-2"), -2);
 });
 
-Deno.test("segment.ms starts at 1 and segment.bytes at 14", () => {
+Deno.test("The minimum of segment.ms is 1, and that of segment.bytes is 14", () => {
   assert.equal(parsed("segment.ms", "1"), 1);
   assert.equal(parsed("segment.bytes", "14"), 14);
   refusalOf("segment.ms", "0");
   refusalOf("segment.bytes", "13");
 });
 
-Deno.test("Whole numbers are whole and fit their type", () => {
+Deno.test("Integer settings reject values that are not decimal integers or overflow their type", () => {
   for (const text of ["", "1.5", "0x10", "ten", "1e3", "9223372036854775808"]) refusalOf("retention.ms", text);
   refusalOf("max.message.bytes", "2147483648");
   assert.equal(parsed("max.message.bytes", "2147483647"), 2147483647);
@@ -94,13 +94,13 @@ Deno.test("Whole numbers are whole and fit their type", () => {
   assert.equal(parsed("retention.ms", "+5"), 5);
 });
 
-Deno.test("The largest long saturates and is shown as itself", () => {
+Deno.test("A setting of Long.MAX_VALUE parses as NO_LIMIT_LONG, and is formatted exactly", () => {
   const setting = topicSettings["flush.messages"];
   assert.equal(parsed("flush.messages", "9223372036854775807"), NO_LIMIT_LONG);
   assert.equal(formatSetting(setting, NO_LIMIT_LONG), "9223372036854775807");
 });
 
-Deno.test("Booleans ignore case and take no other words", () => {
+Deno.test("Boolean settings accept only true and false, ignoring case", () => {
   assert.equal(parsed("preallocate", "TRUE"), true);
   assert.equal(parsed("preallocate", "false"), false);
   refusalOf("preallocate", "yes");
@@ -113,17 +113,17 @@ Deno.test("cleanup.policy is a list of known words and may be empty", () => {
   refusalOf("cleanup.policy", "shrink");
 });
 
-Deno.test("A refused setting takes its default only", () => {
+Deno.test("An unsupported setting accepts only its default value", () => {
   assert.equal(parsed("transaction.two.phase.commit.enable", "false"), false);
   assert.match(refusalOf("transaction.two.phase.commit.enable", "true"), /cannot be set/);
 });
 
-Deno.test("Listeners are NAME://HOST:PORT", () => {
+Deno.test("The listeners setting accepts only entries of the form NAME://HOST:PORT", () => {
   assert.deepEqual(parsed("listeners", "PLAINTEXT://:9092,IN://[::1]:9093"), ["PLAINTEXT://:9092", "IN://[::1]:9093"]);
   refusalOf("listeners", "localhost:9092");
 });
 
-Deno.test("YAML values of the fitting type stand for their text", () => {
+Deno.test("Settings accept YAML numbers, lists and booleans, but no mappings or null", () => {
   const retention = brokerSettings["log.retention.ms"];
   assert.deepEqual(parseSettingValue(retention, 1000), { ok: true, value: 1000 });
   assert.deepEqual(parseSettingValue(brokerSettings["log.cleanup.policy"], ["compact"]), {
@@ -135,7 +135,7 @@ Deno.test("YAML values of the fitting type stand for their text", () => {
   assert.equal(parseSettingValue(retention, null).ok, false);
 });
 
-Deno.test("An unknown name is explained by the nearest known one or by what kaas lacks", () => {
+Deno.test("The error for an unknown setting suggests a similar name, or names the unsupported feature", () => {
   assert.match(explainUnknownBrokerSetting("log.retention.msec"), /did you mean log\.retention\.ms\?/);
   assert.match(explainUnknownBrokerSetting("remote.log.reader.threads"), /tiered storage/);
   assert.match(explainUnknownTopicSetting("retention.mss"), /did you mean retention\.ms\?/);
@@ -155,7 +155,7 @@ const others: Readonly<Record<string, string>> = {
   "sasl.enabled.mechanisms": "GSSAPI: kaas does not have Kerberos",
 };
 
-Deno.test("Every setting of Kafka is known by its name, with its type and default, or by what kaas lacks for it", () => {
+Deno.test("Every Kafka setting has Kafka's type and default, is a listed exception, or is reported as unsupported", () => {
   const rows = readSource("tests/golden/kafka_settings.tsv").trimEnd().split("\n").map((row) => row.split("\t"));
   const known = { topic: new Set<string>(), broker: new Set<string>() };
   for (const [of, name, type, defaultText] of rows) {

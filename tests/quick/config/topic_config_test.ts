@@ -28,12 +28,12 @@ Deno.test("A topic's retention.ms falls back to ms, then minutes, then hours of 
   assert.equal(brokerDefault("retention.ms", BrokerConfig.of()), 604800000);
 });
 
-Deno.test("For ever is -1 in every unit", () => {
+Deno.test("log.retention.hours or log.retention.minutes of -1 gives a retention.ms of -1", () => {
   assert.equal(brokerDefault("retention.ms", BrokerConfig.of({ "log.retention.hours": -1 })), -1);
   assert.equal(brokerDefault("retention.ms", BrokerConfig.of({ "log.retention.minutes": -1 })), -1);
 });
 
-Deno.test("A topic's own setting is stronger than the broker's", () => {
+Deno.test("A topic's override takes precedence over the broker's setting", () => {
   const broker = BrokerConfig.of({ "message.max.bytes": 500 });
   assert.equal(effectiveSettings(new Map(), broker)["max.message.bytes"], 500);
   const own = overrides({ "max.message.bytes": "700" });
@@ -50,7 +50,7 @@ Deno.test("An unknown topic setting and a bad value are INVALID_CONFIG", () => {
   assert.equal((parseOverrides([["retention.ms", "-2"]]) as { errorCode: number }).errorCode, 40);
 });
 
-Deno.test("A minimum compaction lag above the maximum is a conflict", () => {
+Deno.test("min.compaction.lag.ms above max.compaction.lag.ms gets INVALID_CONFIG", () => {
   const broker = BrokerConfig.of();
   const bad = overrides({ "min.compaction.lag.ms": "10", "max.compaction.lag.ms": "5" });
   assert.equal(overridesConflict(bad, broker)?.errorCode, 40);
@@ -60,7 +60,7 @@ Deno.test("A minimum compaction lag above the maximum is a conflict", () => {
   );
 });
 
-Deno.test("Overrides survive the topic's config file", () => {
+Deno.test("A topic's overrides round-trip through its config file", () => {
   const own = overrides({
     "retention.ms": "1000",
     "cleanup.policy": "compact,delete",
@@ -74,13 +74,13 @@ Deno.test("Overrides survive the topic's config file", () => {
   assert.deepEqual(overridesFromJson(parseExactJson(exactJson(json)) as typeof json), { overrides: own, foreign: {} });
 });
 
-Deno.test("Keys of a config file that do not fit have no effect and are handed back", () => {
+Deno.test("Unknown or invalid keys of a topic's config file are not applied, and are returned separately", () => {
   const { overrides: own, foreign } = overridesFromJson({ retentionMs: 5, partitions: 3, segmentBytes: "x" });
   assert.deepEqual([...own], [["retention.ms", 5]]);
   assert.deepEqual(foreign, { partitions: 3, segmentBytes: "x" });
 });
 
-Deno.test("A log obeys its topic's settings and the broker's producer expiry", () => {
+Deno.test("logConfigOf combines a topic's settings with the broker's producer.id.expiration.ms", () => {
   const broker = BrokerConfig.of({ "producer.id.expiration.ms": 1234 });
   const settings = effectiveSettings(
     overrides({ "segment.bytes": "4096", "message.timestamp.type": "LogAppendTime" }),
