@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { uncopiedBody } from "../../../lib/deno_internals/fetch_body.ts";
 
-Deno.test("Deno takes a body without copying it, and sends it with its length", async () => {
+Deno.test("Deno's fetch API does not copy an uncopiedBody, and sends it with a Content-Length", async () => {
   const bytes = new Uint8Array(1000);
   const [uncopied, usual] = [uncopiedBody(bytes), bytes].map((body) => new Response(body));
   bytes.fill(7);

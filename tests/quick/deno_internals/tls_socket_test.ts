@@ -21,7 +21,7 @@ import { until } from "../../support/processes/broker_process.ts";
 /** Long enough for bytes to cross loopback, had they been sent. */
 const QUIET_MS = 100;
 
-Deno.test("Deno's TLS sockets have the known internals", { ignore: !hasFullTls }, async (t) => {
+Deno.test("Deno's TLS sockets have the internals that kaas relies on", { ignore: !hasFullTls }, async (t) => {
   const validity = { nowMs: Date.now(), days: 1 };
   const ca = await issueCertificate({ commonName: "ca", issuer: null, ...validity });
   const keyPair = await issueCertificate({ commonName: "both", hosts: ["localhost"], issuer: ca, ...validity });
@@ -55,19 +55,19 @@ Deno.test("Deno's TLS sockets have the known internals", { ignore: !hasFullTls }
   });
   const secure = once(socket.resume(), "secure");
 
-  await t.step("the handshake waits for its turn", async () => {
+  await t.step("the handshake does not proceed until the turn callback resolves", async () => {
     await until(() => turns > 0, "a turn");
     await delay(QUIET_MS);
     assert.deepEqual(peerCertificates(socket), []);
     firstTurn.resolve();
     await secure;
   });
-  await t.step("the client's certificate is there, and both sides were recorded", () => {
+  await t.step("the client's certificate is available, and the recorded handshake proves it", () => {
     assert.deepEqual(peerCertificates(socket).map((der) => new Uint8Array(der)), [certificate]);
     assert.ok(recorder.isRecording && !recorder.isSessionReused);
     assert.ok(transcript.proves("client", certificate));
   });
-  await t.step("the last flight is held back until its release", async () => {
+  await t.step("the server's last handshake messages are held back until release()", async () => {
     await delay(QUIET_MS);
     assert.ok(!isClientSecure);
     recorder.release();
