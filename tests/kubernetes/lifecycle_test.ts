@@ -50,15 +50,15 @@ async function story(t: Deno.TestContext, kube: KubeServer, steps: (world: World
   }
 }
 
-Deno.test("An installation by the guide", options, async (t) => {
+Deno.test("The commands of the Kubernetes guide install, upgrade and remove a cluster", options, async (t) => {
   await story(t, await bareKube("kaas"), (world) => {
     const guide = new Guide(world.kube, world.folder);
     return {
       "Helm: install, scale, upgrade": () => upgradeRelease(world, guide),
-      "Helm: what cannot work is refused before anything changes": () => refuseReleases(world),
+      "Helm: an invalid release is refused before anything changes": () => refuseReleases(world),
       "Helm: uninstall, delete a topic's resource, install again": () => reinstall(world, guide),
       "Helm: hibernate and upgrade": () => hibernate(world, guide),
-      "resources from Strimzi": () => comeFromStrimzi(world, guide),
+      "Strimzi's KafkaTopics and KafkaUsers are migrated": () => comeFromStrimzi(world, guide),
       "manifests: install, upgrade, scale, remove": () => useManifests(world, guide),
       "deleting the CRDs deletes no topic": () => deleteCrds(world),
       "no command of the guide is left out": () => assert.deepEqual(guide.untried, []),

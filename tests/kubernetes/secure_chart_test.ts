@@ -15,7 +15,7 @@ import { temporaryFolder } from "../support/volumes/temporary_folder.ts";
 
 const options = { ignore: !hasKubeTools() };
 
-Deno.test("The controller's rights to Secrets follow from the features", options, async () => {
+Deno.test("The chart grants the controller only the Secrets that its values require", options, async () => {
   const readable = async (values: object) =>
     parseManifests(await renderChart(values)).flatMap(({ rules = [] }) => rules)
       .filter(({ resources, verbs }) => resources.includes("secrets") && verbs.join() !== "create")
@@ -30,7 +30,7 @@ Deno.test("The controller's rights to Secrets follow from the features", options
   );
 });
 
-Deno.test("One switch gives TLS, an administrator and ACLs to an open cluster, whose notes warn", options, async () => {
+Deno.test("secure=true adds TLS, an administrator and ACLs, and removes the chart's warning", options, async () => {
   using folder = temporaryFolder();
   const kube = await startKube("secured");
   const data = `${folder.path}/data`;

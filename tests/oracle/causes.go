@@ -1,4 +1,4 @@
-// Names what a script needs to show a difference. This is the part of a headline after the bar.
+// Derives the cause of a finding: the request fields that trigger the difference. A headline shows it after the "|".
 
 package main
 
@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// cause names the fields that a small script needs to show its difference.
+// cause lists each request of a shrunk script with its non-default fields.
 func cause(script []Step) string {
 	var out []string
 	for _, s := range script {
@@ -31,7 +31,7 @@ func cause(script []Step) string {
 	return strings.Join(out, " ")
 }
 
-// special names those of a step that are not in most of its kind.
+// special returns the causes of a step, except those that most requests of its API have.
 func special(s Step) []string {
 	parts := map[string]bool{}
 	causes(reflect.ValueOf(s.Req).Elem(), parts)
@@ -46,7 +46,7 @@ func special(s Step) []string {
 var common = map[string]bool{"record.K": true, "record.V": true, "record.T": true, "record.H": true, "batch.Codec": true, "batch.Producer": true,
 	"batch.Seq": true, "batch.Epoch": true, "batch.Attrs": true}
 
-// telling are fields whose values say more than that they were set.
+// telling lists the fields that appear in a cause with their value, not only by name.
 var telling = map[string]bool{"Name": true, "ResourceType": true, "Type": true, "EntityType": true, "Key": true, "Op": true}
 
 func causes(v reflect.Value, out map[string]bool) {

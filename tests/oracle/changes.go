@@ -1,5 +1,6 @@
-// The area changes: topics grow, vanish and return under running consumer, share and streams groups.
-// Assignors have a choice, and Kafka does some work in the background. So these scripts compare where a group comes to rest.
+// The area "changes": topics are expanded, deleted and recreated under running consumer, share and streams groups.
+// Several assignments are valid, and Kafka does some work in the background, so these scripts compare only the state to
+// which a group converges.
 
 package main
 
@@ -51,7 +52,8 @@ func (g *gen) changes() []Step {
 	converge(first)
 	for start := len(out); len(out) < g.steps; {
 		topic, n := pick(g, topics...), g.Intn(8)
-		if isQueue && len(out) == start { // add partitions first: a known difference in a new topic would end the script
+		// Add partitions first: a known difference in a new topic would end the script.
+		if isQueue && len(out) == start {
 			topic, n = "$t", 3
 		}
 		switch {
@@ -148,7 +150,8 @@ func taskNames(role string, tasks []kmsg.TaskIDs) (names []string) {
 	return names
 }
 
-// ownership says what the members own together, and how evenly, but not who owns what.
+// ownership summarizes the union and the balance of the members' assignments. Individual assignments may differ between
+// the servers.
 func (s *session) ownership(isShared bool) (summary string, hasSecondOwner bool) {
 	var owned, rest []string
 	var loads []int
@@ -175,7 +178,8 @@ func (s *session) ownership(isShared bool) (summary string, hasSecondOwner bool)
 	return fmt.Sprint(strings.Join(append(distinct, rest...), " "), " in loads of ", loads), !isShared && len(distinct) < len(owned)
 }
 
-// converge follows the answer to a heartbeat, lets all members send theirs until nothing changes for a moment, and returns the outcome.
+// converge applies a heartbeat response, sends heartbeats for all members until nothing changes for `moment`, and
+// returns the outcome.
 func (s *session) converge(step Step, answer kmsg.Response, moment time.Duration) string {
 	follow := func(id string, answer kmsg.Response) (errorCode int16) {
 		if errorCode = valuesOf[int16](answer, "ErrorCode")[0]; errorCode != 0 {

@@ -1,4 +1,4 @@
-// The setup cleaned: what consumers get after compaction and retention. Its brokers look for such work all the time.
+// The setup "cleaned": fetches after compaction and retention, which its brokers run continuously.
 
 package main
 
@@ -10,7 +10,8 @@ import (
 
 const minute = 60_000
 
-// A history fills a partition with plain, idempotent and transactional batches, in segments that roll by their timestamps.
+// A history fills a partition with plain, idempotent and transactional batches, in segments that roll by their
+// timestamps.
 type history struct {
 	*gen
 	out       []Step
@@ -29,7 +30,7 @@ func (g *gen) history() *history {
 		pick(g, h.plain, h.plain, h.plain, h.idempotent, h.transactional, h.endTransaction)()
 	}
 	h.endTransaction()
-	h.ageMs = -30 * minute // begins the active segment, which stays as it is
+	h.ageMs = -30 * minute // starts the active segment, which is never compacted
 	h.plain()
 	return h
 }
@@ -96,7 +97,7 @@ func (g *gen) retention() []Step {
 	return g.history().after("retention.ms", fmt.Sprint(pick(g, 5, 1110, 1170)*minute))
 }
 
-// versions asks what tools ask to learn a broker's version and features.
+// versions generates the requests with which tools detect a broker's version and features.
 func (g *gen) versions() []Step {
 	apiVersions := &kmsg.ApiVersionsRequest{ClientSoftwareName: "oracle", ClientSoftwareVersion: "1"}
 	configs := &kmsg.DescribeConfigsRequest{Resources: []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker,

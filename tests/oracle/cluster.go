@@ -12,7 +12,7 @@ import (
 
 func (s *server) isCluster() bool { return len(s.addrs) > 1 }
 
-// anyBroker hides which broker a server has chosen.
+// anyBroker maps every valid broker id to 1, for fields in which a server may choose any broker.
 func (s *server) anyBroker(id int64) int64 {
 	if id >= 1 && id <= int64(len(s.addrs)) {
 		return 1
@@ -25,7 +25,7 @@ func (g *gen) spread(script []Step) (out []Step) {
 	brokers := len(g.servers[0].addrs)
 	for _, s := range script {
 		if _, keys := coordinatorKeys(s.Req); len(keys) > 1 {
-			continue // one cluster may have them on one broker, and the other not
+			continue // the keys may share a coordinator in one cluster, but not in the other
 		}
 		if r, ok := s.Req.(*kmsg.CreateTopicsRequest); ok && !r.ValidateOnly {
 			assign(&r.Topics[0], func() []int32 { return []int32{g.broker()} })
@@ -60,7 +60,7 @@ func coordinatorKeys(r kmsg.Request) (coordinatorType int8, keys []string) {
 	return 0, valuesOf[string](r, "Group", "Groups")
 }
 
-// route returns the sender for the broker that serves a request, or for a later one if astray is not 0.
+// route returns the sender for a request's leader or coordinator, or for the broker `astray` places after it.
 func (s *session) route(r kmsg.Request, on, astray int) sender {
 	if !s.isCluster() {
 		return s.to(0, on)
@@ -88,7 +88,7 @@ func (s *session) responsible(r kmsg.Request) int32 {
 	return -1
 }
 
-// toAll returns a sender that joins the groups or transactions that the brokers list.
+// toAll returns a sender that asks every broker, and merges their lists of groups or transactions.
 func (s *session) toAll(on int) sender {
 	var senders []sender
 	for broker := range s.addrs {
@@ -125,7 +125,7 @@ func (s *session) moved(topic string, partition int32, replicas []int32) {
 			p := all[partition]
 			inSync := slices.Equal(p.Replicas, replicas) && len(p.ISR) == len(replicas)
 			if inSync && p.Leader != replicas[0] && s.isKafka() {
-				s.ask(-1, elect(topic, partition), 1) // by itself, Kafka does so only every five minutes
+				s.ask(-1, elect(topic, partition), 1) // Kafka elects preferred leaders only every five minutes
 			}
 			return inSync && p.Leader == replicas[0]
 		})
@@ -163,7 +163,7 @@ func (s *session) placed(req kmsg.Request) {
 	}
 }
 
-// moves is the area records with a partition that changes its leader.
+// moves generates a "records" script during which the partition is reassigned.
 func (g *gen) moves() []Step {
 	script := g.records()
 	for range 1 + g.Intn(3) {

@@ -1,4 +1,5 @@
-// Conditions under which `known` accepts a difference. Unlike a cause, a condition can depend on values and on earlier answers.
+// Conditions under which `known` accepts a difference. Unlike a cause, a condition can depend on values and on earlier
+// answers.
 
 package main
 
@@ -77,7 +78,8 @@ func (p *pair) repeatsTasks(at int, d difference) bool {
 	return false
 }
 
-// areFinished says whether the script is done with the offsets from `first` up to `end`. -1 stands for the first that it got.
+// areFinished says whether no offset from `first` up to `end` can be delivered to the share group again. A `first` of
+// -1 stands for the lowest offset that was acquired.
 func (p *pair) areFinished(first, end int64) bool {
 	deliveries := p.s[1].deliveries
 	if first < 0 {

@@ -39,7 +39,7 @@ func (c *conn) do(req kmsg.Request, version int16) (kmsg.Response, error) {
 		return nil, err
 	}
 	if p, ok := req.(*kmsg.ProduceRequest); ok && p.Acks == 0 {
-		// There is no answer. The next request shows whether the broker has closed the connection.
+		// acks=0 has no response. The next request shows whether the broker has closed the connection.
 		_, err := c.do(kmsg.NewPtrApiVersionsRequest(), 0)
 		return p.ResponseKind(), err
 	}
@@ -70,7 +70,7 @@ func (c *conn) do(req kmsg.Request, version int16) (kmsg.Response, error) {
 	return r, nil
 }
 
-// send is do, but gives up the connection after a failure.
+// send calls `do`, and marks the connection as dead after a failure.
 func (c *conn) send(req kmsg.Request, version int16) (kmsg.Response, error) {
 	r, err := c.do(req, version)
 	if err != nil {

@@ -1,4 +1,4 @@
-// What the generators of all areas share.
+// Helpers for the script generators of all areas.
 
 package main
 
@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A gen makes scripts from a seed. What it makes must not depend on answers.
+// A gen generates scripts from a seed. A script must not depend on the servers' responses.
 type gen struct {
 	*rand.Rand
 	servers [2]*server
@@ -18,12 +18,12 @@ type gen struct {
 
 func (g *gen) label() int { g.labels++; return g.labels }
 
-// one is true once in n times.
+// one returns true with probability 1/n.
 func (g *gen) one(n int) bool { return g.Intn(n) == 0 }
 
 func pick[T any](g *gen, of ...T) T { return of[g.Intn(len(of))] }
 
-// version draws one that both servers and this tool speak, the newest more often.
+// version picks an API version that both servers and this tool support, with a bias to the newest.
 func (g *gen) version(r kmsg.Request, least int16) int16 {
 	a, b := g.servers[0].versions[r.Key()], g.servers[1].versions[r.Key()]
 	lo, hi := max(a[0], b[0], least), min(a[1], b[1], r.MaxVersion())
@@ -39,7 +39,7 @@ func (g *gen) step(r kmsg.Request, least int16) Step {
 
 func ptr[T any](v T) *T { return &v }
 
-// create makes a topic.
+// create returns a CreateTopics step. `configs` alternates names and values.
 func create(name string, partitions int32, configs ...string) Step {
 	r := kmsg.NewPtrCreateTopicsRequest()
 	t := kmsg.NewCreateTopicsRequestTopic()

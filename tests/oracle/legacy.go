@@ -1,4 +1,4 @@
-// The area legacy: the API versions and message formats that Kafka 4 removed (KIP-896).
+// The area "legacy": the API versions and message formats that Kafka 4 removed (KIP-896).
 
 package main
 
@@ -12,7 +12,7 @@ import (
 
 // legacy leaves out version 0 of OffsetCommit and OffsetFetch, which Kafka serves only with ZooKeeper.
 func (g *gen) legacy() []Step {
-	// Kafka 3.9 has no such limit by default.
+	// Kafka 3.9 does not limit future timestamps by default.
 	configs := append([]string{"message.timestamp.after.max.ms", "3600000"}, pick(g, nil, nil,
 		[]string{"message.timestamp.type", "LogAppendTime"}, neverCleaned("compact"),
 		[]string{"compression.type", pick(g, "gzip", "snappy", "lz4", "zstd", "uncompressed")})...)

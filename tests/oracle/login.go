@@ -17,7 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// regulars are created when they first send a step, and keep their connections. Others log in for each step.
+// regulars are the users that are created at their first step, and keep their connections. Other users log in again for
+// each step.
 var regulars = []string{"$alice", "$bob"}
 
 const saltedPassword = "the salted password of all users"
@@ -36,7 +37,7 @@ func (s *session) by(user string, on int) sender {
 		s.ask(-1, &kmsg.AlterUserSCRAMCredentialsRequest{Upsertions: []kmsg.AlterUserSCRAMCredentialsRequestUpsertion{credential(s.in(user))}}, 0)
 		s.inForce()
 	}
-	key := [2]int{-2 - regular, on} // below the numbers of brokers
+	key := [2]int{-2 - regular, on} // negative, to differ from the keys of broker connections
 	if c := s.conns[key]; c != nil && regular >= 0 && !c.dead.Load() {
 		return c.send
 	} else if c != nil {
@@ -100,8 +101,9 @@ func (s Step) changesAccess() bool {
 	return s.is(kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.AlterUserSCRAMCredentials, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken)
 }
 
-// inForce waits for earlier changes of ACLs, users and tokens. Kafka applies them after it has answered, but in order,
-// so it is enough to see one more ACL. kaas, which has no quorum, must apply them before.
+// inForce waits until earlier changes of ACLs, users and tokens are in effect. Kafka applies them after it has
+// responded, but in order, so it is enough to create a marker ACL and wait for that. kaas must apply them before it
+// responds.
 func (s *session) inForce() {
 	if !s.isKafka() {
 		return
@@ -113,7 +115,7 @@ func (s *session) inForce() {
 	})
 }
 
-// removeACLs deletes those of this run, which would slow down the later ones.
+// removeACLs deletes the ACLs of this run, which would slow down later runs.
 func (s *session) removeACLs() {
 	r := kmsg.NewPtrDeleteACLsRequest()
 	for _, user := range append([]string{"$marker"}, regulars...) {

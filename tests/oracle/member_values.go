@@ -15,7 +15,8 @@ import (
 
 const subscribes, assigns = "subscribes", "assigns"
 
-// joined learns from an answer to JoinGroup. A member's earlier ids are called "@1'", "@1”", and so on.
+// joined records the member id from a JoinGroup response. A member's earlier ids keep its label, with one or more
+// apostrophes appended.
 func (s *session) joined(label int, r *kmsg.JoinGroupResponse) {
 	const memberIDRequired = 79
 	if label > 0 && (r.ErrorCode == 0 || r.ErrorCode == memberIDRequired) && !strings.HasPrefix(s.out(r.MemberID), "@") {
@@ -64,7 +65,7 @@ func (s *session) resolveMembers(req kmsg.Request) {
 	}
 }
 
-// embed encodes words. Other bytes stay as they are.
+// embed encodes a "subscribes …" or "assigns …" text in the consumer protocol. It returns other bytes unchanged.
 func (s *session) embed(raw []byte) []byte {
 	words := strings.Split(s.in(string(raw)), " ")
 	subscription, assignment := kmsg.ConsumerMemberMetadata{Version: 1}, kmsg.ConsumerMemberAssignment{Version: 1}

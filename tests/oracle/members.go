@@ -1,4 +1,4 @@
-// The area groups: several members, each on its own connection, of one protocol or of both.
+// The area "groups": several members, each on its own connection, of one protocol or of both.
 
 package main
 
@@ -22,14 +22,14 @@ type member struct {
 	topics     []string
 }
 
-// A groupScript is a script in the making.
+// A groupScript builds a script for the members of one group.
 type groupScript struct {
 	*gen
 	out       []Step
 	members   []*member
 	isMixed   bool
 	isCareful bool // the next steps have no flaws
-	producer  int  // its label; 0 before the first transaction
+	producer  int  // the transactional producer's label; 0 before the first transaction
 }
 
 func (g *gen) groups() []Step {
@@ -62,10 +62,11 @@ func (s *groupScript) add(m *member, r kmsg.Request, least int16) *Step {
 	return &s.out[len(s.out)-1]
 }
 
-// flaw is true once in n times, unless the steps must be right.
+// flaw returns true with probability 1/n, but never while isCareful is set.
 func (s *groupScript) flaw(n int) bool { return !s.isCareful && s.one(n) }
 
-// rename gives a member the id of a new process. "~" sorts after all generated ids, which matters to the range assignor.
+// rename gives a member the id of a new process. "~" sorts after all generated ids, which matters to the range
+// assignor.
 func (s *groupScript) rename(m *member) {
 	m.id, m.hasJoined = fmt.Sprint("@", m.label), false
 	if m.isConsumer {
@@ -78,7 +79,7 @@ func (s *groupScript) subscription() []string {
 		[]string{"$u"}, []string{"$t", "$no"}, []string{})
 }
 
-// identity returns how a member names itself in a request, sometimes wrongly.
+// identity returns the group, ids and epoch for a member's request. Some are deliberately wrong.
 func (s *groupScript) identity(m *member) (group, id string, instance *string, epoch int32) {
 	group, id, instance, epoch = "$g", m.id, m.instance, lately
 	if s.flaw(20) {
@@ -96,7 +97,7 @@ func (s *groupScript) identity(m *member) (group, id string, instance *string, e
 	return group, id, instance, epoch
 }
 
-// since returns a version if the member needs it, and otherwise 0.
+// since returns the minimum API version for a request: usually `version` if isNeeded, and otherwise 0.
 func (s *groupScript) since(version int16, isNeeded bool) int16 {
 	if isNeeded && !s.flaw(10) {
 		return version
@@ -141,7 +142,7 @@ func (s *groupScript) join(m *member) {
 	r := kmsg.NewPtrJoinGroupRequest()
 	r.Group, r.MemberID, r.InstanceID, _ = s.identity(m)
 	r.SessionTimeoutMillis, r.RebalanceTimeoutMillis, r.ProtocolType = memberTimeoutMs, memberTimeoutMs, "consumer"
-	// All prefer the same protocol, because a tie may end either way.
+	// All members prefer the same protocol, because servers may break a tie differently.
 	names, metadata := []string{"range"}, strings.Join(append([]string{subscribes}, m.topics...), " ")
 	switch {
 	case s.flaw(20):
@@ -290,7 +291,7 @@ func (s *groupScript) fetchOffsets(m *member) {
 	group, id, _, epoch := s.identity(m)
 	r := s.offsets(group, s.topic()).Req.(*kmsg.OffsetFetchRequest)
 	if group == "" && r.Topics == nil {
-		return // it would list the offsets of other scripts
+		return // the response would list the offsets of other scripts
 	}
 	if s.one(3) {
 		r.Groups[0].MemberID, r.Groups[0].MemberEpoch = pick(s.gen, &id, &id, nil), epoch
@@ -301,7 +302,7 @@ func (s *groupScript) fetchOffsets(m *member) {
 	s.add(m, r, 1)
 }
 
-// transact commits an offset in a transaction, with something else before its end.
+// transact commits an offset in a transaction, with another request before EndTxn.
 func (s *groupScript) transact(m *member) {
 	if s.one(2) {
 		return

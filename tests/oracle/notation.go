@@ -71,11 +71,11 @@ func show(v reflect.Value) string {
 	return fmt.Sprint(v.Interface())
 }
 
-// usual are values that say nothing special, where those of the protocol's definition (0, mostly) would.
+// usual overrides the protocol's defaults where those (mostly 0) would make a request unusual.
 var usual = map[string]int64{"Acks": -1, "MaxBytes": 50 << 20, "PartitionMaxBytes": 50 << 20, "TimeoutMillis": 5000, "SessionEpoch": -1,
 	"TransactionTimeoutMillis": 60000, "SessionTimeoutMillis": 10000, "RebalanceTimeoutMillis": 10000, "ReplicationFactor": 1, "NumPartitions": 1}
 
-// fresh is a part of a request with nothing special in it.
+// fresh returns a request struct of type t with default values, including those of `usual`.
 func fresh(t reflect.Type) reflect.Value {
 	p := reflect.New(t)
 	if d, ok := p.Interface().(interface{ Default() }); ok {

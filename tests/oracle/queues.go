@@ -1,4 +1,4 @@
-// The area queues: fetching and acknowledging in share groups (KIP-932), their offsets, and dead letters (KIP-1191).
+// The area "queues": fetching and acknowledging in share groups (KIP-932), their offsets, and dead letters (KIP-1191).
 
 package main
 
@@ -12,7 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// In acknowledgements, offsets near these count from the first and last offset of the run that the member acquired last.
+// In acknowledgements, offsets near these constants are relative to the first and last offset of the range that the
+// member acquired last.
 const (
 	firstHeld = 1000
 	lastHeld  = 2000
@@ -27,7 +28,8 @@ type sharer struct {
 	epoch int32
 }
 
-// withQueues adds the areas that fetch from queues to others. They do not suit restarts, which end every session and lock.
+// withQueues returns `areas` plus the areas that use ShareFetch. Setups with restarts omit those, because a restart
+// ends every share session and record lock.
 func withQueues(areas map[string]func(*gen) []Step) map[string]func(*gen) []Step {
 	areas = maps.Clone(areas)
 	areas["queues"] = (*gen).queues
@@ -49,7 +51,7 @@ func (g *gen) queues() []Step {
 	if g.one(3) {
 		return g.shareOffsets(out)
 	}
-	// Unlike a heartbeat, this is answered only when Kafka has prepared the group's state.
+	// Unlike a heartbeat, AlterShareGroupOffsets returns only when Kafka has initialized the group's state.
 	out = append(out, alterStart("$g", "$t", 0, pick(g, int64(-1), -1, 0, 1)))
 	members := []*sharer{{id: "$a"}, {id: "$b"}}
 	for len(out) < g.steps {
@@ -130,7 +132,7 @@ func (m *sharer) next(g *gen) (id *string, epoch int32) {
 	return ptr(m.id), m.epoch - 1
 }
 
-// on is the member's own connection: Kafka keeps one share session for each.
+// on moves a step to the member's own connection, because Kafka keeps one share session per connection.
 func (m *sharer) on(s Step) Step {
 	s.On = int(m.id[1]-'a') + 1
 	return s
@@ -199,7 +201,8 @@ func (g *gen) acknowledgements(types ...int8) []acknowledgement {
 		{head, of(firstHeld+1, lastHeld, 1)}}...)
 }
 
-// acquired joins the neighboring runs of an answer, which servers may cut anywhere, and remembers the first.
+// acquired merges the adjacent acquired ranges of a response, which servers may split anywhere, and records the first
+// range.
 func (s *session) acquired(req kmsg.Request, r *kmsg.ShareFetchResponse) {
 	for _, t := range r.Topics {
 		for i, p := range t.Partitions {
@@ -221,7 +224,8 @@ func (s *session) acquired(req kmsg.Request, r *kmsg.ShareFetchResponse) {
 	}
 }
 
-// resolveHeld gives a request with the offsets that firstHeld and lastHeld stand for, and notes which it would finish.
+// resolveHeld replaces offsets relative to firstHeld and lastHeld with real offsets, and records those that the request
+// accepts or rejects.
 func (s *session) resolveHeld(req kmsg.Request) kmsg.Request {
 	if !(Step{Req: req}).is(kmsg.ShareFetch, kmsg.ShareAcknowledge) {
 		return req

@@ -28,7 +28,7 @@ func (g *gen) alterQuotas() Step {
 	for _, t := range g.entityTypes() {
 		x := kmsg.AlterClientQuotasRequestEntryEntity{Type: t, Name: g.entityName(t)}
 		if r.ValidateOnly && g.one(2) {
-			x.Name = nil // the default is everybody's
+			x.Name = nil // only validated, because a default quota would affect all scripts
 		}
 		if t == "ip" {
 			keys = []string{"connection_creation_rate"}

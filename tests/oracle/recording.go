@@ -27,11 +27,11 @@ type recording struct {
 
 type recordedAnswer struct {
 	plain any
-	after int // the last step that was sent before it came
+	after int // the last step that was sent before the answer arrived
 }
 
-// record returns the part of a played script in which both servers give Kafka's answers a second time. It ends before
-// any finding, because a replay cannot shrink a script to see whether the cause is known.
+// record replays a script, and returns the prefix in which both servers repeat Kafka's first answers. The prefix ends
+// before any finding, because a replay cannot shrink a script to see whether the cause is known.
 func record(servers [2]*server, title string, played *pair) recording {
 	r := recording{title, played.script[:played.current+1], played.answers}
 	r.endBefore(played.found)
@@ -104,7 +104,8 @@ func parseRecording(text string) recording {
 	return r
 }
 
-// withDefaults copies a plain answer of type t, with the fields that have their default or without them.
+// withDefaults copies a normalized answer of type t. It adds the fields with default values if `wanted`, and otherwise
+// removes them.
 func withDefaults(v any, t reflect.Type, wanted bool) any {
 	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
 		t = t.Elem()

@@ -1,4 +1,4 @@
-// The area replicas: partitions with several replicas, whose lists change.
+// The area "replicas": partitions with several replicas, whose lists change.
 
 package main
 
@@ -78,7 +78,7 @@ func (g *gen) replicas() []Step {
 	return out
 }
 
-// assign replaces the numbers of a new topic with a replica list for each partition.
+// assign replaces a new topic's partition count and replication factor with an explicit replica assignment.
 func assign(t *kmsg.CreateTopicsRequestTopic, list func() []int32) {
 	for p := range t.NumPartitions {
 		t.ReplicaAssignment = append(t.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: list()})

@@ -17,7 +17,7 @@ import (
 // restarts is the barrier at which the workers meet.
 var restarts barrier
 
-// turns limits the workers that send requests at a time. Overloaded brokers would seem not to answer.
+// turns is a semaphore that limits concurrent workers, because overloaded brokers would seem not to answer.
 var turns = make(chan struct{}, 8)
 
 type barrier struct {
@@ -120,7 +120,8 @@ func interrupted(signal string) func(*gen, []Step) []Step {
 	}
 }
 
-// recentProducers dates the batches of idempotent producers to now. Kafka expires producers by these times as it starts.
+// recentProducers gives the batches of idempotent producers current timestamps, because Kafka expires producers by
+// their timestamps at startup.
 func recentProducers(records []byte) []byte {
 	var all []Batch
 	check(json.Unmarshal(records, &all))

@@ -1,4 +1,5 @@
-// The areas of the setup secure. Scripts run side by side, so each ACL and filter has a principal or a name of its own run.
+// The areas of the setup "secure". Scripts run side by side, so each ACL and filter has a principal or a name of its
+// own run.
 
 package main
 
@@ -53,7 +54,7 @@ func (s Step) by(user string) Step {
 	return s
 }
 
-// some makes a short list, which is seldom empty.
+// some returns a short, rarely empty list of generated elements.
 func some[T any](g *gen, one func() T) []T {
 	list := []T{}
 	for range pick(g, 1, 1, 1, 1, 2, 2, 3, 0) {
@@ -62,14 +63,14 @@ func some[T any](g *gen, one func() T) []T {
 	return list
 }
 
-// sometimes replaces a value once in n times.
+// sometimes replaces *value by one of `others` with probability 1/n.
 func sometimes[T any](g *gen, n int, value *T, others ...T) {
 	if g.one(n) {
 		*value = pick(g, others...)
 	}
 }
 
-// right is a valid ACL for alice, about the names that the other areas use.
+// right generates a valid ACL for alice, on a resource name that the other areas use.
 func (g *gen) right() acl {
 	kind := pick[kmsg.ACLResourceType](g, 2, 2, 2, 3, 4, 5)
 	names := map[kmsg.ACLResourceType][]string{2: {"$t", "$t", "$u", "$a", "$b", "$no", "*"}, 3: {"$g", "*"}, 4: {"kafka-cluster"}, 5: {"$x", "*"}}
@@ -82,7 +83,7 @@ func (g *gen) right() acl {
 	return a
 }
 
-// rights is a script of another area, sent by a user whose ACLs change on the way.
+// rights generates a script of another area, sent by a user whose ACLs change between steps.
 func (g *gen) rights() []Step {
 	held := []acl{g.right(), g.right()}
 	for _, kind := range []kmsg.ACLResourceType{2, 3, 5} {
@@ -233,7 +234,7 @@ func (g *gen) tokens() (out []Step) {
 	return out
 }
 
-// securityOddities adds causes, as oddities does.
+// securityOddities adds the causes of security requests that field names alone do not show.
 func securityOddities(r kmsg.Request, out map[string]bool) {
 	_, creates := r.(*kmsg.CreateACLsRequest)
 	clone(reflect.ValueOf(r), "", func(field string, v reflect.Value) {

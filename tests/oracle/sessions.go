@@ -1,4 +1,4 @@
-// The area sessions: incremental fetch sessions (KIP-227), and requests for several partitions.
+// The area "sessions": incremental fetch sessions (KIP-227), and requests for several partitions.
 
 package main
 
@@ -24,7 +24,7 @@ func (g *gen) places(n int) []place {
 	return all[:n]
 }
 
-// joined returns one request with the topics of those that `one` makes for n places.
+// joined calls `one` for n partitions, and merges the results into a single request.
 func (g *gen) joined(n int, one func(place) Step) Step {
 	topics := func(s Step) reflect.Value { return reflect.ValueOf(s.Req).Elem().FieldByName("Topics") }
 	all := one(place{})
@@ -82,7 +82,7 @@ type fetcher struct {
 	session, epoch int32
 }
 
-// next returns the client's next Fetch, which now and then breaks the rules.
+// next returns the client's next Fetch, which occasionally violates the fetch session protocol.
 func (f *fetcher) next(g *gen) Step {
 	n := pick(g, 0, 0, 1, 2)
 	if f.epoch == 0 || g.one(12) {
@@ -96,7 +96,7 @@ func (f *fetcher) next(g *gen) Step {
 		f.session = int32(s.As)
 	}
 	if g.one(4) {
-		r.MaxBytes = 1 // shows which partition has its turn
+		r.MaxBytes = 1 // reveals the order in which the session rotates its partitions
 	}
 	for _, p := range g.places(pick(g, 0, 0, 0, 0, 1, 2)) {
 		r.ForgottenTopics = append(r.ForgottenTopics,

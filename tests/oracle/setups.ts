@@ -55,7 +55,8 @@ function setupSettings(setup: Setup): Record<string, string> {
     const eager = { "log.cleaner.backoff.ms": "50", "log.retention.check.interval.ms": "50" };
     return { ...setupSettings("single"), ...eager };
   }
-  // On an overloaded machine, a lost session would change leaders. After a kill, however, a broker waits for its end.
+  // A long session timeout keeps leaders stable on an overloaded machine. Setups with restarts keep the default,
+  // because a killed broker waits for its old session to expire.
   return setup === "kill" || setup === "restart" ? {} : { "broker.session.timeout.ms": "60000" };
 }
 

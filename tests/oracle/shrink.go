@@ -32,7 +32,7 @@ func shrink(play player, f finding, limit time.Duration, inCluster bool) (findin
 		return f, steady
 	}
 	start := time.Now()
-	for _, pace := range []pace{quick, normal} { // haste can keep a step that is not needed
+	for _, pace := range []pace{quick, normal} { // the quick pace may fail to remove an unnecessary step
 		reduce(&f, inCluster, func(script []Step) bool {
 			spent := time.Since(start)
 			return (spent < limit || spent < 10*limit && !accepted(f.headline())) && shows(script, pace)
@@ -45,7 +45,7 @@ func shrink(play player, f finding, limit time.Duration, inCluster bool) (findin
 	return f, steady
 }
 
-// reduce offers smaller scripts to `holds`, which updates the finding if they show it.
+// reduce passes smaller scripts to `holds`, which updates the finding if the script still shows the difference.
 func reduce(f *finding, inCluster bool, holds func([]Step) bool) {
 	if script, changed := asSuperUser(f.script); changed {
 		holds(script)
@@ -83,8 +83,8 @@ func reduce(f *finding, inCluster bool, holds func([]Step) bool) {
 	drop(1)
 }
 
-// simpler gives a request with its n-th possible simplification done: a field as by default, a list without an element, or
-// something less special in a batch. Nil stands for one that changes nothing.
+// simpler applies the n-th possible simplification to a request: it resets a field to its default, removes a list
+// element, or simplifies a batch. It returns nil if that simplification changes nothing.
 func simpler(r kmsg.Request, n int) (kmsg.Request, bool) {
 	out := copyOf(r)
 	before, i := show(reflect.ValueOf(r)), 0
@@ -104,7 +104,8 @@ func simplify(v reflect.Value, n int, i *int) bool {
 	for f := range v.NumField() {
 		x, t := v.Field(f), v.Type().Field(f)
 		switch {
-		case t.Type == tags || t.Name == "Version" || t.Name == "ValidateOnly": // what was only tried must not be done
+		// Clearing ValidateOnly would apply the change.
+		case t.Type == tags || t.Name == "Version" || t.Name == "ValidateOnly":
 		case t.Name == "Records" && x.Kind() == reflect.Slice:
 			var all []Batch
 			if json.Unmarshal(x.Bytes(), &all) == nil && len(all) > 0 {
@@ -126,8 +127,9 @@ func simplify(v reflect.Value, n int, i *int) bool {
 					return true
 				}
 			}
-		case x.Kind() == reflect.String || t.Name == "TopicID" || t.Name == "Name" || t.Name == "Principal": // without a name it may be about all
-		case strings.HasPrefix(t.Type.Name(), "ACL") || t.Name == "SaltedPassword": // the default is a flaw
+		// An empty name may match all resources.
+		case x.Kind() == reflect.String || t.Name == "TopicID" || t.Name == "Name" || t.Name == "Principal":
+		case strings.HasPrefix(t.Type.Name(), "ACL") || t.Name == "SaltedPassword": // the default value is invalid
 		default:
 			if hit() {
 				x.Set(usual.Field(f))

@@ -1,5 +1,6 @@
-// Situations in which a request makes a group or transaction go different ways on the two servers. The answers show that only later,
-// and in many forms, so no narrow pattern for headlines exists. Such a step is left out if `known` lists its situation.
+// Situations in which a request makes the state of a group or transaction diverge between the servers. The answers show
+// that only later, and in many forms, so no narrow headline pattern can match it. Such a step is skipped if `known`
+// lists its situation.
 
 package main
 
@@ -261,7 +262,7 @@ func (p *pair) sharing(r *kmsg.ShareGroupHeartbeatRequest) string {
 	return ""
 }
 
-// assignment names the situation if the assignor has a choice once the given member is among the others.
+// assignment returns the name of the situation if adding the given member to `others` allows several valid assignments.
 func assignment(others []consumerMember, id string, instance *string, assignor string) string {
 	randomIDs := 0
 	for _, m := range append(others, consumerMember{MemberID: id, InstanceID: instance}) {

@@ -1,4 +1,4 @@
-// The areas streams and sharers: the members of streams groups and share groups, and the other requests for groups.
+// The areas "streams" and "sharers": the members of streams groups and share groups, and the other requests for groups.
 // Assignors have a choice among equal members, so several members get only one task or partition.
 
 package main
@@ -31,7 +31,7 @@ func (g *gen) managed(members int) *groupScript {
 	return s
 }
 
-// mix ends a script with these actions, among requests that are made for other types of groups.
+// mix completes a script with these actions, interleaved with requests meant for other group types.
 func (s *groupScript) mix(actions ...func(*member)) []Step {
 	stranger := func(*member) {
 		m := &member{label: s.label(), isConsumer: s.one(2), topics: []string{"$t"}}
@@ -136,7 +136,7 @@ func (g *gen) topology() topology {
 func (s *groupScript) streamsHeartbeat(m *member, shape topology) *kmsg.StreamsGroupHeartbeatRequest {
 	r := kmsg.NewPtrStreamsGroupHeartbeatRequest()
 	r.Group, r.MemberID, r.InstanceID, r.MemberEpoch = s.identity(m)
-	r.EndpointInformationEpoch = -5 // servers count these in their own ways
+	r.EndpointInformationEpoch = -5 // never current, because the servers number these epochs differently
 	joins := !m.hasJoined || s.flaw(15)
 	if joins {
 		r.MemberID, r.InstanceID, r.MemberEpoch, m.hasJoined = m.id, m.instance, 0, true

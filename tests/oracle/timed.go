@@ -1,4 +1,5 @@
-// The setup timed: what groups do while no request arrives. Its brokers look for expired offsets all the time.
+// The setup "timed": changes to groups that happen between requests. Its brokers check for expired offsets
+// continuously.
 
 package main
 

@@ -1,4 +1,4 @@
-// The area txn: one transactional id, whose producer mostly does what it should.
+// The area "txn": one transactional id, whose producer sends mostly valid requests.
 
 package main
 
@@ -7,7 +7,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // A txnScript guesses the state of the producer, so that most of its requests succeed.
 type txnScript struct {
 	*gen
-	producer  int // the label of its id
+	producer  int // the label of the producer id
 	epoch     int16
 	isOpen    bool
 	added     map[int32]bool
@@ -31,7 +31,7 @@ func (g *gen) txn() []Step {
 	return out
 }
 
-// finish ends the transaction.
+// finish resets the tracked state after a transaction. `bumps` says whether the producer epoch rises.
 func (x *txnScript) finish(bumps bool) {
 	x.isOpen, x.added = false, map[int32]bool{}
 	if bumps {
@@ -39,7 +39,7 @@ func (x *txnScript) finish(bumps bool) {
 	}
 }
 
-// identity returns the names that a request carries, and whether they are the right ones.
+// identity returns the transactional id, producer id and epoch for a request, and whether all are correct.
 func (x *txnScript) identity() (name string, id int64, epoch int16, isRight bool) {
 	name, id, epoch = "$x", pid+int64(x.producer), x.epoch
 	if x.one(10) {
@@ -169,7 +169,7 @@ func (x *txnScript) end() Step {
 	return s
 }
 
-// interfere is what consumers and administrators do meanwhile.
+// interfere generates a request that a consumer or an administrator sends during the transaction.
 func (x *txnScript) interfere() Step {
 	switch x.Intn(4) {
 	case 0:

@@ -2,7 +2,7 @@
 
 import { nextTurn } from "../../lib/base/clock.ts";
 
-/** The runtime has polled its sockets by then, and a `yieldToEventLoop` that began earlier has ended. */
+/** Enough event loop turns for the runtime to poll its sockets, and for a pending `yieldToEventLoop` to end. */
 const TURNS = 64;
 
 /**

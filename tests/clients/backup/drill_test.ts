@@ -45,7 +45,7 @@ Deno.test("The documented drill keeps old records, and backups go on", {
   });
 });
 
-Deno.test("After the Job, a secured cluster stays closed, and the printed credentials work", { ignore }, async () => {
+Deno.test("After the restore Job, a cluster is still secured, and the printed login works", { ignore }, async () => {
   using root = new OwnRoot();
   const address = `127.0.0.1:${freePort(2)}`;
   const broker = `kaas broker --data /data --listen ${address} --workers 2`;
@@ -72,7 +72,7 @@ Deno.test("After the Job, a secured cluster stays closed, and the printed creden
   });
 });
 
-Deno.test("The other commands with --data work on a folder directly below the root", { ignore }, async () => {
+Deno.test("Admin commands with --data work on /data, directly below the root", { ignore }, async () => {
   using root = new OwnRoot();
   const onVolume = (...commands: string[]) =>
     root.run(commands.map((command) => `echo edam | kaas admin ${command} --data /data`).join("\n"));

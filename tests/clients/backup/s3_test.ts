@@ -41,7 +41,7 @@ Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder
   await t.step("producers go on while the object store hangs or is dead", () => trouble(s3));
 });
 
-Deno.test("A key is sent as it is signed: escaped", async () => {
+Deno.test("The S3 store percent-encodes object keys in the request path", async () => {
   const options = { hostname: "127.0.0.1", port: 0, onListen() {} };
   await using server = Deno.serve(options, ({ url }) => new Response(new URL(url).pathname));
   const environment = {

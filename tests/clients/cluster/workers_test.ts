@@ -88,7 +88,7 @@ async function showsOneBroker(broker: BrokerProcess): Promise<void> {
   assert.equal(picture.match(/"state":"up"/g)?.length, 1);
 }
 
-clusterTest("Workers are one broker, which loses nothing by SIGKILL or when one of them fails", {
+clusterTest("Three workers act as one broker, which loses no record after SIGKILL or a worker's failure", {
   brokerCount: 1,
   settings,
   optionsOf: () => ({ workers: 3, flags: [...flags, "--node-id=0", "--console-listen=127.0.0.1:0"] }),
@@ -220,9 +220,9 @@ securityTest("Workers serve kcat over TLS and SASL, and share their limits", asy
     assert.equal(new Set(read.map(([partition]) => partition)).size, 4);
   });
 
-  await t.step("a quota", () => sharesQuota(ports));
+  await t.step("a client quota is shared by the workers", () => sharesQuota(ports));
 
-  await t.step("connections from one address", async () => {
+  await t.step("max.connections.per.ip counts the connections of all workers", async () => {
     const sockets = ports.map(({ port }) => connect({ host: "127.0.0.1", port, localAddress: "127.0.0.2" }).resume());
     const closed = Promise.allSettled(sockets.map((socket) => once(socket, "close")));
     try {

@@ -127,7 +127,7 @@ Deno.test("The console's server", async (t) => {
     await broker.write("wide", [0, 100].map((partition) => ({ partition })));
     assert.equal((await broker.search({ topic: "wide" })).messages.length, 2);
   });
-  await t.step("counts what comes too fast to follow", async () => {
+  await t.step("counts the records that a live search skips when they arrive too fast", async () => {
     const events = (await broker.post("search", searchOf({ from: "live", topic: "wide" }))).body!;
     let text = "";
     let isWritten = false;
@@ -177,7 +177,7 @@ Deno.test("The console's server", async (t) => {
     await using off = await startServed({ flags: ["--console-listen", "none"] });
     assert.deepEqual([blocked.url, off.url], ["", ""]);
   });
-  await t.step("nor from stopping", async () => {
+  await t.step("does not keep a broker from stopping while requests are open", async () => {
     const following = (await follow()).text().catch(() => {});
     using stalled = await Deno.connect({ hostname: "127.0.0.1", port: Number(new URL(broker.url).port) });
     await stalled.write(new TextEncoder().encode("POST /api/topics HTTP/1.1\r\n"));

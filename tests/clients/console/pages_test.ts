@@ -236,7 +236,7 @@ browserTest("The console of a cluster under load", async (tab, t) => {
   await t.step("messages are searched, followed and downloaded", () => messages(tab, first));
   await t.step("markup stays text, and large values are shortened", () => hostileMessages(tab, first));
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
-  await t.step("the volume, a broker's settings, and an open cluster's access", async () => {
+  await t.step("the Volume, Broker and Access pages show usage, configs and the missing authorizer", async () => {
     await tab.go("Volume");
     await tab.sees(/Used\d+ %.*Full(in \d|not within 10 years).*Broker 2(healthy|slow|nearly full).*\d m?s/);
     await tab.inspect("volume");

@@ -50,7 +50,7 @@ browserTest("The console of a single broker", async (tab, t) => {
     assert.deepEqual(messages.map(({ value }) => value?.text), ["after", "after"]);
   });
 
-  await t.step("snapshots and deleted topics", async () => {
+  await t.step("creates, clones from and deletes a snapshot, and undeletes a topic", async () => {
     await broker.admin("topics create invoices");
     await broker.write("invoices", [{ value: "paid" }]);
     await tab.go("Snapshots");
@@ -68,7 +68,7 @@ browserTest("The console of a single broker", async (tab, t) => {
     await broker.admin("topics delete copy back --yes");
   });
 
-  await t.step("a queue shows what waits, and who has locked what", async () => {
+  await t.step("shows a share group's waiting records, and which member has locked records", async () => {
     using client = await RawClient.connect(broker.port);
     const member = new Sharer(client, await new WireClient(client).createTopic("jobs"), "worker-1", "workers");
     const queue = new Queue(() => client, "jobs", "workers");
@@ -86,7 +86,7 @@ browserTest("The console of a single broker", async (tab, t) => {
     await broker.admin("topics delete jobs --yes");
   });
 
-  await t.step("stays small with 10,000 partitions", async () => {
+  await t.step("renders fewer than 1,000 elements with 10,000 partitions", async () => {
     const isSmall = async () => assert.ok(await tab.page.locator("*").count() < 1000);
     const names = Array.from({ length: 10 }, (_, at) => `sensors-${at}`);
     await broker.admin(`topics create ${names.join(" ")} --partitions 1000`);

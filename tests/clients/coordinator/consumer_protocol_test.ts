@@ -151,7 +151,7 @@ for (const [strategy, meanwhile] of [["cooperative-sticky", "the broker dies"], 
     }));
 }
 
-test("kafka-consumer-groups and kafka-groups tell of a group of the consumer protocol", () =>
+test("kafka-consumer-groups and kafka-groups describe and list a consumer protocol group", () =>
   withBroker(async (broker, client, writer) => {
     const topic = `told-${run}`;
     const groupId = `of-${topic}`;

@@ -191,7 +191,7 @@ function chaos(name: string, run: (group: Group) => Promise<void>): void {
   });
 }
 
-chaos("The broker is killed while a group consumes: it goes on from all that was acknowledged", async (group) => {
+chaos("A group keeps every acknowledged offset commit when the broker is killed", async (group) => {
   const members = Array.from(
     { length: 3 },
     () => group.start({ strategy: "cooperative-sticky", sessionTimeoutMs: 20_000 }),
@@ -223,7 +223,7 @@ chaos("The broker is killed while a group consumes: it goes on from all that was
   await group.readAll();
 });
 
-chaos("A member is killed: the others take over what it had when its session is over", async (group) => {
+chaos("A killed member's partitions are reassigned to the other members", async (group) => {
   const members = Array.from({ length: 3 }, () => group.start({ strategy: "range" }));
   await group.sharedBy(...members);
   await group.write();
@@ -234,7 +234,7 @@ chaos("A member is killed: the others take over what it had when its session is 
   await group.readAll();
 });
 
-chaos("A member is held up for longer than its session: it is out, and joins again when it goes on", async (group) => {
+chaos("A member paused beyond its session timeout is removed, and rejoins when it resumes", async (group) => {
   const [held, ...others] = Array.from({ length: 3 }, () => group.start({ strategy: "cooperative-sticky" }));
   await group.sharedBy(held, ...others);
   await group.write();
@@ -254,7 +254,7 @@ chaos("A member is held up for longer than its session: it is out, and joins aga
   await group.readAll();
 });
 
-chaos("Static members are killed and come back within their session: nobody else notices", async (group) => {
+chaos("A static member that restarts within its session timeout causes no rebalance", async (group) => {
   const start = (index: number) =>
     group.start({ instanceId: `instance-${index}`, sessionTimeoutMs: 20_000, strategy: "range" });
   const members = [0, 1, 2].map(start);
@@ -293,7 +293,7 @@ for (const strategy of ["range", "cooperative-sticky"]) {
   });
 }
 
-chaos("Members of several clients with several assignors agree on the one that all know", async (group) => {
+chaos("Members of different client libraries share a topic if they have one assignor in common", async (group) => {
   const parts: Part[] = ["sarama", "kafka-clients-4.4"];
   const members = [
     group.start({ strategy: "roundrobin,range" }),
@@ -309,7 +309,7 @@ chaos("Members of several clients with several assignors agree on the one that a
   await group.readAll();
 });
 
-Deno.test("A partition with two owners is noticed, and one that is handed over is not", () => {
+Deno.test("ownedTwice() reports overlapping ownership of a partition, but not a clean handover", () => {
   const told = (event: "assigned" | "revoked", at: number) => ({ event, at, partitions: [["t", 0] as const] });
   const before = { events: [told("assigned", 1), told("revoked", 5)] };
   assert.deepEqual(ownedTwice([before, { events: [told("assigned", 5)] }]), []);

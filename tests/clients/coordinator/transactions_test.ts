@@ -123,7 +123,7 @@ const copiers = clientsOf<[Part, "classic" | "consumer"]>(
 for (const [part, protocol] of copiers) {
   const inGroup = protocol === "classic" ? "" : `, in a group of the ${protocol} protocol`;
   Deno.test({
-    name: `${part}${inGroup}: a copy is exact though the broker and the copying client are killed`,
+    name: `${part}${inGroup}: consume-transform-produce is exactly-once though broker and client are killed`,
     ignore: !brokersAreOwned || isMissing(part, "kafka-clients-4.4"),
     fn: () =>
       withBroker(
@@ -286,7 +286,7 @@ Deno.test({
 
 for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-clients-2.0"])) {
   Deno.test({
-    name: `${part}: a copy over three brokers is exact though they are killed one after the other`,
+    name: `${part}: consume-transform-produce is exactly-once though three brokers are killed in turn`,
     ignore: !brokersAreOwned || !brokerIsKaas || isMissing(part, "kafka-clients-4.4"),
     fn: async () => {
       using temporary = temporaryFolder();

@@ -156,7 +156,7 @@ const settings = {
 const backups = temporaryFolder();
 addEventListener("unload", backups[Symbol.dispose]);
 
-clusterTest("Dashboards and alerts have data, and each fact is reported once while brokers leave", {
+clusterTest("Dashboard and alert queries return data, and no metric is counted twice as brokers leave", {
   ignore,
   brokerCount: 3,
   settings,

@@ -146,7 +146,7 @@ async function fetchValues(client: RawClient, topic: string): Promise<string[]> 
   return values;
 }
 
-Deno.test("The executable knows its version and explains itself", options, async () => {
+Deno.test("The executable answers --version and --help", options, async () => {
   assert.deepEqual(await run("--version"), { code: 0, out: `${manifest.version}\n`, err: "" });
   assert.match((await run("broker", "--help")).out, /^Usage: kaas broker /);
 });
@@ -175,7 +175,7 @@ Deno.test("The executable runs workers", options, async () => {
   });
 });
 
-Deno.test("The executable compacts, on the thread that is made for it", options, async () => {
+Deno.test("The executable compacts a topic on its cleaner thread", options, async () => {
   await withDataFolder(async (data) => {
     const served = await Served.start(data, "--set", "log.cleaner.backoff.ms=100");
     {
@@ -281,7 +281,7 @@ Deno.test({
 });
 
 Deno.test(
-  "The executable holds the packages that kaas imports, what these need, no others, and stays below its size",
+  "The executable bundles only the needed packages, with their licences, and stays below its size limit",
   options,
   async () => {
     const { path, sources } = executable!;

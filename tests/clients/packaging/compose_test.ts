@@ -80,7 +80,7 @@ async function metadataOf({ listeners }: Record<string, string>) {
   });
 }
 
-Deno.test("A single node obeys its variables, and its start line says which", async () => {
+Deno.test("A single node applies its KAFKA_* variables, and logs which are used and unused", async () => {
   await using project = new Project();
   const line = await project.up(1, { KAFKA_CONTROLLER_QUORUM_VOTERS: "1@one:9093", KAFKA_PORT: "tcp://10.0.0.1:9092" });
   assert.match(line.variablesUsed, /KAFKA_ADVERTISED_LISTENERS.*KAFKA_LOG_DIRS/);

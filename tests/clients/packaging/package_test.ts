@@ -107,7 +107,7 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
   await using broker = await serving(project, onTerminal, /Try: .*\r\n/);
   const says = (script: string) => project.says(`export KAAS_BOOTSTRAP=${bootstrap}; ${script}`);
 
-  await t.step("greets with a line that works", async () => {
+  await t.step("the command that the broker suggests at startup works", async () => {
     assert.ok(broker.log().includes(`new cluster, with 0 topics in ${project.folder}/data`), broker.log());
     assert.match(await says(`kaas --listen ${bootstrap} 2>&1 || true`), /choose another with --listen/);
     assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
@@ -120,7 +120,7 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.equal(await says("echo 7 | kaas produce numbers --schema AVRO; kaas consume numbers"), "7\n");
   });
 
-  await t.step("pipes, helper threads and exit codes", async () => {
+  await t.step("commands pipe a large compressed record, and return the right exit codes", async () => {
     await says("head -c 5000000 /dev/zero >zeros; kaas produce large --whole -z zstd zeros");
     await says("kaas consume large -f %v | cmp - zeros");
     assert.equal(await says("kaas consume large --follow | head -c 1"), "\0");

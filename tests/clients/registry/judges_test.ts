@@ -36,7 +36,7 @@ function assertMixed(compatible: readonly unknown[], all: readonly unknown[]): v
 }
 
 Deno.test(
-  "Java Avro agrees on which schemas are valid, on their text, and on which read which",
+  "kaas agrees with Java Avro on the validity, printed form and compatibility of schemas",
   needs("avro"),
   async () => {
     const color = { type: "enum", name: "E", symbols: ["A"] };

@@ -155,7 +155,7 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
   });
 }, "kafka-clients-4.4");
 
-securityTest("Who passes as a broker", async (pki, t) => {
+securityTest("Only a holder of the cluster secret authenticates as a broker", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, ["SSL"], {
     "node.id": "0",
     "inter.broker.listener.name": "SSL",
@@ -177,11 +177,11 @@ securityTest("Who passes as a broker", async (pki, t) => {
     await keepAlive(connection.ready(60_000)).finally(() => (connection.close(), state.lock.stop()));
   };
 
-  await t.step("one with the volume's secret, even without a certificate", async () => {
+  await t.step("a client with the volume's secret is accepted, even without a certificate", async () => {
     await logInAt(broker.ports.SSL, dataFolder);
     await assert.rejects(logInAt(broker.ports.SSL, pki.folder), /cannot authenticate to .*: Authentication failed/);
   });
-  await t.step("not a man in the middle who relays the authentication", async () => {
+  await t.step("a man in the middle who relays the authentication is rejected", async () => {
     using listener = Deno.listenTls({
       hostname: "127.0.0.1",
       port: 0,
@@ -199,7 +199,7 @@ securityTest("Who passes as a broker", async (pki, t) => {
     await broker.logged(/User:CN=alice.*KAAS-BROKER.*wrong password/);
     await relaying;
   });
-  await t.step("not an anonymous client", async () => {
+  await t.step("an anonymous client is rejected", async () => {
     using client = await broker.connect("PLAINTEXT");
     assert.ok(!await passesAsBroker(client));
   });

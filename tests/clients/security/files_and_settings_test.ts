@@ -114,7 +114,7 @@ securityTest("kaas admin certificates makes what openssl accepts, and shows prin
   assert.match(await certificates("show", pki.path("own/bob.pem"), "--rules", "RULE:CN=(.*)/$1/U"), /User:BOB +CN=bob/);
 });
 
-securityTest("Keys and TLS settings that cannot work are refused at the start, with a way out", async (pki) => {
+securityTest("Unusable keys and TLS settings fail startup, with advice on how to fix them", async (pki) => {
   pki.openssl("dsaparam -out parameters 1024");
   const load = (settings: Record<string, string>) => {
     const config = BrokerConfig.of({
@@ -141,7 +141,7 @@ securityTest("Keys and TLS settings that cannot work are refused at the start, w
   await load({ "ssl.keystore.location": pki.path("new.crt"), "ssl.keystore.key.location": pki.path("new.key") });
 });
 
-securityTest("A TLS handshake waits for a turn whenever the client has sent something", async (pki) => {
+securityTest("A TLS handshake does not answer a ClientHello until the login scheduler allows it", async (pki) => {
   const config = BrokerConfig.of({ "listeners": "SSL://:1", "ssl.keystore.location": pki.path("broker.pem") });
   const environment = { disk: realDisk, clock: systemClock, logger: silentLogger };
   const tls = await ListenerTls.load(listenerSecurities(config)[0], environment);

@@ -61,7 +61,7 @@ securityTest("One command secures a broker, and one more adds a user", async (pk
 }, "kafka-tools");
 
 securityTest(
-  "A broker that the clients of the others cannot reach is refused, or is named as the cause",
+  "A --secure broker cannot join an open cluster, and health names a broker that lacks the client's listener",
   async (pki) => {
     const address = `localhost:${freePort()}`;
     const other = `localhost:${freePort()}`;

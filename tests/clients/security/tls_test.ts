@@ -89,7 +89,7 @@ securityTest("Client certificates", async (pki, t) => {
     }
     await broker.logged(/authenticated.*User:CHAINED/);
   });
-  await t.step("a session from another listener proves nothing", async () => {
+  await t.step("resuming another listener's TLS session does not authenticate a client", async () => {
     for (const listener of ["STRICT", "INNER"]) {
       for (const tls12 of [false, true]) {
         assert.deepEqual(await visit([listener, listener], "chained", { tls12 }), { served: true, resumed: true });
@@ -101,7 +101,7 @@ securityTest("Client certificates", async (pki, t) => {
   await t.step("the server name of brokers does not replace a certificate", async () => {
     assert.ok(!(await visit(["INNER"], null, { serverName: BROKER_SERVER_NAME })).served);
   });
-  await t.step("with SASL, both are needed", async () => {
+  await t.step("SASL_SSL requires both the certificate and the SASL login", async () => {
     assert.ok(await getsIn(broker.connectTls("SASL_SSL", "alice"), scram()));
     assert.ok(!await getsIn(broker.connectTls("SASL_SSL", "alice")));
     await assert.rejects(getsIn(broker.connectTls("SASL_SSL"), scram()));
@@ -177,7 +177,7 @@ securityTest("Encryption", async (pki, t) => {
     ]);
     assert.ok(!await getsIn(broker.connectTls("PICKY")));
   });
-  await t.step("a bad renewal is refused, and the old key goes on", async () => {
+  await t.step("a renewed key store with a mismatched key is rejected, and the old one stays in use", async () => {
     pki.write("broker.pem", pki.read("broker.crt") + pki.read("alice.key"));
     assert.match((await set(location, "broker.pem")).err, /the key does not belong to the certificate/);
     await broker.logged(/TLS files refused/);

@@ -74,7 +74,7 @@ securityTest(
       assert.deepEqual([(await visit(["NEW"], "old")).served, (await visit(["NEW"], "old")).served], [false, true]);
       await broker.logged(/version 1 and needs TLS 1.2/);
     });
-    await t.step("without its key, a client gets neither in nor a ticket", async () => {
+    await t.step("a client without the certificate's key is rejected, and gets no session ticket", async () => {
       for (const [name, key] of [["old", "thief"], ["curve", "alice"]]) {
         for (const listener of ["OLD", "NEW"]) {
           assert.deepEqual(await visit([listener, listener], name, key, true), { served: false, resumed: false });
@@ -83,7 +83,7 @@ securityTest(
       await broker.logged(/does not have the key of certificate CN=curve/);
     });
     await t.step(
-      "a client without TLS 1.2 gets in at its second attempt, but not with such a certificate",
+      "a TLS 1.3-only client connects at its second attempt, and a stolen certificate is still rejected",
       async () => {
         const connects = (name: string) =>
           succeeds(
@@ -158,7 +158,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       ...more,
     ])).err;
 
-  await t.step("a list of suites selects the version, and the start says what the list cannot steer", async () => {
+  await t.step("ssl.cipher.suites selects the TLS version, and suites without effect are logged", async () => {
     const trust = ["-X", "security.protocol=ssl", "-X", `ssl.ca.location=${pki.path("ca.crt")}`];
     assert.ok((await kcat(`localhost:${broker.ports.RSA}`, ["-L", "-m", "60", ...trust])).success);
     await broker.logged(/cannot influence.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
@@ -209,7 +209,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
     const asPrivate = await new Deno.Command(program, { args }).output();
     assert.match(new TextDecoder().decode(asPrivate.stderr), /give the certificate of CN=ca with --tls-ca/);
   });
-  await t.step("commands refuse the rest, and say what to change", async () => {
+  await t.step("commands reject wrong certificates and protocols, and say what to change", async () => {
     const only13 = pki.write("client.properties", "ssl.enabled.protocols=TLSv1.3");
     const refusals = [
       [await errorOf("OWN", "twin.crt"), /not from a trusted CA.*--tls-ca/],

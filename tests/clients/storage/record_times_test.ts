@@ -68,13 +68,13 @@ for (const { part, codecs, ages, firstRecent } of cases) {
           assert.equal((await wire.listOffset(topic, Date.now() - DAY_MS)).offset, firstRecent, topic);
         }
       });
-      await test.step("they are kept when the older record before them expires", async () => {
+      await test.step("newer records are kept when an older record before them expires", async () => {
         await goToDay(2);
         for (const topic of codecs) {
           assert.ok([0, 1].includes(await startOf(topic)), `${topic}: deleted early`);
         }
       });
-      await test.step("they are deleted when they expire", async () => {
+      await test.step("all records are deleted once they have expired", async () => {
         await goToDay(8);
         for (const topic of codecs) assert.equal(await startOf(topic), 1 + ages.length, topic);
       });

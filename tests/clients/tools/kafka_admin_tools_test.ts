@@ -40,7 +40,7 @@ async function failure(name: KafkaTool, args: string[]): Promise<string> {
 const topics = (...args: string[]) => at("kafka-topics", args);
 const configs = (...args: string[]) => at("kafka-configs", args);
 
-test("kafka-topics takes the broker's number of partitions, and brokers by hand", async () => {
+test("kafka-topics defaults to num.partitions, and accepts --replica-assignment", async () => {
   await topics("--create", "--topic", "by-default");
   assert.match(await topics("--describe", "--topic", "by-default"), /PartitionCount: 3/);
   await topics("--create", "--topic", "by-hand", "--replica-assignment", "0,0");
@@ -53,7 +53,7 @@ test("kafka-topics takes the broker's number of partitions, and brokers by hand"
   );
 });
 
-test("kafka-topics leaves alone what is there or not there where it may, and refuses names that collide", async () => {
+test("kafka-topics honours --if-exists and --if-not-exists, and rejects colliding names", async () => {
   await topics("--create", "--topic", "a.b");
   await topics("--create", "--topic", "a.b", "--if-not-exists", "--partitions", "7");
   assert.match(await topics("--describe", "--topic", "a.b"), /PartitionCount: 3/);
@@ -65,7 +65,7 @@ test("kafka-topics leaves alone what is there or not there where it may, and ref
   await topics("--create", "--topic", "a_b");
 });
 
-test("kafka-topics cannot create an internal topic, and finds no partition in trouble", async () => {
+test("kafka-topics cannot create an internal topic, and its list and describe filters work", async () => {
   assert.match(await failure("kafka-topics", ["--create", "--topic", "__consumer_offsets"]), /internal topic/);
   await topics("--create", "--topic", "without-overrides");
   await topics("--create", "--topic", "with-overrides", "--config", "retention.ms=60000");
@@ -137,7 +137,7 @@ test("kafka-configs lists groups and client metrics, and alters the settings of 
   assert.match(await configs("--describe", ...group), /DYNAMIC_GROUP_CONFIG:consumer\.session\.timeout\.ms=50000/);
 });
 
-test("kafka-get-offsets takes all its times, of which two are about tiered storage and have no answer", async () => {
+test("kafka-get-offsets accepts --time -1 to -6, and prints no tiered offset for a local topic", async () => {
   await topics("--create", "--topic", "times", "--partitions", "1");
   await at("kafka-console-producer", ["--topic", "times"], "a\nb\nc\n");
   const offset = async (time: string) => (await at("kafka-get-offsets", ["--topic", "times", "--time", time])).trim();
@@ -149,7 +149,7 @@ test("kafka-get-offsets takes all its times, of which two are about tiered stora
   assert.equal((await at("kafka-get-offsets", ["--topic-partitions", "times:0-1"])).trim(), "times:0:3");
 });
 
-test("kafka-delete-records deletes to the end, and says what cannot be", async () => {
+test("kafka-delete-records deletes to the high watermark, and reports OFFSET_OUT_OF_RANGE beyond it", async () => {
   await topics("--create", "--topic", "shrinking", "--partitions", "1");
   await at("kafka-console-producer", ["--topic", "shrinking"], "a\nb\nc\n");
   using file = temporaryFile("offsets.json");
@@ -164,7 +164,7 @@ test("kafka-delete-records deletes to the end, and says what cannot be", async (
   assert.match(await remove(-1), /partition: shrinking-0\s+low_watermark: 3/);
 });
 
-test("kafka-log-dirs and kafka-cluster know the brokers that are there", async () => {
+test("kafka-log-dirs accepts only existing brokers, and kafka-cluster lists the broker as unfenced", async () => {
   const printed = await at("kafka-log-dirs", ["--describe", "--broker-list", "0"]);
   const { brokers } = JSON.parse(printed.trim().split("\n").at(-1)!);
   assert.equal(brokers[0].logDirs[0].logDir, broker.dataFolder);

@@ -116,7 +116,7 @@ test("kafka-console-producer creates the topic it writes to", async () => {
   assert.deepEqual(await readLines(topic, "earliest", 1), ["Partition:0\tOffset:0\tk\tv"]);
 });
 
-test("kafka-get-offsets tells earliest, latest, youngest and by time", async () => {
+test("kafka-get-offsets prints the earliest, latest and max-timestamp offsets, and one by time", async () => {
   const topic = await createWithKafkaTopics("offsets");
   const before = Date.now();
   await writeLines(topic, ["a\t1", "b\t2", "c\t3"]);
@@ -175,7 +175,7 @@ test("kafka-cluster tells the cluster's id and its brokers", async () => {
   assert.equal(`${host}:${port}`, broker.bootstrap);
 });
 
-test("kafka-broker-api-versions lists what is served, and nothing it does not know", async () => {
+test("kafka-broker-api-versions lists the core APIs, and no UNKNOWN API key", async () => {
   const printed = await at("kafka-broker-api-versions", []);
   assert.ok(printed.startsWith(broker.bootstrap));
   for (const api of ["Produce(0)", "Fetch(1)", "ListOffsets(2)", "Metadata(3)", "ApiVersions(18)"]) {
@@ -227,7 +227,7 @@ test("kafka-delete-records moves the start of the log", async () => {
   assert.deepEqual(await readLines(topic, "earliest", 1), ["Partition:0\tOffset:3\td\t4"]);
 });
 
-test("kafka-producer-perf-test writes what it counts", async () => {
+test("kafka-producer-perf-test reports as many records as the partition then has", async () => {
   const topic = await createWithKafkaTopics("performance");
   const printed = await at("kafka-producer-perf-test", [
     ...["--topic", topic, "--num-records", "20000", "--record-size", "200", "--throughput", "-1"],

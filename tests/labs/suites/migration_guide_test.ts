@@ -187,7 +187,7 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   assert.deepEqual(commands, []);
 });
 
-Deno.test("A group's first offsets in a hidden transaction stop a cut-over", { ignore }, async () => {
+Deno.test("Pending offsets of a transaction that the user may not describe block a cut-over", { ignore }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const pki = cleanup.use(new Pki());
   const ends = { port: freePort(), folder: pki.path("data") };

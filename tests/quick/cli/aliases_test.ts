@@ -11,7 +11,7 @@ import { withoutUnit } from "../../../lib/base/units.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-Deno.test("The words of other tools become those of kaas, and values stay as they are", () => {
+Deno.test("translateAliases() maps other Kafka tools' commands and flags to kaas's, and keeps values", () => {
   const context = { environment: {} } as CommandContext;
   const program = new Command().addCommand(brokerCommand(context, () => {}));
   addCommands(program, context, () => {}, []);
@@ -56,7 +56,7 @@ Deno.test("The words of other tools become those of kaas, and values stay as the
   }
 });
 
-Deno.test("What cannot be translated is answered with a line that works as kaas was started", async () => {
+Deno.test("An invalid command line gets a hint, which uses the command that kaas was started with", async () => {
   const answers = {
     "consume t -f json": /use --json\nTry 'npx kaas consume --help'/,
     "consume t --property print.key=true": /laid out with --format/,

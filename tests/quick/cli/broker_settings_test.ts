@@ -21,7 +21,7 @@ function problemsOf(given: Given): string[] {
   return settings.problems;
 }
 
-Deno.test("With nothing given a broker listens on the loopback address and keeps its data in ./data", () => {
+Deno.test("By default, a broker listens on localhost:9092 and keeps its data in ./data", () => {
   const { config, dataFolder, logLevel, logFormat } = settingsOf({});
   assert.deepEqual(config.get("listeners"), ["PLAINTEXT://localhost:9092"]);
   assert.equal(dataFolder, "data");
@@ -29,7 +29,7 @@ Deno.test("With nothing given a broker listens on the loopback address and keeps
   assert.equal(logFormat, null);
 });
 
-Deno.test("A flag is stronger than the environment, that than the file, that than the default", () => {
+Deno.test("A flag overrides the environment, which overrides the config file, which overrides the default", () => {
   const name = "message.max.bytes";
   const yaml = `${name}: 3\nlog.retention.ms: 30\nnum.partitions: 4`;
   const environment = { KAAS_MESSAGE_MAX_BYTES: "2", KAAS_LOG_RETENTION_MS: "20" };
@@ -40,7 +40,7 @@ Deno.test("A flag is stronger than the environment, that than the file, that tha
   assert.equal(config.get("default.replication.factor"), 1);
 });
 
-Deno.test("Precedence holds between different names of one setting", () => {
+Deno.test("Flags, environment and file keep their precedence across synonyms, such as log.dir and log.dirs", () => {
   assert.equal(settingsOf({ environment: { KAAS_LOG_DIR: "/env" }, yaml: "log.dirs: /file" }).dataFolder, "/env");
   assert.equal(settingsOf({ flags: { data: ["/flag"] }, environment: { KAAS_LOG_DIRS: "/env" } }).dataFolder, "/flag");
   assert.equal(settingsOf({ yaml: "log.dirs: /dirs\nlog.dir: /dir" }).dataFolder, "/dirs");
@@ -49,7 +49,7 @@ Deno.test("Precedence holds between different names of one setting", () => {
   assert.equal(settingsOf({ set: ["broker.id=-1"], yaml: "node.id: 3" }).config.get("node.id"), 3);
 });
 
-Deno.test("A file takes flat, nested and dashed names alike", () => {
+Deno.test("A YAML config file accepts dotted, nested and dashed setting names", () => {
   for (const yaml of ["log.retention.ms: 1000", "log:\n  retention: {ms: 1000}", "log-retention-ms: '1000'"]) {
     assert.equal(settingsOf({ yaml }).config.get("log.retention.ms"), 1000, yaml);
   }
@@ -62,12 +62,12 @@ Deno.test("A file takes flat, nested and dashed names alike", () => {
   assert.deepEqual([config.get("node.id"), logLevel, logFormat, dataFolder], [5, "warn", "json", "/d"]);
 });
 
-Deno.test("Kafka's largest long stands in a file as itself", () => {
+Deno.test("Long.MAX_VALUE in a YAML config file is read without rounding", () => {
   const { config } = settingsOf({ yaml: "log.retention.bytes: 9223372036854775807" });
   assert.equal(config.text("log.retention.bytes"), "9223372036854775807");
 });
 
-Deno.test("An advertised port may be a sum, of the first broker's port and a broker's number", () => {
+Deno.test("--advertise accepts a port written as BASE+INDEX, and rejects an invalid sum", () => {
   const advertised = (text: string) =>
     settingsOf({ flags: { listen: ["OUT=0.0.0.0:1"], advertise: [text] } }).config.get("advertised.listeners");
   assert.deepEqual(advertised("OUT=node-7:32100+12"), ["OUT://node-7:32112"]);
@@ -88,7 +88,7 @@ Deno.test("Listeners are given with and without names, and an IPv6 address in br
   ]);
 });
 
-Deno.test("A wrong value is named with its place, the value met and the value wanted", () => {
+Deno.test("The error for an invalid setting names its source, the given value and the expected value", () => {
   const cases: [Given, RegExp][] = [
     [{ flags: { listen: ["localhost"] } }, /^--listen: "localhost" is not accepted, expected \[NAME=\]HOST:PORT/],
     [{ flags: { listen: ["a:70000"] } }, /^--listen: "a:70000" is not accepted/],
@@ -122,7 +122,7 @@ Deno.test("A wrong value is named with its place, the value met and the value wa
   for (const [given, expected] of cases) assert.match(problemsOf(given).join("\n"), expected);
 });
 
-Deno.test("An unknown name is an error that names the nearest known one, in the form of its place", () => {
+Deno.test("The error for an unknown setting suggests the closest name, spelled as its source requires", () => {
   assert.match(
     problemsOf({ set: ["log.retention.mss=1"] })[0],
     /^--set log\.retention\.mss: unknown setting, did you mean log\.retention\.ms\?/,
@@ -139,7 +139,7 @@ Deno.test("An unknown name is an error that names the nearest known one, in the 
   assert.match(problemsOf({ set: ["zookeeper.connect=x"] })[0], /unknown setting: kaas does not have /);
 });
 
-Deno.test("All problems of all places are reported together", () => {
+Deno.test("Invalid settings in flags, environment and config file are all reported together", () => {
   const problems = problemsOf({
     set: ["a=1", "log.roll.ms=x"],
     environment: { KAAS_NOPE: "1" },
@@ -148,11 +148,11 @@ Deno.test("All problems of all places are reported together", () => {
   assert.equal(problems.length, 4);
 });
 
-Deno.test("A weaker place must be right even where a stronger one hides it", () => {
+Deno.test("An invalid value in the config file is an error even if --set overrides it", () => {
   assert.match(problemsOf({ set: ["num.partitions=2"], yaml: "num.partitions: none" })[0], /^kaas\.yaml:1/);
 });
 
-Deno.test("A setting that stands twice in one place is an error that names both", () => {
+Deno.test("A setting given twice in the config file, or in two flags, is an error that says where", () => {
   assert.match(
     problemsOf({ yaml: "log.roll.ms: 1\nlog: {roll: {ms: 2}}" })[0],
     /^kaas\.yaml:2: log\.roll\.ms is already set by kaas\.yaml:1/,
@@ -164,7 +164,7 @@ Deno.test("A setting that stands twice in one place is an error that names both"
   );
 });
 
-Deno.test("What is no tree of settings is refused with its line", () => {
+Deno.test("A config file that is not a YAML map of settings is rejected with the line number", () => {
   assert.match(problemsOf({ yaml: "- a\n- b" })[0], /^kaas\.yaml:1: expected settings as NAME: VALUE/);
   assert.match(problemsOf({ yaml: "a: {b: 1" })[0], /^kaas\.yaml:1: /);
   assert.match(problemsOf({ yaml: "num.partitions:" })[0], /^kaas\.yaml:1: num\.partitions has no value here/);
@@ -175,7 +175,7 @@ Deno.test("What is no tree of settings is refused with its line", () => {
   for (const yaml of ["", "# nothing\n", "{}\n", "---\n"]) settingsOf({ yaml });
 });
 
-Deno.test("Empty variables, and those that are addresses of Kubernetes services, are not settings", () => {
+Deno.test("Empty KAAS_* variables, and those that Kubernetes sets for Services, are ignored", () => {
   settingsOf({
     environment: {
       KAAS_NUM_PARTITIONS: "",

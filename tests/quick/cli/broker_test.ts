@@ -11,7 +11,7 @@ import { brokerCommand, start } from "../../support/processes/broker_task.ts";
 import { repositoryFolder } from "../../support/source/source_files.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
-Deno.test("The start line says in JSON where the broker listens and what it serves, and SIGTERM ends it with 0", async () => {
+Deno.test("kaas broker logs its listeners and data folder as JSON at startup, and exits with 0 on SIGTERM", async () => {
   await withFolder(async (folder) => {
     const data = `${folder}/new/data`;
     const { child, output, ended } = await start(brokerCommand("--data", data, "--listen", "127.0.0.1:0"));
@@ -32,7 +32,7 @@ Deno.test("The start line says in JSON where the broker listens and what it serv
   });
 });
 
-Deno.test("SIGINT ends a broker cleanly, too, and settings come from file and environment", async () => {
+Deno.test("kaas broker reads settings from a file and the environment, and exits with 0 on SIGINT", async () => {
   await withFolder(async (folder) => {
     const file = `${folder}/kaas.yaml`;
     await Deno.writeTextFile(
@@ -49,7 +49,7 @@ Deno.test("SIGINT ends a broker cleanly, too, and settings come from file and en
   });
 });
 
-Deno.test("A broker that cannot have its data folder says why and exits with 1", async () => {
+Deno.test("kaas broker exits with 1 and the reason if it cannot use its data folder", async () => {
   await withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/file`, "");
     const [program, ...args] = brokerCommand("--data", `${folder}/file/data`, "--listen", "127.0.0.1:0");
@@ -59,7 +59,7 @@ Deno.test("A broker that cannot have its data folder says why and exits with 1",
   });
 });
 
-Deno.test("A failure that no code expected is reported, and the process goes on", async () => {
+Deno.test("kaas broker logs an unhandled promise rejection and keeps running", async () => {
   const script = `
     import { startProcess } from ${JSON.stringify(new URL("../../../cli/process.ts", import.meta.url).href)};
     Deno.addSignalListener("SIGUSR2", () => {

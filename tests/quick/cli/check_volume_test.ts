@@ -20,7 +20,7 @@ function command(...args: string[]): Deno.Command {
   return new Deno.Command(Deno.execPath(), { args: words, cwd: repositoryFolder, stdout: "piped", stderr: "piped" });
 }
 
-Deno.test("A good folder is shown in two tables with a plain verdict, and the command is done", () =>
+Deno.test("check-volume prints checks, latencies and a verdict for a usable folder, and exits with 0", () =>
   withFolder(async (folder) => {
     const { code, out, err } = await check(`${folder}/`);
     assert.deepEqual([code, err], [0, ""]);
@@ -33,7 +33,7 @@ Deno.test("A good folder is shown in two tables with a plain verdict, and the co
     assert.deepEqual(namesIn(folder), []);
   }));
 
-Deno.test("--json prints one object of a stable shape", () =>
+Deno.test("check-volume --json prints one object with a fixed set of keys and checks", () =>
   withFolder(async (folder) => {
     const { code, out } = await check(folder, "--json");
     assert.equal(code, 0);
@@ -58,7 +58,7 @@ Deno.test("--json prints one object of a stable shape", () =>
     }
   }));
 
-Deno.test("What is no folder, and a second mount that is none, end with 1 and a sentence", () =>
+Deno.test("check-volume exits with 1 for a path that is not a folder, or an invalid --second-mount", () =>
   withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/file`, "x");
     await Deno.mkdir(`${folder}/a`);
@@ -77,7 +77,7 @@ Deno.test("What is no folder, and a second mount that is none, end with 1 and a 
     assert.equal((await check(folder, "--seconds", "0")).code, 2);
   }));
 
-Deno.test("A peer serves the checks of another process, and nothing outside their folder", () =>
+Deno.test("check-volume --serve answers a --peer, and denies access outside the test folder", () =>
   withFolder(async (folder) => {
     await Deno.writeTextFile(`${folder}/secret`, "x");
     const address = { host: "127.0.0.1", port: freePort() };
@@ -95,14 +95,14 @@ Deno.test("A peer serves the checks of another process, and nothing outside thei
     assert.deepEqual([usable, twoMounts, (await serving).code, namesIn(folder)], [true, true, 0, ["secret"]]);
   }));
 
-Deno.test("The same mount named twice counts as one", () =>
+Deno.test("check-volume counts a --second-mount on the same mount as a single mount", () =>
   withFolder(async (folder) => {
     const { code, out } = await check(folder, "--second-mount", `${folder}/.`);
     assert.equal(code, 0);
     assert.match(out, /^second mount {2}.*, which shares the first mount's cache: it counts as one$/m);
   }));
 
-Deno.test("A folder that cannot be written to must not be used, exit code 1", () =>
+Deno.test("check-volume reports a read-only folder as unusable, and exits with 1", () =>
   withFolder(async (folder) => {
     await Deno.chmod(folder, 0o555);
     // No folder is read-only to root, so that the right to write is what is missing here.
@@ -119,7 +119,7 @@ Deno.test("A folder that cannot be written to must not be used, exit code 1", ()
     assert.match(out, /\nthis volume must not be used: writable\n$/);
   }));
 
-Deno.test("Ctrl-C ends it with 1 and leaves nothing, with the rights of its task", () =>
+Deno.test("check-volume removes its test files and exits with 1 on SIGINT", () =>
   withFolder(async (folder) => {
     const watcher = Deno.watchFs(folder);
     const child = command(folder, "--seconds", "600").spawn();

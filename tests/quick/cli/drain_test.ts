@@ -111,7 +111,7 @@ function entry(topic: string, partition: number, nodeId = DRAINED): PartitionAss
   return { topic, partition, broker: brokerName(nodeId), epoch: 1, role: "leader" };
 }
 
-Deno.test("A drain tells each step with --json, and ends when everything has moved", async () => {
+Deno.test("drain --json prints progress events, and exits with 0 when all partitions have moved", async () => {
   await using world = await World.make(3);
   const draining = world.drain("--json");
   await world.ordered();
@@ -125,7 +125,7 @@ Deno.test("A drain tells each step with --json, and ends when everything has mov
   assert.equal((await world.drain("--status", "--json")).out, '{"nodeId":1,"draining":true,"left":[],"moving":[]}\n');
 });
 
-Deno.test("A partition that is not closed in time is given up after its retries, and named with the reason", async () => {
+Deno.test("drain exits with 1 and names a partition that is still open after all --retries", async () => {
   await using world = await World.make(2);
   const draining = world.drain("--partition-timeout", "3", "--retries", "1", "--timeout", "600");
   await world.ordered();
@@ -147,7 +147,7 @@ Deno.test("A partition that is not closed in time is given up after its retries,
   assert.ok((await readDrainRequests(realDisk, world.folder)).has(DRAINED));
 });
 
-Deno.test("A drain whose time is over names what has not had its turn, and the order stands", async () => {
+Deno.test("drain lists the unmoved partitions after --timeout, and stays in effect until --cancel", async () => {
   await using world = await World.make(2);
   const { code, out, err } = await world.drain("--timeout", "0", "--json");
   assert.equal(code, 1);
@@ -164,7 +164,7 @@ Deno.test("A drain whose time is over names what has not had its turn, and the o
   assert.ok(!(await readDrainRequests(realDisk, world.folder)).has(DRAINED));
 });
 
-Deno.test("On a terminal a drain shows how far it is", async () => {
+Deno.test("drain shows a progress bar on a terminal, and erases it at the end", async () => {
   await using world = await World.make(4);
   let drawn = "";
   const terminal = {
@@ -184,7 +184,7 @@ Deno.test("On a terminal a drain shows how far it is", async () => {
   assert.ok(drawn.endsWith("\r\x1b[2K"), "it is wiped away");
 });
 
-Deno.test("A broker is not drained where nobody could take over", async () => {
+Deno.test("drain exits with 1 if no other live broker can take over", async () => {
   await using world = await World.make(1, { aliveIds: [DRAINED] });
   const { code, err } = await world.drain();
   assert.equal(code, 1);
@@ -192,7 +192,7 @@ Deno.test("A broker is not drained where nobody could take over", async () => {
   assert.equal((await readDrainRequests(realDisk, world.folder)).size, 0, "nothing was ordered");
 });
 
-Deno.test("A rebalance is not done while the controller has not noticed a new broker", async () => {
+Deno.test("kaas admin rebalance does not report success until a partition has moved to a new broker", async () => {
   await using world = await World.make(2);
   const rebalance = () => run(["admin", "rebalance", "--data", world.folder, "--timeout", "1"]);
   assert.match((await rebalance()).err, /1 partition still moving/);

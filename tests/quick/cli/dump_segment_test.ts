@@ -33,7 +33,7 @@ function segment(): Uint8Array {
   return new Uint8Array([...plain, ...marker]);
 }
 
-Deno.test("A dump shows each batch on a line, and its records with --records", async () => {
+Deno.test("dump-segment prints one line per batch, and the records with --records", async () => {
   const { code, out, err } = await dump(segment(), "--records");
   assert.equal(err, "");
   assert.equal(code, 0);
@@ -53,7 +53,7 @@ Deno.test("A dump shows each batch on a line, and its records with --records", a
   assert.match(lines[3], /^position \d+ {2}offsets 7–7 {2}1 records .* transactional {2}abort marker$/);
 });
 
-Deno.test("A dump in JSON has one object a line, with bytes that are no text in base64", async () => {
+Deno.test("dump-segment --json prints one object per batch, with binary values in base64", async () => {
   const { out } = await dump(segment(), "--records", "--json");
   const [first, second] = out.trimEnd().split("\n").map((line) => JSON.parse(line));
   assert.equal(first.baseOffset, 5);
@@ -64,7 +64,7 @@ Deno.test("A dump in JSON has one object a line, with bytes that are no text in 
   assert.equal((await dump(segment(), "--json")).out.includes('"records":'), false);
 });
 
-Deno.test("Bytes that are not a valid batch are shown with place and reason and make the dump fail", async () => {
+Deno.test("dump-segment prints the position and fault of a corrupt batch, continues, and exits with 1", async () => {
   const bytes = segment();
   bytes[70] ^= 1;
   const { code, out } = await dump(bytes);
@@ -76,13 +76,13 @@ Deno.test("Bytes that are not a valid batch are shown with place and reason and 
   assert.match(out, /\nposition \d+ {2}offsets 7–7 /);
 });
 
-Deno.test("A batch that the file cuts short at its end does not make the dump fail", async () => {
+Deno.test("dump-segment reports a truncated last batch, but exits with 0", async () => {
   const { code, out } = await dump(segment().slice(0, -1));
   assert.equal(code, 0);
   assert.match(out, /\nposition \d+ {2}\d+ bytes are not a valid batch \(tail\): the batch has \d+ bytes/);
 });
 
-Deno.test("Of several files each is named in front of what it holds, in JSON with each batch", async () => {
+Deno.test("dump-segment with several files names each in a heading, or in each batch with --json", async () => {
   using folder = temporaryFolder();
   const paths = [`${folder.path}/a.log`, `${folder.path}/b.log`];
   for (const path of paths) await Deno.writeFile(path, segment());
@@ -93,7 +93,7 @@ Deno.test("Of several files each is named in front of what it holds, in JSON wit
   assert.deepEqual(json.map((line) => JSON.parse(line).file), [paths[0], paths[0], paths[1], paths[1]]);
 });
 
-Deno.test("A file that cannot be read is named on stderr", async () => {
+Deno.test("dump-segment names a missing file on stderr, and exits with 1", async () => {
   const { code, out, err } = await run(["admin", "dump-segment", "/nowhere/x.log"]);
   assert.deepEqual({ code, out }, { code: 1, out: "" });
   assert.equal(err, "kaas admin dump-segment: cannot read /nowhere/x.log: not-found\n");

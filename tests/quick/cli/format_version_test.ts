@@ -76,7 +76,7 @@ const unknownFormats: Record<string, (file: string) => Promise<void>> = {
 };
 
 for (const [what, write] of Object.entries(unknownFormats)) {
-  formatTest(`Every command refuses a folder of ${what}, and writes nothing`, async (folder, file) => {
+  formatTest(`Every command refuses a data format of ${what}, and writes nothing`, async (folder, file) => {
     await write(file);
     await assertRefused(
       folder,

@@ -61,7 +61,7 @@ async function offsetsOf(wire: WireBroker, topic: string): Promise<number[]> {
   }
 }
 
-Deno.test("An import takes the newest replica, and keeps offsets across gaps of any size", async () => {
+Deno.test("A log directory import picks the newest replica, and preserves offsets across large gaps", async () => {
   await using wire = await WireBroker.start();
   const far = 2 ** 32 + 5;
   const { code, out, err } = await importInto(wire, [{
@@ -88,7 +88,7 @@ Deno.test("An import takes the newest replica, and keeps offsets across gaps of 
   assert.equal((await run(["admin", "inspect-partition", "gaps/0", "--verify", "--data", wire.folder])).code, 0);
 });
 
-Deno.test("An import names the topics that it cannot take, and takes the others", async () => {
+Deno.test("A log directory import skips and names damaged, pre-0.11 and incomplete topics", async () => {
   await using wire = await WireBroker.start();
   const { code, out } = await importInto(wire, [{
     "damaged-0": { 0: [batch(0).with(66, 0xff), batch(1)] },
@@ -103,7 +103,7 @@ Deno.test("An import names the topics that it cannot take, and takes the others"
   assert.equal(wire.broker.topicCount, 1);
 });
 
-Deno.test("An import fails at any sign of missing records", async () => {
+Deno.test("A log directory import exits with 1 if there is evidence of missing records", async () => {
   await using wire = await WireBroker.start();
   const { code, out } = await importInto(wire, [
     { "rotten-0": { 0: [batch(0), batch(1).with(66, 0xff)] }, "short-0": { 0: [batch(0)] }, "twice-0": { 0: [] } },
@@ -125,7 +125,7 @@ Deno.test("An import fails at any sign of missing records", async () => {
   assert.match(stale.out, /newer-0 was not imported/);
 });
 
-Deno.test("An import takes another replica if one is damaged or begins later", async () => {
+Deno.test("A log directory import uses another replica if one is damaged or starts at a later offset", async () => {
   await using wire = await WireBroker.start();
   const whole = { 0: [batch(0)], 1: [batch(1)] };
   const broken = batch(0).with(66, 0xff);
@@ -160,7 +160,7 @@ Deno.test("No broker starts on an import that was interrupted", async () => {
   await assert.rejects(startBroker(config, silentLogger), /has not finished/);
 });
 
-Deno.test("An import leaves the folder to a broker that has started on it meanwhile", async () => {
+Deno.test("A log directory import fails and adds no file if a broker starts on the data folder meanwhile", async () => {
   using temporary = temporaryFolder();
   const folder = temporary.path;
   const disk = new HookedDisk();

@@ -7,7 +7,7 @@ import { concatenate } from "../../../lib/protocol/records/concatenate.ts";
 import { run } from "../../support/processes/command_line.ts";
 import { batch, fillLong, LONG_BYTES, output, stem, withPartition } from "../../support/volumes/inspected_partition.ts";
 
-Deno.test("inspect-partition changes nothing and names what it finds in a table", async () => {
+Deno.test("inspect-partition prints the high watermark and the segments, and modifies no file", async () => {
   await withPartition(fillLong, async (data) => {
     const before = await output("find", [data, "-printf", "%p %s %T@ %C@\n"]);
     const { code, out, err } = await run(["admin", "inspect-partition", "orders/3", "--data", data]);
@@ -20,7 +20,7 @@ Deno.test("inspect-partition changes nothing and names what it finds in a table"
   });
 });
 
-Deno.test("A partition is named by topic and number, or by its folder", async () => {
+Deno.test("inspect-partition accepts TOPIC/PARTITION or a folder, and exits with 1 if it is missing", async () => {
   await withPartition(fillLong, async (data) => {
     const environment = { KAAS_DATA: data };
     const commands = [["orders/3", "--data", data], [`${data}/orders/3`], [`${data}/orders/3/`]];
@@ -35,7 +35,7 @@ Deno.test("A partition is named by topic and number, or by its folder", async ()
   });
 });
 
-Deno.test("--verify names the exact place of corruption and exits with 1", async () => {
+Deno.test("inspect-partition --verify names the exact position of corruption, and exits with 1", async () => {
   const size = batch(0).length;
   const fill = async (folder: string) => {
     const bytes = new Uint8Array([...batch(0), ...batch(2), ...batch(4)]);
@@ -61,7 +61,7 @@ sealCrc(malformed);
 for (
   const [what, batches, line] of [
     [
-      "a malformed batch and the way past it",
+      "a malformed batch and how to skip it",
       [batch(0), malformed, batch(4)],
       /MALFORMED: .*offsets 2 to 3: .*--before-offset 4/,
     ],
@@ -69,7 +69,7 @@ for (
     ["a segment that ends early", [batch(0)], /GAP: offsets 2 to 5 are in no batch/],
   ] as const
 ) {
-  Deno.test(`--verify names ${what}, and exits with 1`, () =>
+  Deno.test(`inspect-partition --verify names ${what}, and exits with 1`, () =>
     withPartition(async (folder) => {
       await Deno.writeFile(`${folder}/${stem}.log`, concatenate([...batches]));
       await Deno.writeFile(`${folder}/${segmentStem(2, 6)}.log`, batch(6));

@@ -44,7 +44,7 @@ async function problemsOf(gathering: Promise<unknown>): Promise<readonly string[
   return error.lines;
 }
 
-Deno.test("Properties are read as Java reads them", () => {
+Deno.test("A .properties file is parsed by the rules of java.util.Properties", () => {
   const text = "\uFEFF! x\r\n# y\\\n a = 1 \nb:2\nc 3\nd=x,\\\n   y\ne=C:\\\\\nf\\=g=\\u00e4=#\nh\na=4\ni=\\";
   assert.deepEqual(
     Array.from(parseProperties(text), ([name, { value, line }]) => `${line} ${name} ${value}`),
@@ -93,7 +93,7 @@ Deno.test("A misspelled property is reported with its line, and all wrong values
   assert.deepEqual(problems.map((problem) => problem.split(" ")[0]), ["f.yaml:1:", "f.yaml:2:", "f.yaml:4:"]);
 });
 
-Deno.test("KAAS_* wins over KAFKA_*, that over a file, and that over the image's defaults", async () => {
+Deno.test("KAAS_* overrides KAFKA_*, which overrides server.properties, then the image's defaults", async () => {
   const settings = await inImage({
     KAAS_NUM_PARTITIONS: "2",
     KAFKA_NUM_PARTITIONS: "3",
@@ -109,7 +109,7 @@ Deno.test("KAAS_* wins over KAFKA_*, that over a file, and that over the image's
   });
 });
 
-Deno.test("Variables of Kubernetes and of clients change nothing", async () => {
+Deno.test("KAFKA_* variables of Kubernetes Services and of Kafka clients are ignored", async () => {
   const settings = await inImage({
     KAFKA_PORT: "tcp://10.0.0.1:1",
     KAFKA_PORT_1_TCP_PORT: "1",
@@ -168,7 +168,7 @@ Deno.test("Settings without effect in Kafka, or that only tune it, do not stop t
   await problemsOf(inImage({ KAFKA_LISTENER: "SASL_SSL://:1" }));
 });
 
-Deno.test("The image uses a volume that is mounted for another image, or refuses to start", async () => {
+Deno.test("The image uses a volume mounted at another Kafka image's data path, and rejects ambiguity", async () => {
   const confluent = "/var/lib/kafka/data";
   const cases: [volumes: string[], environment: Texts, cluster: string, outcome: string | RegExp][] = [
     [[], {}, "", "/data"],
@@ -252,7 +252,7 @@ Deno.test("A variable for a key store overrides the file, but KAFKA_LOG_DIR does
   assert.equal((await fromFile("log.dir=/file", { KAFKA_LOG_DIR: "/variable" })).dataFolder, "/variable");
 });
 
-Deno.test("Limits, and misspelled settings for access or retention, stop the start of an open broker too", async () => {
+Deno.test("Unsupported limits, misspelled access or retention settings, and ineffective logins fail startup", async () => {
   const names =
     "authoriser.class.name log.retention.hour log.retention.days cleanup.policy quota.producer.default listener.name.a.max.connections listener.security.protocol.maps";
   for (const name of names.split(" ")) {
@@ -279,7 +279,7 @@ Deno.test("Settings that Kafka has renamed are obeyed", async () => {
   ], [5, "k", []]);
 });
 
-Deno.test("Bitnami's certificates, password files and data folder are found, and its default asks for certificates", async () => {
+Deno.test("The image finds Bitnami's key stores, passwords and data folder, and defaults to mutual TLS", async () => {
   const certs = "/opt/bitnami/kafka/config/certs";
   const environment = {
     KAFKA_CFG_LISTENERS: "SSL://:1,SASL_SSL://:2",
@@ -314,7 +314,7 @@ const providers = [
     ),
 ];
 
-Deno.test("Kafka's providers fill in variables, entries of files and files in a folder", async () => {
+Deno.test("config.providers resolves env, file and directory placeholders", async () => {
   const lines = [
     "ssl.keystore.password=${env:STOREPASS}",
     "num.partitions=${file:/s/all:count}",
@@ -327,7 +327,7 @@ Deno.test("Kafka's providers fill in variables, entries of files and files in a 
   assert.equal(config.get("sasl.jaas.config"), 'M required user_a="$&${x}";');
 });
 
-Deno.test("A placeholder that is not resolved is never a password", async () => {
+Deno.test("An unresolved placeholder in a JAAS password fails startup", async () => {
   const cases = [
     ["${env:PW}", [], /\$\{env:PW\} is not resolved; replace it/],
     ["${hidden}", providers, /\$\{…\} is not resolved/],
@@ -348,7 +348,7 @@ Deno.test("A placeholder that is not resolved is never a password", async () => 
   );
 });
 
-Deno.test("--secure closes every listener, or names the setting that keeps one open", async () => {
+Deno.test("--secure makes every listener SASL_SSL, and rejects conflicting settings", async () => {
   const { config } = await gather(
     { secure: true, listen: ["localhost:1", "OUTER=:2"], set: ["super.users=User:b"] },
     {},
@@ -367,7 +367,7 @@ Deno.test("--secure closes every listener, or names the setting that keeps one o
   }
 });
 
-Deno.test("Without providers, a password may look like a placeholder", async () => {
+Deno.test("Without config.providers, a password that resembles a placeholder is taken literally", async () => {
   const { config } = await fromFile("ssl.keystore.password=x${a:b}");
   assert.equal(config.get("ssl.keystore.password"), "x${a:b}");
   await problemsOf(fromFile(["ssl.keystore.password=${a:b}", ...providers].join("\n")));

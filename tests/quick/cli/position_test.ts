@@ -4,7 +4,7 @@ import { parsePosition } from "../../../cli/records/position.ts";
 const terminal = { err() {} };
 const nowMs = new Date(2026, 2, 1, 15, 30).getTime();
 
-Deno.test("Times in words", () => {
+Deno.test("parsePosition() parses relative times, dates and epoch milliseconds", () => {
   const times = {
     "now": nowMs,
     "Today": new Date(2026, 2, 1).getTime(),
@@ -21,7 +21,7 @@ Deno.test("Times in words", () => {
   }
 });
 
-Deno.test("What is no position is refused", () => {
+Deno.test("parsePosition() rejects malformed times and impossible dates", () => {
   for (
     const text of [
       "",

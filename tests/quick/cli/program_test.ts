@@ -6,7 +6,7 @@ Deno.test("--version prints the version of the manifest", async () => {
   assert.deepEqual(await run(["--version"]), { code: 0, out: `${manifest.version}\n`, err: "" });
 });
 
-Deno.test("Every command prints its help on stdout and is done", async () => {
+Deno.test("--help prints a command's usage on stdout, and exits with 0", async () => {
   const commands = [[], ["broker"], ["controller"], ["admin"], ["admin", "inspect-partition"], [
     "admin",
     "dump-segment",
@@ -20,7 +20,7 @@ Deno.test("Every command prints its help on stdout and is done", async () => {
   }
 });
 
-Deno.test("The help of the broker names every flag with its default and its variable", async () => {
+Deno.test("kaas broker --help lists the flags, and the default and environment variable of --listen", async () => {
   const { out } = await run(["broker", "--help"]);
   for (
     const flag of ["--data", "--listen", "--advertise", "--node-id", "--log-level", "--log-format", "--set", "--config"]
@@ -30,7 +30,7 @@ Deno.test("The help of the broker names every flag with its default and its vari
   assert.match(out.replace(/\s+/g, " "), /\(default: localhost:9092; environment: KAAS_LISTEN\)/);
 });
 
-Deno.test("A command line without a command prints the help on stderr and is wrong", async () => {
+Deno.test("kaas without a subcommand prints the usage on stderr, and exits with 2", async () => {
   for (const args of [[], ["admin"]]) {
     const { code, out, err } = await run(args);
     assert.equal(code, 2);
@@ -39,7 +39,7 @@ Deno.test("A command line without a command prints the help on stderr and is wro
   }
 });
 
-Deno.test("A wrong command line ends with 2, names what is wrong on stderr and says where to read on", async () => {
+Deno.test("An invalid command line exits with 2, and prints the mistake and a hint on stderr", async () => {
   const cases: [string[], RegExp][] = [
     [["brokr"], /^kaas: unknown command 'brokr', did you mean broker\?\nTry 'kaas --help'\.\n$/],
     [

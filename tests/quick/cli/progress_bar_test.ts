@@ -8,7 +8,7 @@ function bar(errIsTerminal: boolean) {
   return { drawn, clock, bar: new ProgressBar(terminal, clock, 200) };
 }
 
-Deno.test("A progress bar is drawn once work takes long, not at every step, and wiped at the end", () => {
+Deno.test("A progress bar appears after a delay, limits its redraws, and is erased at the end", () => {
   const { drawn, clock, bar: progress } = bar(true);
   progress.advance(20, "a");
   assert.deepEqual(drawn, []);
@@ -22,7 +22,7 @@ Deno.test("A progress bar is drawn once work takes long, not at every step, and 
   assert.equal(drawn[1], "\r\x1b[2K");
 });
 
-Deno.test("No progress bar is drawn where stderr is no terminal", () => {
+Deno.test("No progress bar is drawn if stderr is not a terminal", () => {
   const { drawn, clock, bar: progress } = bar(false);
   clock.now = 1000;
   progress.advance(100, "a");

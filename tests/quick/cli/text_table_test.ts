@@ -17,7 +17,7 @@ Deno.test("Sizes are given in the largest unit that they reach", () => {
   assert.deepEqual(texts, ["0 B", "1023 B", "1 KiB", "1.5 KiB", "20 MiB", "1024 MiB", "1024 TiB"]);
 });
 
-Deno.test("A table may have more rows than a call has arguments", () => {
+Deno.test("textTable() formats 200,000 rows without overflowing the stack", () => {
   const rows = Array.from({ length: 200_000 }, () => ["x"]);
   assert.equal(textTable([{ title: "n", align: "left" }], rows).length, 2 * 200_001);
 });

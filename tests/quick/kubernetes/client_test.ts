@@ -36,7 +36,7 @@ Deno.test("A 64-bit number in a resource is read and written back exactly", asyn
   }
 });
 
-Deno.test("A connection that has gone silent is not used again", { ignore: !hasOpenssl() }, async () => {
+Deno.test("The Kubernetes client drops a connection after a timeout", { ignore: !hasOpenssl() }, async () => {
   using pki = new Pki();
   pki.issue("api");
   const ended = Promise.withResolvers<void>();

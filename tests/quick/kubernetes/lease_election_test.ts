@@ -67,7 +67,7 @@ Deno.test("The first candidate creates the lease and renews it; the second waits
   await Promise.all([one.stop(), two.stop()]);
 });
 
-Deno.test("A lease that is given back is taken at the next look, by a higher count, and keeps its duration", async () => {
+Deno.test("A released Lease keeps its duration, and is acquired at the next poll with leaseTransitions + 1", async () => {
   const world = new World();
   const one = world.candidate("one");
   const two = world.candidate("two");
@@ -83,7 +83,7 @@ Deno.test("A lease that is given back is taken at the next look, by a higher cou
   await other.stop();
 });
 
-Deno.test("A silent holder's lease is taken after the duration that is written in it, not the candidate's own", async () => {
+Deno.test("An unrenewed Lease is acquired after its leaseDurationSeconds, not the candidate's duration", async () => {
   const world = new World();
   const holder = world.candidate("holder");
   await world.pass(100);
@@ -103,7 +103,7 @@ Deno.test("A silent holder's lease is taken after the duration that is written i
   await candidate.stop();
 });
 
-Deno.test("Time stamps in a lease mean nothing: neither a clock far ahead nor one far behind takes it early", async () => {
+Deno.test("A renewTime far in the past or future does not change when a Lease expires", async () => {
   for (const renewTime of ["1999-01-01T00:00:00.000000Z", "2999-01-01T00:00:00.000000Z"]) {
     const world = new World();
     const holder = world.candidate("holder");
@@ -119,7 +119,7 @@ Deno.test("Time stamps in a lease mean nothing: neither a clock far ahead nor on
   }
 });
 
-Deno.test("Who cannot renew stops before others may take over, whatever the API says later, and comes back by itself", async () => {
+Deno.test("A holder that cannot renew steps down before its Lease expires, and reacquires it later", async () => {
   const world = new World();
   const one = world.candidate("one");
   await world.pass(3_000);
@@ -137,7 +137,7 @@ Deno.test("Who cannot renew stops before others may take over, whatever the API 
   await one.stop();
 });
 
-Deno.test("A pause ends a term; a jump of the wall clock only makes it uncertain until the next renewal", async () => {
+Deno.test("A paused holder loses its Lease; after a wall clock jump it is only uncertain until it renews", async () => {
   for (const clock of ["monotonic", "wall"] as const) {
     const world = new World();
     const base = world.clock;
@@ -161,7 +161,7 @@ Deno.test("A pause ends a term; a jump of the wall clock only makes it uncertain
   }
 });
 
-Deno.test("Of many candidates for a free lease one wins, whatever their order", async () => {
+Deno.test("Exactly one of five candidates acquires a free Lease", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const world = new World();
     const candidates = Array.from({ length: 5 }, (_, at) => world.candidate(`${seed}-${"x".repeat(at)}`));
@@ -174,7 +174,7 @@ Deno.test("Of many candidates for a free lease one wins, whatever their order", 
   }
 });
 
-Deno.test("The count never falls: not when the lease was deleted, nor below what the volume has seen", async () => {
+Deno.test("leaseTransitions is restored if the Lease is deleted or the count is lowered", async () => {
   const world = new World();
   const one = world.candidate("one");
   await world.pass(100);
@@ -195,7 +195,7 @@ Deno.test("The count never falls: not when the lease was deleted, nor below what
   await two.stop();
 });
 
-Deno.test("A holder that finds another's name in its lease is out of office at once", async () => {
+Deno.test("A holder steps down when its Lease has another holderIdentity, and does not release it", async () => {
   const world = new World();
   const one = world.candidate("one");
   await world.pass(100);

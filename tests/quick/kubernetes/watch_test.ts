@@ -39,7 +39,7 @@ async function world(labelSelector?: string) {
   return { kube, pass, api, watch, changes, problems, names, lists };
 }
 
-Deno.test("What is there is listed, and what changes is told by name", async () => {
+Deno.test("A watch lists the existing objects, and reports each change by name", async () => {
   const { api, pass, watch, changes, names } = await world();
   assert.deepEqual([names(), changes], [["old"], ["old"]]);
   const made = await api.create(kind, configMap("new"));
@@ -52,7 +52,7 @@ Deno.test("What is there is listed, and what changes is told by name", async () 
   await watch.stop();
 });
 
-Deno.test("A watch that ends goes on where it was: nothing is listed again, nothing is missed", async () => {
+Deno.test("An interrupted watch resumes without relisting, and misses no change", async () => {
   const { api, kube, pass, watch, names, lists } = await world();
   for (let round = 0; round < 5; round++) {
     kube.endWatches(round % 2 === 0 ? null : new KubeError(0, "Broken", "broken off"));
@@ -64,7 +64,7 @@ Deno.test("A watch that ends goes on where it was: nothing is listed again, noth
   await watch.stop();
 });
 
-Deno.test("What is too old is listed again, and what went meanwhile is told", async () => {
+Deno.test("A watch relists when its resourceVersion has expired, and reports the changes that it missed", async () => {
   const { api, kube, pass, watch, changes, names, lists } = await world();
   kube.endWatches(new KubeError(0, "Broken", "broken off"));
   await api.delete(kind, "old");
@@ -76,7 +76,7 @@ Deno.test("What is too old is listed again, and what went meanwhile is told", as
   await watch.stop();
 });
 
-Deno.test("An API server that is away is asked ever more rarely, and what was known stays known", async () => {
+Deno.test("A watch retries with backoff and keeps its cache during an API server outage", async () => {
   const { kube, pass, watch, names, problems } = await world();
   kube.failure = new KubeError(0, "NoAnswer", "away");
   kube.endWatches(kube.failure);
@@ -92,7 +92,7 @@ Deno.test("An API server that is away is asked ever more rarely, and what was kn
   await watch.stop();
 });
 
-Deno.test("Watches that end as soon as they begin do not become a busy loop", async () => {
+Deno.test("A watch that the API server keeps closing at once does not reconnect in a busy loop", async () => {
   const { kube, pass, watch } = await world();
   const before = kube.requests.length;
   for (let step = 0; step < 1000; step++) {
@@ -103,7 +103,7 @@ Deno.test("Watches that end as soon as they begin do not become a busy loop", as
   await watch.stop();
 });
 
-Deno.test("Only what has the label is seen, and nothing is asked after the end", async () => {
+Deno.test("A watch sees only objects that match its label selector, and sends no request after stop()", async () => {
   const { api, kube, pass, watch, names } = await world("mine=yes");
   await api.create(kind, configMap("other"));
   await api.create(kind, configMap("own", {}, { mine: "yes" }));

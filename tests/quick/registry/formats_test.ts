@@ -79,7 +79,7 @@ Deno.test("A JSON Schema is compatible if it accepts all that the writer accepts
   ]);
 });
 
-Deno.test("Protobuf evolves by Confluent's rules", () =>
+Deno.test("Protobuf compatibility checks follow the rules of Confluent Schema Registry", () =>
   assertVerdicts("PROTOBUF", [
     [proto3("int32 a = 1; string b = 2; A c = 3;"), proto3("uint64 x = 1; repeated bytes b = 2; A d = 4;")],
     [proto3("int32 a = 1;"), proto3("sint32 a = 1;"), /^A\.a: the writer's int32 cannot be read as sint32/],
@@ -98,7 +98,7 @@ Deno.test("Protobuf evolves by Confluent's rules", () =>
     ["package a;", "package b;", /^package/],
   ]));
 
-Deno.test("An imported message is compared by its fields, whatever its package", async () => {
+Deno.test("Protobuf compatibility compares an imported message by its fields, whatever its package", async () => {
   const imports = Object.entries({ geo: "int32", maps: "int32", art: "string" })
     .map(([name, type]) => ({ name, text: `syntax = "proto3"; package ${name}; message Point { ${type} x = 1; }` }));
   const using = (first: string, second: string) =>
@@ -112,7 +112,7 @@ Deno.test("An imported message is compared by its fields, whatever its package",
   assert.match((await using("art", "geo")).problemsReading(writer).join(), /^art\.Point\.x/);
 });
 
-Deno.test("Protobuf needs only the imports and options that its fields need", async () => {
+Deno.test("A Protobuf schema parses with unresolved imports and options if no field type needs them", async () => {
   const text = `syntax = "proto3"; import "validate/validate.proto"; import public "google/protobuf/any.proto";
     option php_generic_services = true; message A { string a = 1 [(validate.rules).string.min_len = 1]; }
     enum E { UNKNOWN = 0; } enum F { UNKNOWN = 0; }`;
@@ -125,7 +125,7 @@ Deno.test("Protobuf needs only the imports and options that its fields need", as
   assert.equal((await parsed("PROTOBUF", schema.print("plain"))).meaning(), schema.meaning());
 });
 
-Deno.test("A JSON Schema may refer to meta-schemas, and have slips whose meaning is clear", async () => {
+Deno.test("A JSON Schema with meta-schema references or harmless mistakes parses; an ambiguous one fails", async () => {
   const drafts = [
     "draft-04/schema#",
     "draft-06/schema#",
@@ -148,7 +148,7 @@ Deno.test("A JSON Schema may refer to meta-schemas, and have slips whose meaning
   }
 });
 
-Deno.test("Patterns mean what they do in Java and Python", async () => {
+Deno.test("JSON Schema patterns accept the regular expression syntax of Java and Python", async () => {
   const cases = [
     [String.raw`^a\-b\_\ \@$`, "a-b_ @", "ab"],
     [String.raw`^[\w-.\:]+$`, "a-.:", ","],
@@ -164,7 +164,7 @@ Deno.test("Patterns mean what they do in Java and Python", async () => {
   }
 });
 
-Deno.test("A value is written exactly, or refused", async () => {
+Deno.test("Avro, JSON and Protobuf encoders reject values that they cannot represent exactly", async () => {
   const logical = (type: string, logicalType: string, more = {}) => ({ type, logicalType, ...more });
   const message = `${
     proto3(`int64 i = 1; repeated uint64 list = 2; map<string, sint64> map = 3; float f = 4; string s = 5; int32 n = 6;
@@ -224,7 +224,7 @@ Deno.test("A value is written exactly, or refused", async () => {
   }
 });
 
-Deno.test("Deep, cyclic, explosive and foreign schemas are refused", async () => {
+Deno.test("Schemas that are too deep, cyclic, expand too far or refer to external files are rejected", async () => {
   const nested = {
     AVRO: (depth: number) => `${'{"type":"array","items":'.repeat(depth)}"int"${"}".repeat(depth)}`,
     JSON: (depth: number) => `${'{"items":'.repeat(depth)}true${"}".repeat(depth)}`,
@@ -257,7 +257,7 @@ Deno.test("Deep, cyclic, explosive and foreign schemas are refused", async () =>
   assert.throws(() => reader.problemsReading(choices), /steps/);
 });
 
-Deno.test("Avro data keeps its digits, takes defaults, and is refused with the field", async () => {
+Deno.test("Avro encoding keeps longs and decimals exact, applies defaults, and names an invalid field", async () => {
   const price = { type: "bytes", logicalType: "decimal", scale: 2 };
   const schema = await parsed(
     "AVRO",
@@ -272,7 +272,7 @@ Deno.test("Avro data keeps its digits, takes defaults, and is refused with the f
   assert.throws(() => again('{"id":1,"price":1,"nose":1}'), /A\.nose/);
 });
 
-Deno.test("Values inside a schema cannot multiply its size", async () => {
+Deno.test("Schemas whose constants, patterns or Protobuf options exceed the size limits are rejected", async () => {
   const compare = async (reader: object, value: unknown) =>
     (await parsed("JSON", reader)).problemsReading(await parsed("JSON", { const: value }));
   const quoting = (count: number) => ({ a: { const: "x".repeat(1e6) }, anyOf: Array(count).fill({ $ref: "#/a" }) });

@@ -31,21 +31,21 @@ function setUp(currentRevision = (): string | null => "1") {
   };
 }
 
-Deno.test("A reply is repeated only to a caller who may describe all its subjects", async () => {
+Deno.test("The schema lookup cache serves a response only to a caller with Describe on all its subjects", async () => {
   const { learn, has } = setUp();
   await learn("own");
   await learn("resolved", replyOf("a", ["orders-value", "salaries-value"]));
   assert.deepEqual(["own", "resolved"].map(has), [true, false]);
 });
 
-Deno.test("The oldest replies give way", async () => {
+Deno.test("The schema lookup cache evicts its oldest response when full, and skips an oversized one", async () => {
   const { learn, has } = setUp();
   for (const key of "abc") await learn(key, replyOf("x".repeat(2000)));
   await learn("d", replyOf("x".repeat(5000)));
   assert.deepEqual([..."abcd"].map(has), [false, true, true, false]);
 });
 
-Deno.test("A reply that was under way during a change is not kept", async () => {
+Deno.test("The schema lookup cache drops a response that was in flight during an invalidation", async () => {
   const { known, learn, has } = setUp();
   const learning = learn("a");
   known.forget();
@@ -53,7 +53,7 @@ Deno.test("A reply that was under way during a change is not kept", async () => 
   assert.ok(!has("a"));
 });
 
-Deno.test("Replies outlast a silent owner, and not a change that the broker has missed", async () => {
+Deno.test("The schema lookup cache is kept if the registry's owner is unreachable, and cleared on a new revision", async () => {
   const revisions = ["1", null, "2"];
   const { clock, learn, has } = setUp(() => revisions.shift()!);
   await learn("a");
@@ -64,7 +64,7 @@ Deno.test("Replies outlast a silent owner, and not a change that the broker has 
   }
 });
 
-registryTest("A known lookup follows deletions, registrations and imports at once", async (rest) => {
+registryTest("A cached GET /schemas/ids/ID reflects deletions, registrations and imports at once", async (rest) => {
   const lookUp = async () => {
     const { json: { subject, deleted } } = await rest.call("GET /schemas/ids/1?subject=s");
     return `${subject} ${deleted}`;

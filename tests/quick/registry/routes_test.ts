@@ -17,7 +17,7 @@ const PROTOBUF = { schemaType: "PROTOBUF" };
 const FIRST = record("A", { a: "int" });
 const SECOND = record("A", { a: "int", b: ["null", "int"] });
 
-registryTest("Equal content has one ID, which its subjects, versions and GUID lead to", async (rest) => {
+registryTest("Identical schemas share one ID, and can be looked up by ID, GUID, subject and version", async (rest) => {
   await rest.is("GET /subjects", []);
   assert.equal(await rest.register("a/b.proto", { type: "string" }, { metadata: null, ruleSet: null }), 1);
   assert.equal(await rest.register("a", ' "string"'), 1);
@@ -37,7 +37,7 @@ registryTest("Equal content has one ID, which its subjects, versions and GUID le
   assert.equal((await rest.ok("POST /subjects/s", submitted(FIRST))).version, 1);
 });
 
-registryTest("Errors have Confluent's codes", async (rest) => {
+registryTest("Invalid registry requests return Confluent's error codes", async (rest) => {
   await rest.register("s", FIRST);
   await rest.register("x".repeat(1000), FIRST);
   const cases: Parameters<Rest["refuses"]>[] = [
@@ -73,7 +73,7 @@ registryTest("Errors have Confluent's codes", async (rest) => {
   for (const one of cases) await rest.refuses(...one);
 });
 
-registryTest("Each level compares in its directions, with the latest version or with all", async (rest) => {
+registryTest("Each compatibility level checks its directions, against all versions if transitive", async (rest) => {
   // Version 1 has an optional long a, and version 2 an optional long b. A double reads a long, which reads an int.
   const schemaOf = (field: string, type: string) => record("A", { [field]: ["null", type] });
   const candidates = [schemaOf("a", "int"), schemaOf("a", "double"), schemaOf("b", "int"), schemaOf("b", "double")];
@@ -102,7 +102,7 @@ registryTest("Each level compares in its directions, with the latest version or 
   await rest.refuses(40901, "POST /subjects/s/versions", submitted('"long"'));
 });
 
-registryTest("Deletion is soft and then permanent, spares what is referenced, and frees no ID", async (rest) => {
+registryTest("Deleting a schema is soft before permanent, fails if it is referenced, and frees no ID", async (rest) => {
   for (const schema of [FIRST, SECOND]) await rest.register("s", schema);
   const user = record("B", { a: "A" });
   await rest.refuses(42201, "POST /subjects/u/versions", submitted(user, uses("A", "s", 3)), /s\/3/);
@@ -135,7 +135,7 @@ registryTest("Deletion is soft and then permanent, spares what is referenced, an
   await rest.is("GET /subjects/s/versions/2/referencedby", [4]);
 });
 
-registryTest("Only IMPORT takes IDs, and keeps the text; READONLY changes nothing", async (rest) => {
+registryTest("Only IMPORT mode accepts explicit IDs and keeps the text; READONLY rejects changes", async (rest) => {
   await rest.register("s", FIRST);
   await rest.refuses(42205, "POST /subjects/s/versions", submitted(SECOND, { id: 7 }));
   await rest.refuses(42205, "PUT /mode", { mode: "IMPORT" });
@@ -154,7 +154,7 @@ registryTest("Only IMPORT takes IDs, and keeps the text; READONLY changes nothin
   for (const line of ["DELETE /subjects/s", "PUT /config"]) await rest.refuses(42205, line, {});
 });
 
-registryTest("An import takes the names of older Avro, and an ID again under normalize", async (rest) => {
+registryTest("IMPORT mode accepts invalid Avro names, and a repeated ID after normalize is enabled", async (rest) => {
   const legacy = { ...record("my-server.Value", { "a b": "int" }), z: 1, a: 2 };
   await rest.refuses(42201, "POST /subjects/s/versions", submitted(legacy), /"my-server" is not a valid name/);
   await rest.ok("PUT /mode", { mode: "IMPORT" });
@@ -165,7 +165,7 @@ registryTest("An import takes the names of older Avro, and an ID again under nor
   assert.equal(await rest.register("s", legacy), 7);
 });
 
-registryTest("A context has its own IDs, references and config", async (rest) => {
+registryTest("A schema context has its own IDs, references and config", async (rest) => {
   await rest.register("s", '"int"');
   await rest.ok("PUT /config/:.c:", { compatibility: "NONE" });
   assert.equal(await rest.register(":.c:s", FIRST), 1);
@@ -183,7 +183,7 @@ registryTest("A context has its own IDs, references and config", async (rest) =>
   await rest.is("GET /subjects/short/versions/1/schema", ["A"]);
 });
 
-registryTest("Metadata and rules are inherited, merged with the config's, and part of the identity", async (rest) => {
+registryTest("Metadata and rules are inherited, merged with the config's, and affect the schema ID", async (rest) => {
   const ruleSet = { domainRules: [{ name: "positive", kind: "CONDITION", expr: "message.a > 0" }] };
   const defaultMetadata = { properties: { major: "0", team: "x" } };
   await rest.ok("PUT /config/s", {
@@ -205,7 +205,7 @@ registryTest("Metadata and rules are inherited, merged with the config's, and pa
   assert.deepEqual([changed.version, changed.schema, changed.ruleSet], [4, '"int"', {}]);
 });
 
-registryTest("normalize evens out order and spelling", async (rest) => {
+registryTest("With normalize, schemas that differ only in order or notation get the same ID", async (rest) => {
   const pairs: Record<string, unknown[]> = {
     AVRO: [{ type: "int", b: 1, a: 2 }, { type: "int", a: 2, b: 1 }],
     JSON: [{ type: "string", title: "A" }, { title: "A", type: "string" }],
@@ -227,7 +227,7 @@ registryTest("normalize evens out order and spelling", async (rest) => {
   }
 });
 
-registryTest("A Protobuf schema is the same as text and as a descriptor", async (rest) => {
+registryTest("A Protobuf schema registered as text is found by its serialized descriptor", async (rest) => {
   await rest.register("b", "package p; message B {}", PROTOBUF);
   const more = { ...PROTOBUF, ...uses("b.proto", "b") };
   const text = 'syntax = "proto3";\npackage p;\n\nimport "b.proto";\nimport "confluent/meta.proto";\n\n' +
@@ -249,7 +249,7 @@ registryTest("Only a permanent deletion erases a subject's config", async (rest)
   await rest.refuses(40408, "GET /config/s");
 });
 
-registryTest("Null clears a field of a config, whose other fields stay", async (rest) => {
+registryTest("PUT /config clears a field that is null, and keeps omitted fields", async (rest) => {
   const put = (changes: object) => rest.ok("PUT /config/s", changes);
   await put({ compatibilityLevel: "FULL", compatibilityGroup: "major" });
   assert.deepEqual(await put({ compatibilityGroup: null, normalize: true }), {
@@ -261,7 +261,7 @@ registryTest("Null clears a field of a config, whose other fields stay", async (
   await rest.is("GET /config/s?defaultToGlobal=true", { compatibilityLevel: "BACKWARD" });
 });
 
-registryTest("A parameter is obeyed", async (rest) => {
+registryTest("The registry applies query parameters such as ruleType, aliases and fetchMaxId", async (rest) => {
   const ruleSet = { domainRules: [{ name: "hide", type: "ENCRYPT", mode: "WRITEREAD" }] };
   await rest.register("s", FIRST);
   await rest.register("t", SECOND, { ruleSet });
@@ -290,7 +290,7 @@ registryTest("A parameter is obeyed", async (rest) => {
   assert.match((await rest.ok("GET /v1/metadata/version")).version, /^\d+\./);
 });
 
-registryTest("What is not obeyed is refused", async (rest) => {
+registryTest("The registry rejects unsupported parameters, tags and configs, and invalid rule sets", async (rest) => {
   for (const query of ["findTags=PII", "format=ignore_extensions", "deleted=1", "limit=many"]) {
     await rest.refuses(400, `GET /schemas?${query}`, undefined, new RegExp(query));
   }
@@ -318,7 +318,7 @@ registryTest("What is not obeyed is refused", async (rest) => {
   await rest.register("s", FIRST, { schemaTagsToAdd: [], ruleSet: { migrationRules: [rule("UPGRADE")] } });
 });
 
-registryTest("Parts, references and metadata are bounded", async (rest) => {
+registryTest("The registry rejects oversized schemas, reference lists, metadata and responses", async (rest) => {
   const withParts = (count: number) => ({ type: "int", list: Array(count - 2).fill(0) });
   await rest.register("parts", withParts(100_000));
   await rest.refuses(42201, "POST /subjects/s/versions", submitted(withParts(100_001)), /100000 parts/);
@@ -341,7 +341,7 @@ registryTest("Parts, references and metadata are bounded", async (rest) => {
   await rest.ok("GET /schemas");
 });
 
-Deno.test("An answered ID survives a power failure at any point", async () => {
+Deno.test("A schema ID that the registry has returned survives a power failure at any point", async () => {
   for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
     const machine = new Machine(new SeededRandom(calls));
     const first = await machine.restart();
@@ -362,7 +362,7 @@ Deno.test("An answered ID survives a power failure at any point", async () => {
   }
 });
 
-Deno.test("A lost journal is refused until its repair, which skips its IDs despite a power failure", async () => {
+Deno.test("A registry with a lost journal returns 50001 until repaired, then reuses no ID despite a crash", async () => {
   for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
     const machine = new Machine(new SeededRandom(calls));
     await (await machine.restart()).register("s", FIRST);
@@ -380,7 +380,7 @@ Deno.test("A lost journal is refused until its repair, which skips its IDs despi
   }
 });
 
-Deno.test("Comparisons may take 30 s, without the turns of other clients", async () => {
+Deno.test("A compatibility check fails after 30 s, not counting time spent on other clients", async () => {
   const machine = new Machine();
   const rest = await machine.restart();
   const addVersion = (doc: number) => rest.register("s", { ...FIRST, doc: `${doc}` });
@@ -398,7 +398,7 @@ Deno.test("Comparisons may take 30 s, without the turns of other clients", async
   await rest.refuses(42201, ...check, /more than 30 s/);
 });
 
-Deno.test("Validation trusts an acceptance for 30 s, also on an idle topic", async () => {
+Deno.test("Schema validation caches an accepted schema ID for 30 s, also on an idle topic", async () => {
   const machine = new Machine();
   const rest = await machine.restart();
   const settings = {

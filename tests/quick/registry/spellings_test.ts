@@ -27,7 +27,7 @@ async function assertFinds(rest: Rest, version: number, subject: string, schema:
   }
 }
 
-registryTest("Avro is found with its references written out, and with other numbers and order", async (rest) => {
+registryTest("A schema lookup matches despite inlined references, number notation and property order", async (rest) => {
   const money = record("Money", { cents: "long" });
   await rest.register("money", money);
   await rest.register("bill", record("Bill", { sum: "Money" }), uses("Money", "money"));
@@ -44,7 +44,7 @@ registryTest("Avro is found with its references written out, and with other numb
   await assertFinds(rest, 1, "j", '{"minimum":0.0001,"type":"number"}', JSON_SCHEMA);
 });
 
-registryTest("The same text comes before the same meaning, and the same metadata before any", async (rest) => {
+registryTest("A schema lookup prefers identical text to an equivalent schema, and matching metadata", async (rest) => {
   const spellings = [{ type: "long", a: 1, b: 2 }, { type: "long", b: 2, a: 1 }];
   for (const [at, schema] of spellings.entries()) await importTo(rest, "s", schema, { id: at + 1 });
   for (const [at, schema] of spellings.entries()) await assertFinds(rest, at + 1, "s", schema);
@@ -56,7 +56,7 @@ registryTest("The same text comes before the same meaning, and the same metadata
   }
 });
 
-registryTest("Protobuf is found in any order that keeps the positions of its messages", async (rest) => {
+registryTest("A Protobuf lookup ignores declaration order, unless message indexes change", async (rest) => {
   const event = "message Event { string note = 3; map<string, E> m = 4; oneof kind { string a = 1; int32 b = 2; } }";
   await importTo(rest, "s", proto3(`${event} message B {} enum E { X = 0; } enum F { Y = 0; }`), {
     ...PROTOBUF,
@@ -76,7 +76,7 @@ registryTest("Protobuf is found in any order that keeps the positions of its mes
   for (const changed of changes) await rest.refuses(40403, "POST /subjects/s", submitted(proto3(changed), PROTOBUF));
 });
 
-registryTest("A descriptor finds an imported version that has lost its custom options", async (_, machine) => {
+registryTest("A Protobuf descriptor matches a version imported without its custom options", async (_, machine) => {
   const user = (options: string) =>
     proto3(`import "google/protobuf/descriptor.proto"; import "confluent/meta.proto";
       message User { string mail = 1 ${options}; } extend google.protobuf.FieldOptions { bool secret = 5000; }`);
@@ -92,7 +92,7 @@ registryTest("A descriptor finds an imported version that has lost its custom op
   }
 });
 
-registryTest("An ID fixes the positions of nested messages, for Java and for the commands", async (rest) => {
+registryTest("A schema ID gives nested Protobuf messages the same indexes in Java and in kaas", async (rest) => {
   const { withMap, withEntry } = JAVA_ORDERS;
   const python = await descriptorOf(withEntry);
   // Each writer's schema, its query, and the position at which it writes Order.Cancelled.
@@ -129,7 +129,7 @@ registryTest("An ID fixes the positions of nested messages, for Java and for the
 });
 
 registryTest(
-  "A version that kaas 0.2.0 has stored is found by the clients that found it then",
+  "A Protobuf version stored by kaas 0.2.0 is still found by its text and by its descriptor",
   async (before, machine) => {
     await before.register("other", '"int"');
     const store = new SchemaStore(machine.broker.schemas["options"].shards.ofShard(0).journal, new MemoryPool(2 ** 30));
@@ -155,13 +155,13 @@ registryTest(
   },
 );
 
-registryTest("validateNewSchemas lets a subject with older names go on", async (rest) => {
+registryTest("validateNewSchemas=false allows invalid Avro names in that subject only", async (rest) => {
   await rest.ok("PUT /config/s", { validateNewSchemas: false });
   await rest.register("s", record("db-1.shop.A"));
   await rest.refuses(42201, "POST /subjects/t/versions", submitted(record("db-1.shop.A")));
 });
 
-registryTest("An import keeps a text that cannot be parsed, and the same text finds it", async (rest) => {
+registryTest("IMPORT mode stores an unparsable schema, and a lookup with the same text finds it", async (rest) => {
   const text = "edition = '2024'; export message A {}";
   await rest.refuses(42201, "POST /subjects/s/versions", submitted(text, PROTOBUF));
   await importTo(rest, "s", text, { ...PROTOBUF, id: 52 });
@@ -173,7 +173,7 @@ registryTest("An import keeps a text that cannot be parsed, and the same text fi
   await rest.refuses(42201, "GET /schemas/ids/60?format=resolved", undefined, /parts/);
 });
 
-registryTest("An import brings a soft-deleted version back, unless it imports that as deleted", async (rest) => {
+registryTest("Importing a soft-deleted version restores it, unless the request has deleted=true", async (rest) => {
   await importTo(rest, "s", '"int"', { id: 1, version: 1 });
   await rest.ok("DELETE /subjects/s");
   await importTo(rest, "s", '"int"', { id: 1, version: 1, deleted: true });
@@ -183,7 +183,7 @@ registryTest("An import brings a soft-deleted version back, unless it imports th
 });
 
 registryTest(
-  "A client that knows no contexts finds the versions and references of an imported context",
+  "A subject lookup without a context falls back to other contexts, also for references",
   async (rest) => {
     const money = record("Money");
     await rest.register(":.old:money", money);

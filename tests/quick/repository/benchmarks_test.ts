@@ -21,7 +21,7 @@ async function bench(...args: string[]): Promise<{ exitCode: number; text: strin
   return { exitCode, text };
 }
 
-Deno.test("Without a name, or with an unknown one, the entry lists every benchmark", async () => {
+Deno.test("The benchmark runner lists all benchmarks and exits with 1 for a missing or unknown name", async () => {
   for (const args of [[], ["unknown"]]) {
     const { exitCode, text } = await bench(...args);
     assert.equal(exitCode, 1);

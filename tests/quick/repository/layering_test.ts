@@ -172,7 +172,7 @@ Deno.test("Imports go from the upper layers to the lower", () => {
   assert.deepEqual(wrong, []);
 });
 
-Deno.test("The layers forbid imports upward, sideways and of what they do not list", () => {
+Deno.test("mayImport() rejects imports from higher, sibling and unlisted layers", () => {
   for (
     const target of [
       "cli/exit.ts",
@@ -187,7 +187,7 @@ Deno.test("The layers forbid imports upward, sideways and of what they do not li
   }
 });
 
-Deno.test("No file imports itself through others", () => {
+Deno.test("The source files have no import cycle", () => {
   const imports = new Map(
     code.map((
       path,
@@ -206,7 +206,7 @@ Deno.test("No file imports itself through others", () => {
   for (const path of code) visit(path, []);
 });
 
-Deno.test("Packages are imported where the table allows, and each one of deno.json is in it", () => {
+Deno.test("Packages are imported only in their allowed folders, and each package in deno.json is listed and used", () => {
   const wrong: string[] = [];
   for (const path of code) {
     for (const { target, isFile } of importsOf(path, readSource(path))) {
@@ -226,7 +226,7 @@ Deno.test("Packages are imported where the table allows, and each one of deno.js
   assert.deepEqual(declared.filter((name) => !used.includes(name) && name !== "commander"), []);
 });
 
-Deno.test("Only the edges touch the machine, the time and chance", () => {
+Deno.test("Only the listed platform files use the operating system, the clock or randomness directly", () => {
   const wrong: string[] = [];
   for (const path of code) {
     if (machineFiles.some((pattern) => pattern.test(path))) continue;
@@ -262,7 +262,7 @@ Deno.test("Every exported value is used by the product and imported somewhere", 
   assert.deepEqual(wrong, []);
 });
 
-Deno.test("Files are named in snake_case and none only passes on what others export", () => {
+Deno.test("Source files are named in snake_case, and none consists only of re-exports", () => {
   for (const path of code) {
     assert.match(path.split("/").at(-1)!, /^[a-z0-9_]+\.tsx?$/);
     const statements = codeOnly(readSource(path)).split("\n").filter((line) => line.trim() !== "");
@@ -276,7 +276,7 @@ Deno.test("zod is imported as a namespace: its export z keeps all its locales in
   assert.deepEqual(code.filter((path) => /^import \{.*\bz\b.*"zod"/m.test(readSource(path))), []);
 });
 
-Deno.test("No variable of the tests is taken for a setting by the brokers that inherit it", () => {
+Deno.test("No KAAS_* variable of the tests is parsed as a broker setting", () => {
   const variables = [".ci/run", ...sourceFiles("tests")].flatMap((path) =>
     [...readSource(path).matchAll(/(?:^export |env\.(?:get|has)\(")(KAAS_\w+)/gm)].map(([, name]) => name)
   );
@@ -284,7 +284,7 @@ Deno.test("No variable of the tests is taken for a setting by the brokers that i
   assert.deepEqual(variables.filter(isSettingVariable), []);
 });
 
-Deno.test("Only the layout spells out the names on the volume, so that none escapes its rules for backups", () => {
+Deno.test("Only layout.ts hard-codes paths on the volume, so that each path has a backup rule", () => {
   const spelledOut = /["`/]__cluster\b(?!\\)|@kaas\b|(clusterFolder(Of\(.*\))?|CLUSTER_FOLDER)\}\/[a-z]/;
   const wrong = code.filter((path) => path !== "lib/volume/layout.ts").flatMap((path) =>
     readSource(path).split("\n").filter((line) => !/^\s*(\/?\*|\/\/)/.test(line) && spelledOut.test(line))
@@ -292,7 +292,7 @@ Deno.test("Only the layout spells out the names on the volume, so that none esca
   assert.deepEqual(wrong, []);
 });
 
-Deno.test("Nothing is left open in the code", () => {
+Deno.test("The source has no TODO, FIXME, XXX or HACK marker", () => {
   const wrong: string[] = [];
   for (const path of [...code, "main.ts"]) {
     readSource(path).split("\n").forEach((line, at) => {
@@ -317,7 +317,7 @@ Deno.test("No file names a ticket, a package registry's host or a path of one ma
   assert.deepEqual(wrong, []);
 });
 
-Deno.test("The search for code sees through comments, strings and patterns", () => {
+Deno.test("codeOnly() strips comments, strings and regular expressions, and keeps line numbers", () => {
   const text =
     "a; // Deno.x\n\"Deno.y\"; 'Deno.z'; /* Deno.\n w */ `Deno.t ${Deno.real(`${1}`)} Deno.u`; f(/Deno.v/); b = {Deno: 1};";
   const found = codeOnly(text);

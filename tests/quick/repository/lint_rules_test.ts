@@ -13,27 +13,27 @@ function fixed(code: string): string | null {
   return fix ? code.slice(0, fix.range[0]) + fix.text + code.slice(fix.range[1]) : null;
 }
 
-Deno.test("A spread of an object literal is written out, and other spreads stay", () => {
+Deno.test("The lint rules inline a spread object literal, and allow other spreads", () => {
   assert.equal(fixed("f({ ...{ a, b: 1, }, c });"), "f({ a, b: 1, c });");
   assert.equal(fixed("f({ ...{}, c });"), null);
   assert.deepEqual(problemsIn("f({ ...a, ...b && { b }, ...c ? { c } : {} });"), []);
 });
 
-Deno.test("Packed declarations are written one by one", () => {
+Deno.test("The lint rules split `const [a, b] = [x, y]` into separate declarations", () => {
   assert.equal(fixed("const [a, { b }] = [x, y()];"), "const a = x;\nconst { b } = y();");
   assert.equal(fixed("export const [a, b] = [1, 2];"), "export const a = 1;\nexport const b = 2;");
   assert.equal(fixed("for (let [a, b] = [1, 2];;);"), "for (let a = 1, b = 2;;);");
   assert.equal(fixed("const [a, b]: Pair = [[], []];"), null);
 });
 
-Deno.test("Packed assignments are written one by one, unless that may change their meaning", () => {
+Deno.test("The lint rules split `[a, b] = [x, y]` into assignments, unless that may change the meaning", () => {
   assert.equal(fixed("[a, this.b] = [f(), area];"), "a = f();\nthis.b = area;");
   assert.equal(fixed("if (c) [a, b] = [1, 2];"), "if (c) {\na = 1;\nb = 2;\n}");
   assert.equal(fixed("[a, b] = [1, f()];"), null);
   assert.equal(fixed("f(() => [a, b] = [1, 2]);"), null);
 });
 
-Deno.test("Swaps and real destructuring stay", () => {
+Deno.test("The lint rules allow swaps, and destructuring of anything but a plain array literal", () => {
   assert.deepEqual(problemsIn("[a, b] = [b, a + b]; [x[i], x[j]] = [x[j], x[i]];"), []);
   assert.deepEqual(problemsIn("const [a, b] = pair; const [c] = [...set]; const [d, e] = [x, y].map(f);"), []);
 });

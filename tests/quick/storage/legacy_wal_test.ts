@@ -7,7 +7,7 @@ import { realDisk as disk } from "../../../lib/volume/disk/real_disk.ts";
 import { replaceJson } from "../../support/volumes/json_files.ts";
 import { withFolder } from "../../support/volumes/temporary_folder.ts";
 
-Deno.test("A WAL of 0.2.0 is refused with records, accepted when empty, and damaged when lost", () =>
+Deno.test("A WAL of kaas 0.2.0 is rejected if it has records, accepted if empty, and reported as damaged if missing", () =>
   withFolder(async (dataFolder) => {
     const pointer = { epoch: 1, nodeId: 0, manifestId: "77140078", walId: "c29a0449", logId: 1 };
     const read = () => new WalReader().read({ disk, dataFolder }, pointer);

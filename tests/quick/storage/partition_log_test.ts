@@ -357,7 +357,7 @@ storageTest("Abandoning closes every handle, writes nothing and fails pending ap
 });
 
 storageTest(
-  "An idle partition that moves costs no sync of its segment and no side file but the manifest",
+  "Moving an idle partition installs only a new segment and the manifest",
   async (bench) => {
     const first = await bench.takeOver(1);
     await produce(first, batchOf(1));

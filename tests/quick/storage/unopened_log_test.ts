@@ -60,7 +60,7 @@ storageTest("Retention by size may be due if at least retention.bytes would rema
   assert.equal(await overdue(bench, { retentionBytes: bytes / 2 + 1 }), false);
 });
 
-storageTest("An empty log is never due", async (bench) => {
+storageTest("An empty log is never due for retention or compaction", async (bench) => {
   await closedLog(bench, [], NOW);
   assert.equal(await overdue(bench, { retentionMs: 0, retentionBytes: 0 }), false);
   assert.equal(await compactionDueMs(bench.disk, bench.folder, config({ compacts: true })), Infinity);

@@ -35,7 +35,7 @@ const ACCIDENTS = [
 ] as const;
 const STEPS = 12;
 
-Deno.test("After each step of a history, all that the model calls recoverable is recovered, or reported as lost", () =>
+Deno.test("After each random operation or failure, backed-up records are restorable or reported as lost", () =>
   forEachSeed(3, async (seed) => {
     await using history = new History(seed);
     await history.begin();

@@ -23,7 +23,7 @@ import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-backupTest("A backup uploads only what is new, and a restore reads only what is asked for", {}, async (setup) => {
+backupTest("A backup uploads only new data, and a restored cluster downloads only on demand", {}, async (setup) => {
   const { wire, store, restored } = setup;
   await assertRefused(/no backup yet/, "backup status", wire);
   await wire.createTopic("t", { "retention.ms": "9223372036854775807" });
@@ -50,7 +50,7 @@ backupTest("A backup uploads only what is new, and a restore reads only what is 
   assert.deepEqual(await valuesOf(earlier, "t", 19), ["t"]);
 });
 
-backupTest("The key of a secured cluster's CA is restored for its owner alone", {}, async (setup) => {
+backupTest("restore writes the CA's key with mode 0600, and omits admin.properties", {}, async (setup) => {
   Deno.mkdirSync(`${setup.wire.folder}/__cluster/secure`);
   for (const name of ["ca.pem", "admin.properties"]) {
     Deno.writeTextFileSync(`${setup.wire.folder}/__cluster/secure/${name}`, "secret");
@@ -62,7 +62,7 @@ backupTest("The key of a secured cluster's CA is restored for its owner alone", 
   assert.deepEqual(pathsIn(folder, /admin.properties/), []);
 });
 
-backupTest("A restored cluster makes backups although the old repository has lost an object", {}, async (setup) => {
+backupTest("A restored cluster keeps backing up after the old repository has lost an object", {}, async (setup) => {
   const { wire, store, restored } = setup;
   using second = temporaryFolder();
   await wire.createTopic("t");
@@ -78,7 +78,7 @@ backupTest("A restored cluster makes backups although the old repository has los
 });
 
 backupTest(
-  "A damaged or missing object is named, never served, and replaced",
+  "A damaged or missing object fails backup verify, is never served, and is uploaded again by backup run",
   {},
   async ({ wire, store, restored }) => {
     await wire.createTopic("t");
@@ -106,7 +106,7 @@ backupTest(
   },
 );
 
-backupTest("Tiering follows Kafka's settings and answers, and can be undone", {}, async ({ wire }) => {
+backupTest("Tiering follows Kafka's topic configs and ListOffsets, and can be disabled", {}, async ({ wire }) => {
   const places = () => Array.fromAsync([-2, -4, -5, -6], async (place) => (await wire.listOffset("t", place)).offset);
   const set = (settings: string) => admin(`configs alter --topic t --set ${settings.replace(" ", " --set ")}`, wire);
   await wire.createTopic("t", { ...tiered, "local.retention.bytes": "100" });
@@ -139,7 +139,7 @@ backupTest("Tiering follows Kafka's settings and answers, and can be undone", {}
   assert.deepEqual(await valuesOf(wire, "t", 5), [..."fg"]);
 });
 
-backupTest("An object store that lies costs no local file, and one that is away stops no retention", {
+backupTest("Tiering keeps a segment whose remote copy is damaged, and retention works during a store outage", {
   "log.retention.check.interval.ms": 50,
   "remote.fetch.max.wait.ms": 60_000,
 }, async ({ wire, store }) => {
@@ -169,7 +169,7 @@ backupTest("An object store that lies costs no local file, and one that is away 
 });
 
 backupTest(
-  "A garbage collection keeps what deleted topics and snapshots need, and no more",
+  "Garbage collection keeps tiered segments only while a deleted topic or a snapshot needs them",
   eagerGc,
   async ({ wire, store, garbageCollected }) => {
     const collectGarbage = () => admin("backup run", wire).then(() => garbageCollected());
@@ -198,7 +198,7 @@ backupTest(
 );
 
 backupTest(
-  "Clusters on one prefix leave each other alone, and a drill with an object store of its own becomes independent",
+  "Clusters on one backup.url keep each other's objects, and a drill with its own store outlives the source repository",
   {
     ...eagerGc,
     "cluster.id": "same",
@@ -236,7 +236,7 @@ backupTest(
   },
 );
 
-backupTest("A copy of a data folder leaves the repository, and keeps its tiered records", eagerGc, async (setup) => {
+backupTest("A copied data folder starts a new repository, and keeps its tiered records", eagerGc, async (setup) => {
   const { wire, store, garbageCollected } = setup;
   using folder = temporaryFolder();
   await wire.createTopic("t", { ...tiered, "segment.bytes": "2500000" });
@@ -262,7 +262,7 @@ backupTest("A copy of a data folder leaves the repository, and keeps its tiered 
   assert.deepEqual(await valuesOf(copy, "u"), [..."abc"]);
 });
 
-backupTest("A compacted segment is not taken for its predecessor, and a restored topic is compacted", {
+backupTest("A backup notices a compacted segment with unchanged name and size, and a restored topic is compacted", {
   "log.cleaner.backoff.ms": 50,
 }, async ({ wire, restored }) => {
   const untilLeft = (at: WireBroker, left: string) =>
@@ -279,7 +279,7 @@ backupTest("A compacted segment is not taken for its predecessor, and a restored
 });
 
 backupTest(
-  "One topic comes back into a running cluster, and bad requests change nothing",
+  "topics restore and clone --from backup work in a running cluster, and reject invalid requests",
   {},
   async ({ wire, store }) => {
     await assertRefused(/has no backup/, `restore ${store.url} --data ${store.path}/new --drill`);
@@ -308,7 +308,7 @@ backupTest(
   },
 );
 
-backupTest("Users, ACLs and settings come back, and each command needs its rights", {
+backupTest("restore recovers users, ACLs and configs, and backup commands require authorization", {
   "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
   "allow.everyone.if.no.acl.found": true,
 }, async ({ wire, store, restored }) => {
@@ -338,7 +338,7 @@ backupTest("Users, ACLs and settings come back, and each command needs its right
   }
 });
 
-Deno.test("Backups are thinned to hours and days, and age from when they were replaced", () => {
+Deno.test("retainedBackups() keeps hourly, then daily backups, and counts a backup's age from its replacement", () => {
   const HOUR = 36e5;
   const DAY = 864e5;
   let kept: ListedBackup[] = [];
@@ -353,7 +353,7 @@ Deno.test("Backups are thinned to hours and days, and age from when they were re
 });
 
 backupTest(
-  "What a share group has finished is part of backups, snapshots and deleted topics",
+  "A share group's acknowledgements are restored from backups, snapshots and deleted topics",
   {},
   async ({ wire, restored }) => {
     const member = new Sharer(wire.client, await wire.createTopic("t"));

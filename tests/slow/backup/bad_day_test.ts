@@ -55,7 +55,7 @@ async function withoutStore<T>({ store: { path } }: Sites, work: () => Promise<T
   }
 }
 
-Deno.test("An old site uploads again what the object store has lost, before it stops", async () => {
+Deno.test("promote loses nothing if an object is missing, because the old site uploads it again", async () => {
   await using sites = new Sites();
   const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
   await admin("backup run", old);
@@ -69,7 +69,7 @@ Deno.test("An old site uploads again what the object store has lost, before it s
   assert.equal(await textOf(await sites.start(folder)), "abc");
 });
 
-Deno.test("An old site that cannot hand a partition over is not stopped", async () => {
+Deno.test("promote requires --accept-data-loss if the old site has an offline partition", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "a");
   await old.createTopic("u");
@@ -84,7 +84,7 @@ Deno.test("An old site that cannot hand a partition over is not stopped", async 
   assert.equal(await textOf(await sites.start(folder)), "ab");
 });
 
-Deno.test("A restore continues the repository: nothing is uploaded again, a bound holds, and standbys follow", async () => {
+Deno.test("A restored cluster reuses the repository without a full upload, and its standbys keep following", async () => {
   await using sites = new Sites();
   const lost = await siteWith(sites, "abc", { "backup.max.lag.ms": 60_000 }, 1e6);
   const { url } = await admin("backup status", lost);
@@ -107,7 +107,7 @@ Deno.test("A restore continues the repository: nothing is uploaded again, a boun
   assert.equal(await textOf(await sites.start(standby)), "abcd");
 });
 
-Deno.test("A restore to the wrong time can be repeated with a later one, until the retention is over", async () => {
+Deno.test("restore --to-datetime can be repeated with a later time until backup.retention.ms expires", async () => {
   await using sites = new Sites();
   const first = await siteWith(sites, "a");
   const early = await archived(first);
@@ -139,7 +139,7 @@ Deno.test("A restore to the wrong time can be repeated with a later one, until t
   assert.equal(await textOf(await sites.restored()), "abcd");
 });
 
-Deno.test("A complete standby is promoted while the object store is unavailable, and stops the old site when that is back", async () => {
+Deno.test("promote --accept-data-loss works during an object store outage, and fences the old site afterwards", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "ab", { "remote.log.manager.task.interval.ms": 50 });
   await old.createTopic("cold", tiered);
@@ -186,7 +186,7 @@ async function damageLargeBackup(sites: Sites, site: Site): Promise<void> {
   Deno.writeFileSync(path, bytes);
 }
 
-Deno.test("A restore and a switch find damage behind the first megabytes, and use the good copy", async () => {
+Deno.test("restore and promote detect damage deep inside a large backup, and use an intact copy", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "a");
   const folder = await sites.standby();
@@ -197,7 +197,7 @@ Deno.test("A restore and a switch find damage behind the first megabytes, and us
   assert.equal(await textOf(await sites.start(folder)), all);
 });
 
-Deno.test("Tiered records that the object store has lost can be given up", async () => {
+Deno.test("backup run fails on lost tiered records, and drops them with --accept-data-loss", async () => {
   await using sites = new Sites();
   const site = await sites.serve(undefined, { "remote.log.manager.task.interval.ms": 50 });
   await site.createTopic("t", tiered);
@@ -212,7 +212,7 @@ Deno.test("Tiered records that the object store has lost can be given up", async
   assert.match(await textOf(site), /^Y?z$/);
 });
 
-Deno.test("A site that was promoted without the object store stops the old site, though it backs up elsewhere", async () => {
+Deno.test("A site promoted during an object store outage fences the old site, even with another backup.url", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "a");
   const folder = await sites.standby();
@@ -226,7 +226,7 @@ Deno.test("A site that was promoted without the object store stops the old site,
   await old.broker.superseded;
 });
 
-Deno.test("An old site that uploads but does not answer is not replaced unasked", async () => {
+Deno.test("promote fails if the old site still uploads but does not answer the handover request", async () => {
   await using sites = new Sites();
   const old = await siteWith(sites, "a");
   const folder = await sites.standby();
@@ -243,7 +243,7 @@ Deno.test("An old site that uploads but does not answer is not replaced unasked"
   await assert.rejects(keepAlive(promote(options)), /still uploads/);
 });
 
-Deno.test("A copy of a folder does not call the repository of the running original moved", async () => {
+Deno.test("A backup from a copied data folder does not mark the running original's repository as moved", async () => {
   await using sites = new Sites();
   const site = await siteWith(sites, "a");
   const folder = sites.folder();
@@ -255,7 +255,7 @@ Deno.test("A copy of a folder does not call the repository of the running origin
   assert.equal(await state(), "running");
 });
 
-Deno.test("A timeline is found when both objects that announce it are lost, and its owner writes them again", async () => {
+Deno.test("restore finds a promoted site's backups without the promotion objects, which the site rewrites", async () => {
   await using sites = new Sites(10);
   await (await siteWith(sites, "a")).stop();
   const folder = await sites.standby();
@@ -273,7 +273,7 @@ Deno.test("A timeline is found when both objects that announce it are lost, and 
   }
 });
 
-Deno.test("An idle, a stopped, a dead and a departed cluster look different in the object store", async () => {
+Deno.test("backup status and standbys tell a running, silent, stopped and moved cluster apart", async () => {
   await using sites = new Sites(10);
   const site = await siteWith(sites, "a");
   const status = async () => JSON.parse((await tryAdmin(`backup status ${sites.store.url} --json`)).out);
@@ -301,7 +301,7 @@ Deno.test("An idle, a stopped, a dead and a departed cluster look different in t
   assert.deepEqual(sites.objects(/./), []);
 });
 
-Deno.test("An idle standby lists nothing between its assessments", async () => {
+Deno.test("A standby polls for incremental backups without listing the object store", async () => {
   await using sites = new Sites();
   const site = await siteWith(sites, "a");
   const requests: string[] = [];
@@ -321,7 +321,7 @@ Deno.test("An idle standby lists nothing between its assessments", async () => {
   assert.deepEqual([requests, standby.problem, standby.pointMs! > beforeMs], [[], null, true]);
 });
 
-Deno.test("An offset that is committed again makes no incremental backup, and is restored with the next change", async () => {
+Deno.test("OffsetCommit causes an incremental backup only if the offset has changed", async () => {
   await using sites = new Sites();
   const site = await siteWith(sites, "ab");
   const commit = (committedOffset: number) =>
@@ -339,7 +339,7 @@ Deno.test("An offset that is committed again makes no incremental backup, and is
   assert.equal(await offsetOf(await sites.restored(), "g"), 2);
 });
 
-Deno.test("An undeleted, cloned or rewound topic is in the object store when its command ends, without a second upload", async (t) => {
+Deno.test("topics undelete, clone and restore return once the topic is backed up, without uploading it again", async (t) => {
   await t.step("a small partition", () => assertCopiesAreNotUploaded(1e5));
   await t.step("a large partition", () => assertCopiesAreNotUploaded(1e6));
 });
@@ -368,7 +368,7 @@ async function assertCopiesAreNotUploaded(recordBytes: number): Promise<void> {
   }
 }
 
-Deno.test("An undelete waits for a slow object store, and fails if the topic does not get there", async () => {
+Deno.test("topics undelete waits for a slow object store, and reports an error if it is unavailable", async () => {
   const speed = 20;
   await using sites = new Sites(speed);
   const site = await siteWith(sites, "a".repeat(20), {}, 1e6);
@@ -388,7 +388,7 @@ Deno.test("An undelete waits for a slow object store, and fails if the topic doe
   await assertRefused(/no deleted topic t/, "topics undelete t --as again", site);
 });
 
-Deno.test("A drill writes its pin again, says when it cannot, and the pin lapses when the drill is gone", async () => {
+Deno.test("A drill rewrites its lost pin or warns that it cannot, and the pin expires after the drill stops", async () => {
   await using sites = new Sites(20);
   const site = await siteWith(sites, "a", { "backup.sweep.interval.ms": 1 });
   await admin("backup run", site);

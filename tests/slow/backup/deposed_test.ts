@@ -42,7 +42,7 @@ for (const work of ["backUp", "collectGarbage"] as const) {
 }
 
 for (const [tiering, opposite] of [["on", "off"], ["off", "on"]] as const) {
-  Deno.test(`A deposed leader moves no segment: tiering ${tiering}`, () =>
+  Deno.test(`A deposed leader that turns tiering ${tiering} does not change its successor's segments`, () =>
     assertFenced(async (machines) => {
       const world = await worldWithBackup(machines);
       await world.tier(opposite);
@@ -55,7 +55,7 @@ for (const [tiering, opposite] of [["on", "off"], ["off", "on"]] as const) {
     }));
 }
 
-Deno.test("A deposed leader heals no segment", () =>
+Deno.test("A deposed leader that heals a segment does not change its successor's log", () =>
   assertFenced(async ({ rivalDisk, ownerDisk, clock }) => {
     const world = await BackupWorld.open(rivalDisk as SimulatedDisk, clock, 1);
     const end = await world.damageAfterBackup();

@@ -126,7 +126,7 @@ async function commits(client: TransactionalClient): Promise<boolean> {
 }
 
 for (const protocol of [1, 2] as const) {
-  Deno.test(`Protocol ${protocol}: a restore aborts open transactions, and fences all earlier producers`, async () => {
+  Deno.test(`Transactions v${protocol}: a restore aborts open transactions, and fences earlier producers`, async () => {
     await using site = await Site.open("t");
     const open = await site.producer("open", protocol);
     await site.producer("x", protocol);
@@ -145,7 +145,7 @@ for (const protocol of [1, 2] as const) {
     assert.equal(await site.valuesOf("t"), "newer");
   });
 
-  Deno.test(`Protocol ${protocol}: no transaction commits across the return of a topic`, async () => {
+  Deno.test(`Transactions v${protocol}: EndTxn cannot commit after a topic was restored or undeleted`, async () => {
     await using site = await Site.open("t", "u");
     await site.admin("snapshots create s");
     await site.backUp();
@@ -169,7 +169,7 @@ for (const protocol of [1, 2] as const) {
     assert.deepEqual([await site.valuesOf("other"), await site.valuesOf("u")], ["", "whole"]);
   });
 
-  Deno.test(`Protocol ${protocol}: an undeleted topic has the transactions that committed meanwhile`, async () => {
+  Deno.test(`Transactions v${protocol}: an undeleted topic has the transactions committed meanwhile`, async () => {
     await using site = await Site.open("t", "u");
     const [early, late, aborting] = await Array.fromAsync(["early", "late", "aborting"], async (id) => {
       const client = await site.producer(id, protocol);
@@ -189,7 +189,7 @@ for (const protocol of [1, 2] as const) {
   });
 }
 
-Deno.test("A restore completes the commits that were decided, with their offsets, and drops other offsets", async () => {
+Deno.test("A restore completes transactions in PrepareCommit with their offsets, and aborts open ones", async () => {
   await using site = await Site.open("t", "u");
   const [decided] = await Array.fromAsync(["decided", "open"], async (id) => {
     const client = await site.producer(id, 1);
@@ -219,7 +219,7 @@ Deno.test("A restore completes the commits that were decided, with their offsets
   }
 });
 
-Deno.test("A producer's first record in a clone is no duplicate of its record in the source", async () => {
+Deno.test("A producer's first batch in a cloned topic is not deduplicated against the source topic", async () => {
   await using site = await Site.open("t");
   const client = await site.producer("id", 1);
   await send(client, "source", "t");
@@ -229,7 +229,7 @@ Deno.test("A producer's first record in a clone is no duplicate of its record in
   assert.equal(await site.valuesOf("c"), "clone");
 });
 
-Deno.test("A topic that is being replaced joins no transaction, until that is done or has taken too long", () =>
+Deno.test("AddPartitionsToTxn returns CONCURRENT_TRANSACTIONS until a topic's replacement ends or times out", () =>
   withSimulatedBroker(async ({ broker }, { pass }) => {
     const coordinator = broker.transactions.of("id");
     const producer = await coordinator.init("id", { expected: null, timeoutMs: 60_000 });
@@ -244,7 +244,7 @@ Deno.test("A topic that is being replaced joins no transaction, until that is do
     }
   }));
 
-Deno.test("Aborted transactions are listed by their first offsets", async () => {
+Deno.test("Fetch lists aborted transactions in the order of their first offsets", async () => {
   await using site = await Site.open("t");
   const clients = await Array.fromAsync(["outer", "inner"], (id) => site.producer(id, 2));
   for (const client of clients) await send(client, "x", "t");
@@ -295,7 +295,7 @@ Deno.test("A restored topic has higher leader epochs than the topic that it repl
   }
 });
 
-Deno.test("Records that come back past their retention stay, unless --config says otherwise", async () => {
+Deno.test("A restored topic with expired records gets unlimited retention, unless --config sets one", async () => {
   await using site = await Site.open();
   await site.wire.createTopic("t", { "segment.bytes": "100" });
   await site.wire.createTopic("young");
@@ -333,7 +333,7 @@ Deno.test("Records that come back past their retention stay, unless --config say
   assert.deepEqual((await site.admin("topics describe x"))[0].configs, {});
 });
 
-Deno.test("A cluster that is restored days later keeps the records that are past their retention by then", async () => {
+Deno.test("restore sets retention.ms=-1 on topics whose records have expired or would soon expire", async () => {
   await using site = await Site.open("t", "empty");
   await site.wire.createTopic("long", { "retention.ms": String(1000 * HOUR_MS) });
   for (const topic of ["t", "long"]) await site.wire.append(topic, batchOf(["a"]));

@@ -52,7 +52,7 @@ const damages: Record<string, (path: string) => void> = {
 
 for (const [name, harm] of Object.entries(damages)) {
   backupTest(
-    `A consumer reads on through ${name}, in the first, a middle and the last segment`,
+    `A consumer gets all records after ${name} in the first, a middle and the last segment`,
     {},
     async ({ wire }) => {
       await backedUp(wire, "abcdefghij");
@@ -72,7 +72,7 @@ for (const [name, harm] of Object.entries(damages)) {
   );
 }
 
-backupTest("The background verification has a partition healed that nobody reads", {
+backupTest("Background verification finds and heals a damaged segment that no consumer reads", {
   "log.verification.backoff.ms": 50,
   "log.verification.io.max.bytes.per.second": 1e12,
 }, async ({ wire }) => {
@@ -91,7 +91,7 @@ backupTest("Damage in the active segment does not reach the backup", eagerGc, as
   assert.deepEqual(await valuesOf(await restored(), "t"), [..."abcde"]);
 });
 
-backupTest("The active segment is removed under its leader, and no offset is skipped", {}, async ({ wire }) => {
+backupTest("backup run heals a removed active segment, and offsets continue without a gap", {}, async ({ wire }) => {
   await backedUp(wire, "abc", {});
   Deno.removeSync(segmentsOf(wire)[0]);
   await wire.createTopic("other");
@@ -101,7 +101,7 @@ backupTest("The active segment is removed under its leader, and no offset is ski
   assert.deepEqual(await valuesOf(wire, "t"), [..."abcd"]);
 });
 
-backupTest("A write finds the active segment removed, and no offset is skipped", {}, async ({ wire }) => {
+backupTest("Produce to a removed active segment fails, then resumes without a gap", {}, async ({ wire }) => {
   await backedUp(wire, "abc", {});
   // A leader looks for its file at most once a second.
   const writtenMs = steadyClock.monotonicMs();
@@ -113,7 +113,7 @@ backupTest("A write finds the active segment removed, and no offset is skipped",
 });
 
 for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]]) {
-  backupTest(`A ${what} finds its segment removed, and keeps the records of the WAL`, {}, async ({ wire }) => {
+  backupTest(`Records in the WAL survive if a ${what} finds the segment removed`, {}, async ({ wire }) => {
     using cleanup = new DisposableStack();
     cleanup.adopt(WAL_LIMITS.fewLogs, (fewLogs) => WAL_LIMITS.fewLogs = fewLogs);
     WAL_LIMITS.fewLogs = 0;
@@ -130,7 +130,7 @@ for (const [what, segmentBytes] of [["write-back", "1000000"], ["roll", "70200"]
   });
 }
 
-backupTest("Removed stubs are written again, and their objects stay", eagerGc, async ({ wire, garbageCollected }) => {
+backupTest("Lost .remote files of tiered segments are rewritten", eagerGc, async ({ wire, garbageCollected }) => {
   await backedUp(wire, "abcde", { ...tiered, "segment.bytes": "200" });
   await untilLocalFrom(wire, "t", 4);
   await admin("backup run", wire);
@@ -143,7 +143,7 @@ backupTest("Removed stubs are written again, and their objects stay", eagerGc, a
 });
 
 backupTest(
-  "Damage to records that no backup has is named, and all others are kept",
+  "Damaged records without a backup return CORRUPT_MESSAGE until --accept-data-loss drops only them",
   {},
   async ({ wire, store, restored }) => {
     await backedUp(wire, "ab", {});
@@ -162,7 +162,7 @@ backupTest(
 );
 
 backupTest(
-  "While the object store is unavailable, damage is a pause that health reports",
+  "Fetch of a damaged segment returns KAFKA_STORAGE_ERROR until the object store is available for healing",
   {},
   async ({ wire, store }) => {
     await backedUp(wire, "abcd");
@@ -183,7 +183,7 @@ backupTest(
   },
 );
 
-backupTest("An offline partition keeps its last state in the backup, and is named", eagerGc, async (setup) => {
+backupTest("An offline partition keeps its last backup, and backup status reports it", eagerGc, async (setup) => {
   const { wire, restored, garbageCollected } = setup;
   await wire.createTopic("u");
   await backedUp(wire, "abc");
@@ -204,7 +204,7 @@ backupTest("An offline partition keeps its last state in the backup, and is name
 });
 
 backupTest(
-  "A topic that vanishes stays in the backups until it is restored or given up",
+  "A topic whose folder vanishes stays in the backups until it is restored or its loss is accepted",
   eagerGc,
   async ({ wire, garbageCollected }) => {
     await wire.createTopic("u");
@@ -224,7 +224,7 @@ backupTest(
 );
 
 backupTest(
-  "After a crash that takes the last segment, a person lets consumers pass the unknown offsets",
+  "backup run --accept-data-loss lets consumers skip the gap after a crash lost the last segment",
   {},
   async ({ wire }) => {
     await backedUp(wire, "abc");
@@ -241,7 +241,7 @@ backupTest(
   },
 );
 
-backupTest("A damaged stub in front of a missing last segment keeps no log closed", {}, async ({ wire }) => {
+backupTest("A log with a damaged .remote file and a missing last segment is healed", {}, async ({ wire }) => {
   await backedUp(wire, "ab", { ...tiered, "segment.bytes": "200" });
   await untilLocalFrom(wire, "t", 1);
   const [stub, last] = segmentsOf(wire).filter((path, at) => at > 0 || path.endsWith(".remote"));
@@ -253,7 +253,7 @@ backupTest("A damaged stub in front of a missing last segment keeps no log close
 });
 
 backupTest(
-  "Healing brings no key back that was deleted since the backup",
+  "A key deleted since the backup is compacted away again after its segment is healed",
   { "log.cleaner.backoff.ms": 20 },
   async ({ wire }) => {
     const compacted = { "cleanup.policy": "compact", "delete.retention.ms": "0", "min.cleanable.dirty.ratio": "0" };
@@ -306,7 +306,7 @@ backupTest(
   },
 );
 
-backupTest("An earlier backup stands in for what the latest has lost", {}, async ({ wire, store }) => {
+backupTest("Healing and cloning use an earlier backup if the latest is unreadable", {}, async ({ wire, store }) => {
   await wire.createTopic("u");
   await backedUp(wire, "a", {});
   const first = pathsIn(store.path, OBJECT);

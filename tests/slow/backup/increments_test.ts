@@ -11,7 +11,7 @@ import { Queue, Sharer } from "../../support/groups/share_client.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
-Deno.test("Each point has the records, transactions, offsets, queues, topics and users of its moment", async () => {
+Deno.test("A point-in-time restore has that time's records, transactions, offsets, share state and users", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   const member = new Sharer(site.client, await site.createTopic("q"));
@@ -57,7 +57,7 @@ Deno.test("Each point has the records, transactions, offsets, queues, topics and
   );
 });
 
-Deno.test("An idle cluster uploads nothing, and neither incremental backups nor base backups touch quiet partitions", async () => {
+Deno.test("An idle cluster uploads nothing, and backups skip unchanged partitions", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", {}, 50);
@@ -85,7 +85,7 @@ Deno.test("An idle cluster uploads nothing, and neither incremental backups nor 
   ]]);
 });
 
-Deno.test("Producers outlast the object store, unless a bound stops them, and incremental backups catch up past retention and restarts", async () => {
+Deno.test("During an object store outage, Produce fails only past backup.max.lag.ms, and backups catch up later", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", { "segment.bytes": "3000000" });
@@ -113,7 +113,7 @@ Deno.test("Producers outlast the object store, unless a bound stops them, and in
   assert.equal((await copy.listOffset("t", -2)).offset, 4);
 });
 
-Deno.test("A missing, damaged or foreign incremental backup is named, with the last consistent point", async () => {
+Deno.test("restore names a missing, damaged or foreign incremental backup, and the last consistent point", async () => {
   await using sites = new Sites();
   await using others = new Sites();
   await others.serve();
@@ -140,7 +140,7 @@ Deno.test("A missing, damaged or foreign incremental backup is named, with the l
   assert.equal(await textOf(await sites.restored()), "abc");
 });
 
-Deno.test("A volume that was rolled back does not continue the chain", async () => {
+Deno.test("A rolled-back volume backs up to a new repository, and leaves the old one restorable", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t");
@@ -162,7 +162,7 @@ Deno.test("A volume that was rolled back does not continue the chain", async () 
   assert.equal(await textOf(await sites.restored("", (await admin("backup status", cloned)).url)), "aXY");
 });
 
-Deno.test("A large clone waits for a base backup, and incremental backups expire with their window", async () => {
+Deno.test("Cloning a large topic triggers a base backup, and old incremental backups expire", async () => {
   await using sites = new Sites();
   const site = await sites.serve(undefined, { "backup.increment.retention.ms": 0, "backup.sweep.interval.ms": 1 });
   await site.createTopic("t");

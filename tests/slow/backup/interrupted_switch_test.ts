@@ -141,7 +141,7 @@ async function requestsOfSwitch(): Promise<string[]> {
 
 const isWrite = (request: string) => / (link|rename) /.test(request);
 
-Deno.test("Wherever a switch is interrupted, one site serves after it is cancelled or repeated", async (t) => {
+Deno.test("Exactly one site serves after an interrupted promote is cancelled or repeated", async (t) => {
   const all = await requestsOfSwitch();
   // Below the full size, the first read after a write stands for all reads up to the next write.
   const requests = all.filter((name, at) => isFullSize || isWrite(name) || isWrite(all[at - 1] ?? ""));
@@ -173,7 +173,7 @@ Deno.test("Wherever a switch is interrupted, one site serves after it is cancell
   }
 });
 
-Deno.test("An old site that has stopped for an abandoned switch goes on by itself, and so does the standby", async () => {
+Deno.test("The old site resumes serving by itself if promote is killed just before it completes", async () => {
   await using pair = await new Pair(SPEED).begin();
   await pair.promote("killed", (await requestsOfSwitch()).find((name) => name.endsWith("link promotions.done")));
   assert.match((await tryAdmin(`standby ${pair.store.url} --data ${pair.other} --once`)).err, /--cancel/);

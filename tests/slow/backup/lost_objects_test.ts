@@ -254,7 +254,7 @@ async function checkSwitch(history: History, damage: () => void): Promise<void> 
   await history.assertServes(standby, EVERYTHING);
 }
 
-Deno.test("Whatever happens to one object, no command says more than a restore gives", async (t) => {
+Deno.test("With any one object lost or damaged, no command reports more as restorable than restore recovers", async (t) => {
   await using history = await new History(SPEED).make();
   const paths = history.objects(/./).filter((path) => !path.includes("/generations/"));
   const kinds = new Set(paths.map((path) => /\/(\w+)\/[^/]*?(\.[a-z]+)?$/.exec(path)!.slice(1).join("")));
@@ -282,7 +282,7 @@ Deno.test("Whatever happens to one object, no command says more than a restore g
   }
 });
 
-Deno.test("A running site answers a promotion although a record of its timelines is unreadable", async () => {
+Deno.test("A running site hands over to promote although an earlier promotion's object is unreadable", async () => {
   await using history = await new History(SPEED).make();
   const paths = history.objects(/promotions.*(heartbeat|done)$/);
   assert.equal(paths.length, 3);

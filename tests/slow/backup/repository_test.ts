@@ -37,7 +37,7 @@ async function tieredTopic(wire: WireBroker, name = "t"): Promise<void> {
 }
 
 backupTest(
-  "A restore goes by the records' timestamps, and not by the file server's clock",
+  "Retention after a restore uses record timestamps, not the segments' modification times",
   {},
   async ({ wire, store, restored }) => {
     await wire.createTopic("t", { "retention.ms": `${HOUR_MS}` });
@@ -58,7 +58,7 @@ backupTest(
 );
 
 backupTest(
-  "Of a folder and its clone with the same inodes, only one deletes",
+  "A block-level clone of a volume leaves the original's repository, and pins the objects that it needs",
   eagerGc,
   async ({ wire, store, garbageCollected }) => {
     using folder = temporaryFolder();
@@ -90,7 +90,7 @@ backupTest(
   },
 );
 
-Deno.test("A wrong clock neither thins the history nor dates later backups, and a first backup can be overdue", async () => {
+Deno.test("health reports an overdue first backup, and a clock jump neither expires nor misdates other backups", async () => {
   using store = temporaryFolder();
   let aheadMs = 0;
   const clock = { ...steadyClock, wallMs: () => Date.now() + aheadMs };
@@ -113,7 +113,7 @@ Deno.test("A wrong clock neither thins the history nor dates later backups, and 
   assert.ok(made[4].takenMs <= Date.now());
 });
 
-backupTest("The last backup of a deleted topic is not thinned", {}, async ({ wire }) => {
+backupTest("Backup retention keeps the last backup that contains a deleted topic", {}, async ({ wire }) => {
   for (const name of ["t", "u"]) await wire.createTopic(name);
   await write(wire, "t", "abc");
   await admin("backup run", wire);
@@ -124,7 +124,7 @@ backupTest("The last backup of a deleted topic is not thinned", {}, async ({ wir
   assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
 });
 
-backupTest("Clusters that share a URL cannot read each other, and a person can tell them apart", {}, async (setup) => {
+backupTest("Restoring topics of another cluster on the same URL requires backup.restore.urls", {}, async (setup) => {
   const { wire, store } = setup;
   await wire.createTopic("pay");
   await write(wire, "pay", "abc");
@@ -155,7 +155,7 @@ backupTest("Clusters that share a URL cannot read each other, and a person can t
 });
 
 backupTest(
-  "A purged topic leaves the objects that it shares with tiered records",
+  "Garbage collection erases a purged topic from objects that it shares with tiered records",
   eagerGc,
   async ({ wire, store, garbageCollected }) => {
     const secret = Buffer.from(crypto.getRandomValues(new Uint8Array(60_000)));
@@ -180,7 +180,7 @@ backupTest(
   },
 );
 
-backupTest("An emptied store is not up to date, until its objects are back", {}, async ({ wire, store }) => {
+backupTest("backup status reports an emptied object store until its objects return", {}, async ({ wire, store }) => {
   using saved = temporaryFolder();
   await tieredTopic(wire);
   const { id } = await admin("snapshots create", wire);
@@ -204,7 +204,7 @@ backupTest("An emptied store is not up to date, until its objects are back", {},
 });
 
 backupTest(
-  "A restore names the topic of a lost object, and restores the rest",
+  "restore names the topic of a lost object, and restores the rest with --accept-data-loss",
   {},
   async ({ wire, store, restored }) => {
     await wire.createTopic("idle");
@@ -231,7 +231,7 @@ function startWithStore(root: { path: string; url: string }, name: string): Prom
   return WireBroker.start({ ...onRequest, "backup.url": `${root.url}/${name}`, "log.dir": `${root.path}/data` });
 }
 
-Deno.test("A snapshot that a crash has left unfinished does not keep a former store in use", async () => {
+Deno.test("An unfinished snapshot does not keep a previous backup.url listed as needed", async () => {
   using root = temporaryFolder();
   {
     await using first = await startWithStore(root, "old");
@@ -245,7 +245,7 @@ Deno.test("A snapshot that a crash has left unfinished does not keep a former st
   assert.deepEqual((await admin("backup status", wire)).neededUrls, []);
 });
 
-Deno.test("A former store that is gone stops no backup, and is named", async () => {
+Deno.test("Backups continue if a previous backup.url is unavailable, and backup status names it", async () => {
   using root = temporaryFolder();
   await startWithStore(root, "old").then((first) => tieredTopic(first).finally(() => first.stop()));
   Deno.renameSync(`${root.path}/old`, `${root.path}/away`);
@@ -261,7 +261,7 @@ Deno.test("A former store that is gone stops no backup, and is named", async () 
 });
 
 Deno.test(
-  "An upload that hangs gives up its space before a producer is refused",
+  "A hung upload releases expired segments before the volume is too full for Produce",
   { ignore: !await mayMount() },
   async () => {
     using volume = (await mountImage(128 << 20))!;
@@ -301,7 +301,7 @@ Deno.test(
   },
 );
 
-Deno.test("No garbage collection deletes while a data folder is only a mount point", async () => {
+Deno.test("Garbage collection fails while a data folder is not mounted, and backups continue", async () => {
   using root = temporaryFolder();
   const second = `${root.path}/second`;
   for (const path of [second, `${root.path}/store`]) Deno.mkdirSync(path);
@@ -315,7 +315,7 @@ Deno.test("No garbage collection deletes while a data folder is only a mount poi
 });
 
 backupTest(
-  "A damaged object is found in a new topic too, and a restore names the loss that is on record",
+  "backup verify finds a damaged tiered object of an undeleted topic, and restore reports the loss",
   {},
   async (setup) => {
     const { wire, store } = setup;

@@ -9,7 +9,7 @@ import { archived, assertRefused, write } from "../../support/backup/support.ts"
 import { admin } from "../../support/processes/admin.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
-Deno.test("A restore at the start spares a folder that was filled while the object store was asked", async () => {
+Deno.test("restoreAtStart() leaves a data folder alone that was filled while it listed the backups", async () => {
   using folder = temporaryFolder();
   const dataFolder = folder.path;
   const names = ["__cluster", "imported"];
@@ -25,7 +25,7 @@ Deno.test("A restore at the start spares a folder that was filled while the obje
   assert.deepEqual((await realDisk.list(dataFolder)).map(({ name }) => name).sort(), names);
 });
 
-Deno.test("A restore at the start never stops a cluster that is running, and can be a drill beside that", async () => {
+Deno.test("restore --before-node fails while the old site runs, but succeeds with --drill", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t");

@@ -32,7 +32,7 @@ async function original(cleanup: AsyncDisposableStack, settings: StaticSettings 
   return { wire, store, restore, startOn };
 }
 
-Deno.test("Static settings and a broker's own dynamic ones outlast restarts and further restores", async () => {
+Deno.test("Restored static and per-broker configs survive a restart and a second restore", async () => {
   await using cleanup = new AsyncDisposableStack();
   const { wire, restore, startOn } = await original(cleanup, {
     "node.id": 7,
@@ -53,7 +53,7 @@ Deno.test("Static settings and a broker's own dynamic ones outlast restarts and 
   assert.ok(!(await inheritAsController({ disk: realDisk, logger: silentLogger, config })).get("delete.topic.enable"));
 });
 
-Deno.test("A backup holds no secret, and a broker starts only when each is given or waived", async () => {
+Deno.test("A backup omits secrets, and a restored broker starts only if they are given again or waived", async () => {
   await using cleanup = new AsyncDisposableStack();
   const secret = { "delegation.token.secret.key": "gouda" };
   const { wire, restore, startOn } = await original(cleanup, secret);
@@ -65,7 +65,7 @@ Deno.test("A backup holds no secret, and a broker starts only when each is given
   await startOn(await restore(child), { [WAIVER_SETTING]: "delegation.token.secret.key" });
 });
 
-Deno.test("Damaged settings keep a broker from starting", async () => {
+Deno.test("A restored broker does not start if its saved settings are damaged", async () => {
   await using cleanup = new AsyncDisposableStack();
   const { restore, startOn } = await original(cleanup);
   const folder = await restore();
@@ -73,7 +73,7 @@ Deno.test("Damaged settings keep a broker from starting", async () => {
   await assert.rejects(startOn(folder), /lacks the former settings/);
 });
 
-Deno.test("An object store that is mounted elsewhere stops the first start, and no later one", async () => {
+Deno.test("A restored broker needs the object store at its recorded path only for its first start", async () => {
   await using cleanup = new AsyncDisposableStack();
   const { store, restore, startOn } = await original(cleanup);
   const folder = await restore();
@@ -98,7 +98,7 @@ function afterRestore(before: string, after: string, sources: Partial<SettingSou
   return resolved(after, { ...sources, former: resolved(before).savedSettings });
 }
 
-Deno.test("No listener is more open than before, unless that is waived", () => {
+Deno.test("A restored broker rejects listeners less protected than the original's, unless that is waived", () => {
   const tls = "ssl.keystore.location=k ssl.truststore.location=t";
   const cases = [
     ["", "listeners=PLAINTEXT://10.0.0.1:1", "loopback only"],
@@ -115,7 +115,7 @@ Deno.test("No listener is more open than before, unless that is waived", () => {
   assert.throws(() => afterRestore("", "", { isContainer: true }), /loopback only/);
 });
 
-Deno.test("The rules of listeners, the authorizer and the console are inherited", () => {
+Deno.test("A restored broker inherits the listener security, authorizer and console settings", () => {
   const listener = "listeners=SASL_SSL://:1";
   const before = `${listener} ssl.keystore.location=k ssl.truststore.location=t console-mode=read-only ` +
     "listener.name.sasl_ssl.ssl.client.auth=required authorizer.class.name=StandardAuthorizer super.users=User:a";
@@ -127,13 +127,13 @@ Deno.test("The rules of listeners, the authorizer and the console are inherited"
   assert.deepEqual(afterRestore(before, `${WAIVER_SETTING}=all`).inherited, []);
 });
 
-Deno.test("A changed synonym replaces an inherited setting, and an unchanged one does not", () => {
+Deno.test("log.retention.hours overrides a restored log.retention.ms only if its value has changed", () => {
   const before = "log.retention.ms=-1 log.retention.hours=168";
   assert.equal(afterRestore(before, "log.retention.hours=168").config.get("log.retention.ms"), -1);
   assert.equal(afterRestore(before, "log.retention.hours=1").config.get("log.retention.ms"), null);
 });
 
-Deno.test("Passwords, URLs with credentials, and text from a provider are secrets", () => {
+Deno.test("Backed-up settings omit passwords, URLs with credentials, and text from config providers", () => {
   // A setting without effect is not saved, so a restore does not ask for it.
   const passwords = Object.values(brokerSettings).filter(({ type, effect }) =>
     type === "password" && effect !== "accepted"

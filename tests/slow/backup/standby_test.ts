@@ -24,7 +24,7 @@ import { record, Rest } from "../../support/schemas/rest.ts";
 
 const bytesOf = (paths: readonly string[]) => paths.reduce((sum, path) => sum + Deno.statSync(path).size, 0);
 
-Deno.test("A planned switch loses nothing and uploads nothing again, and the way back is the same", async () => {
+Deno.test("A planned promote loses no record and uploads no segment again, and failback loses none either", async () => {
   await using sites = new Sites();
   const first = await sites.serve();
   await first.createTopic("t", { "segment.bytes": "2500000" });
@@ -70,7 +70,7 @@ Deno.test("A planned switch loses nothing and uploads nothing again, and the way
   assert.equal(await textOf(await sites.restored()), "abcdEf");
 });
 
-Deno.test("An old site that is cut off harms nothing, and its records are listed and exported", async () => {
+Deno.test("An isolated old site cannot change the promoted site's backups, and diverged exports its records", async () => {
   await using sites = new Sites();
   const old = await sites.serve(undefined, eagerGc);
   await old.createTopic("t");
@@ -114,7 +114,7 @@ Deno.test("An old site that is cut off harms nothing, and its records are listed
   assert.equal(await textOf(await sites.start(old.data)), "abc");
 });
 
-Deno.test("Schemas that only the old site has are listed, and make its exported records readable", async () => {
+Deno.test("diverged exports the schemas that only the old site has, so that its records stay decodable", async () => {
   await using sites = new Sites();
   const old = await sites.serve();
   const at = ({ port }: Site, line: string, input = "") => startCommand(`127.0.0.1:${port}`, line, [input]).output();
@@ -141,7 +141,7 @@ Deno.test("Schemas that only the old site has are listed, and make its exported 
   assert.equal(await at(site, "consume t"), '{"to":{}}\n');
 });
 
-Deno.test("What the old site was still uploading during a promotion is never read", async () => {
+Deno.test("restore ignores objects from the old site that arrive after a promotion", async () => {
   await using sites = new Sites();
   const old = await sites.serve();
   await old.createTopic("t");
@@ -169,7 +169,7 @@ Deno.test("What the old site was still uploading during a promotion is never rea
   assert.equal((await admin("backup status", site)).url, url);
 });
 
-Deno.test("Of two promotions one wins, and the loser goes on as a standby", async () => {
+Deno.test("Exactly one of two concurrent promotions succeeds, and the other site remains a standby", async () => {
   await using sites = new Sites();
   const old = await sites.serve();
   await old.createTopic("t");
@@ -190,7 +190,7 @@ Deno.test("Of two promotions one wins, and the loser goes on as a standby", asyn
   assert.equal(await textOf(await sites.start(loser)), "ab");
 });
 
-Deno.test("A drill, and a promotion that is refused, leave the first site alone", async () => {
+Deno.test("promote --drill, and a rejected promote, do not affect the running site", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t", { "segment.bytes": "100" });
@@ -218,7 +218,7 @@ Deno.test("A drill, and a promotion that is refused, leave the first site alone"
   assert.equal(await textOf(await sites.start(site.data)), "abcd");
 });
 
-Deno.test("A lost incremental backup is given up only with the flag, after the command has named the last point", async () => {
+Deno.test("promote requires --accept-data-loss if an incremental backup is missing", async () => {
   await using sites = new Sites();
   const site = await sites.serve();
   await site.createTopic("t");
@@ -234,7 +234,7 @@ Deno.test("A lost incremental backup is given up only with the flag, after the c
   assert.equal(await textOf(await sites.serve(folder)), "abc");
 });
 
-Deno.test("Records that the object store had lost before a promotion are listed at the old site", async () => {
+Deno.test("standby refuses to overwrite an old site's records that the object store had lost before promotion", async () => {
   await using sites = new Sites();
   const old = await sites.start(sites.folder(), { "backup.interval.ms": 0 });
   await admin("backup run", old);

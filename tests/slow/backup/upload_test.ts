@@ -78,7 +78,7 @@ function setUp(folder: { path: string; url: string }, bytes: number, sizes = FUL
   return { disk, stores, upload };
 }
 
-Deno.test("An upload that a full store has interrupted goes on from there, unless a garbage collection has run since", async () => {
+Deno.test("An upload resumes after a full object store, but starts over if garbage collection has run since", async () => {
   for (const [sweptMs, objects] of [[0, 1], [1, 3]]) {
     using folder = temporaryFolder();
     const { disk, upload } = setUp(folder, 3 * OBJECT_BYTES);
@@ -89,7 +89,7 @@ Deno.test("An upload that a full store has interrupted goes on from there, unles
   }
 });
 
-Deno.test("A segment that grows in small steps keeps few extents", async () => {
+Deno.test("The backup of a slowly growing segment consists of a logarithmic number of byte ranges", async () => {
   using folder = temporaryFolder();
   const { upload } = setUp(folder, 10_000);
   let previous: FoundBackup | undefined;
@@ -100,7 +100,7 @@ Deno.test("A segment that grows in small steps keeps few extents", async () => {
   }
 });
 
-Deno.test("The smallest broker verifies one object at a time", async () => {
+Deno.test("With minimum memory, backup verification reads one object at a time", async () => {
   using folder = temporaryFolder();
   const { disk, stores, upload } = setUp(folder, 3 * OBJECT_BYTES, SMALLEST_SIZES);
   const { url, ...backup } = (await upload(3 * OBJECT_BYTES)).backup;
@@ -116,7 +116,7 @@ Deno.test("The smallest broker verifies one object at a time", async () => {
   assert.equal(most, 1);
 });
 
-Deno.test("The smallest broker uploads one part of an incremental backup at a time", () => {
+Deno.test("With minimum memory, an incremental backup uploads one part at a time", () => {
   const stores = { create: () => new Promise(() => {}) } as unknown as Stores;
   for (const [{ partsAtOnce }, atOnce] of [[SMALLEST_SIZES, 1], [FULL_SIZES, 4]] as const) {
     const writer = new PartWriter({ stores, random: systemRandom, url: () => "", key: "k", partsAtOnce });

@@ -40,7 +40,7 @@ async function followUntilUpToDate(ends: Ends, partitions: number): Promise<stri
 
 const copyFiles = (folder: string, pattern = /./) => pathsIn(`${folder}/.import@kaas`, pattern);
 
-importTest("Topics arrive beside those of a running cluster, with offsets, settings and outcomes", {
+importTest("import-kafka adds topics to a running cluster, with group offsets, configs and transactions", {
   source: { "log.retention.hours": 2000, "message.max.bytes": 2_000_000 },
   target: { "log.retention.ms": 1000 },
 }, async ({ source, target, ends, assertSame }) => {
@@ -94,7 +94,7 @@ importTest("Topics arrive beside those of a running cluster, with offsets, setti
   });
 });
 
-importTest("Topics arrive one by one in an empty folder, and in that of a stopped cluster", {}, async (world) => {
+importTest("import-kafka adds topics in several runs to an empty or a stopped data folder", {}, async (world) => {
   const { source, target, ends, assertSame } = world;
   for (const name of ["a", "b", "c"]) {
     await source.createTopic(name);
@@ -114,7 +114,7 @@ importTest("Topics arrive one by one in an empty folder, and in that of a stoppe
 });
 
 importTest(
-  "--force aborts an open transaction, and no producer or leader epoch is taken for the cluster's own",
+  "import-kafka --force aborts an open transaction, and imported producer IDs and epochs do not collide",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -140,7 +140,7 @@ importTest(
 );
 
 importTest(
-  "A cut-over names those who still write or commit, and reports records that come too late",
+  "A cut-over fails while clients produce or commit at the source, and a later run reports late records",
   {},
   async (world) => {
     const { source, target, ends, assertSame } = world;
@@ -165,7 +165,7 @@ importTest(
   },
 );
 
-importTest("A member stops a cut-over only while its group has records left to read", {}, async (world) => {
+importTest("A group with members at the source blocks a cut-over only while it has lag", {}, async (world) => {
   const { source, ends } = world;
   await source.createTopic("t");
   await write(source, "t", "ab");
@@ -187,7 +187,7 @@ importTest("A member stops a cut-over only while its group has records left to r
   assert.match(await imported(ends), /The group g has members at the source/);
 });
 
-importTest("A follower goes along with the source's changes, and leaves a topic to its cut-over", {}, async (world) => {
+importTest("import-kafka --follow tracks topic changes, and hands topics over to a cut-over", {}, async (world) => {
   const { source, target, ends, cleanup, assertSame } = world;
   for (const name of ["grown", "trimmed", "again", "gone"]) {
     await source.createTopic(name, { "segment.bytes": "100" });
@@ -231,7 +231,7 @@ importTest("A follower goes along with the source's changes, and leaves a topic 
   assert.deepEqual(copyFiles(target.folder, /\.log$/), []);
 });
 
-importTest("A copy drops what the source has lost or deleted while no import ran", {}, async (world) => {
+importTest("A resumed import drops records that the source has lost or deleted meanwhile", {}, async (world) => {
   const { source, ends, cleanup, assertSame } = world;
   const earlier = cleanup.use(temporaryFolder());
   const topics = ["shorter", "same", "longer", "overtaken"];
@@ -256,7 +256,7 @@ importTest("A copy drops what the source has lost or deleted while no import ran
   await assertSame(...topics);
 });
 
-importTest("Any file of a copy may be missing, damaged, cut short or stale", {}, async (world) => {
+importTest("A resumed import is correct if any copied file is missing, corrupt, short or stale", {}, async (world) => {
   const { source, target, ends, cleanup, assertSame } = world;
   const stale = cleanup.use(temporaryFolder());
   const whole = cleanup.use(temporaryFolder());
@@ -319,7 +319,7 @@ importTest("Any file of a copy may be missing, damaged, cut short or stale", {},
 });
 
 importTest(
-  "A damaged batch, an unreachable source and a name that is taken each stop the import",
+  "import-kafka fails on a corrupt batch, an unreachable source or a colliding topic name",
   {},
   async (world) => {
     const { source, target, ends, cleanup, assertSame } = world;
@@ -350,7 +350,7 @@ importTest(
   },
 );
 
-importTest("Each right that the import lacks is named; ACLs and quotas are added, and none is replaced", {
+importTest("import-kafka names each permission that it lacks, and adds ACLs and quotas without replacing any", {
   source: secured,
   target: secured,
 }, async ({ source, target, assertSame }) => {
@@ -412,7 +412,7 @@ importTest("Each right that the import lacks is named; ACLs and quotas are added
   assert.deepEqual((await admin("quotas list", target)).map(({ value }: { value: number }) => value), [2000, 5]);
 });
 
-importTest("A sample has the chosen topics from a time on, though the source is in use", {}, async (world) => {
+importTest("import-kafka --sample --since copies recent records while producers write", {}, async (world) => {
   const { source, target, ends } = world;
   const hourAgo = (hours: number) => Date.now() - hours * 3_600_000;
   for (const name of ["t", "old", "other"]) await source.createTopic(name);
@@ -437,7 +437,7 @@ importTest("A sample has the chosen topics from a time on, though the source is 
   assert.deepEqual(await admin("quotas list", target), []);
 });
 
-importTest("A published topic does not pass for another topic of its name", {}, async ({ source, ends, cleanup }) => {
+importTest("An import rejects another topic with an imported topic's name", {}, async ({ source, ends, cleanup }) => {
   await source.createTopic("t");
   await write(source, "t", "abc");
   await imported(ends);
@@ -450,7 +450,7 @@ importTest("A published topic does not pass for another topic of its name", {}, 
   }
 });
 
-importTest("A published sample does not pass for the whole topic", {}, async ({ source, ends }) => {
+importTest("A full import fails for a topic that was imported with --sample", {}, async ({ source, ends }) => {
   for (const name of ["recent", "early"]) await source.createTopic(name);
   await imported(ends, "--sample --topics recent --since 2h");
   await imported(ends, "--sample --topics early");
@@ -461,7 +461,7 @@ importTest("A published sample does not pass for the whole topic", {}, async ({ 
   await assertImportFails(/early: kaas has only a sample/, ends, "--topics early --dry-run");
 });
 
-importTest("A run that publishes nothing adds no ACL or quota", { source: secured, target: secured }, async (world) => {
+importTest("An import without new topics adds no ACL or quota", { source: secured, target: secured }, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await imported(ends);
@@ -471,7 +471,7 @@ importTest("A run that publishes nothing adds no ACL or quota", { source: secure
   assert.deepEqual([await admin("acls list", target), await admin("quotas list", target)], [[], []]);
 });
 
-importTest("Damage to a segment is found though the follower has appended to it since", {}, async (world) => {
+importTest("import-kafka copies a damaged segment again, even after --follow appended to it", {}, async (world) => {
   const { source, target, ends, assertSame } = world;
   await source.createTopic("t");
   await write(source, "t", "ab");
@@ -486,7 +486,7 @@ importTest("Damage to a segment is found though the follower has appended to it 
   await assertSame("t");
 });
 
-importTest("A follower holds its topic's name, and drops what the source has compacted away", {
+importTest("import-kafka --follow reserves the topic's name, and drops records that the source has compacted", {
   source: { "log.cleaner.backoff.ms": 100 },
   target: { "log.cleaner.backoff.ms": 100 },
 }, async ({ source, target, ends, cleanup }) => {
@@ -516,7 +516,7 @@ importTest("A follower holds its topic's name, and drops what the source has com
   await imported(ends, "--dry-run");
 });
 
-importTest("The rate limit holds, and the status tells the lag and the time left", {}, async (world) => {
+importTest("import-kafka obeys --rate-limit, and reports the lag and the remaining time", {}, async (world) => {
   const { source, ends, assertSame } = world;
   await source.createTopic("t");
   await write(source, "t", "x".repeat(100), 10_000);
@@ -531,7 +531,7 @@ importTest("The rate limit holds, and the status tells the lag and the time left
 });
 
 importTest(
-  "A dry run finds that the volume cannot be written",
+  "import-kafka --dry-run leaves no file, and fails on a read-only volume",
   { ignore: !await mayMount() },
   async ({ source, cleanup }) => {
     const volume = cleanup.use((await mountImage(128 << 20))!);
@@ -545,7 +545,7 @@ importTest(
   },
 );
 
-importTest("A volume that fills up stops the import before the brokers' reserve, and the copy goes on later", {
+importTest("import-kafka stops before it uses the volume's reserve, and resumes once there is space", {
   ignore: !await mayMount(),
 }, async ({ source, cleanup }) => {
   const volume = cleanup.use((await mountImage(128 << 20))!);
@@ -581,7 +581,7 @@ Deno.test("An imported topic reaches the backup, with its groups' offsets", asyn
   assert.deepEqual(await groupOffsetsAt(drill.port), ["g t/0 2 m"]);
 });
 
-Deno.test("Flags that do not go together are refused", async () => {
+Deno.test("import-kafka exits with 2 for conflicting or invalid flags", async () => {
   const lines = [
     ["", /name either/],
     ["folder --from a:1", /name either/],

@@ -45,7 +45,7 @@ function asAlice({ source, target }: Record<"source" | "target", WireBroker>, fl
 }
 
 importTest(
-  "An open transaction stops a cut-over, and after a forced one only its commit is a loss",
+  "An open transaction blocks a cut-over; after --force, it is reported as lost only if it commits",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -72,7 +72,7 @@ importTest(
 );
 
 importTest(
-  "The last check finds late records until they are replayed, moved groups, new topics and damage",
+  "--dry-run after a cut-over reports late records, new commits, new topics and damaged segments",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -105,7 +105,7 @@ importTest(
   },
 );
 
-importTest("Offsets in an open transaction stop a cut-over, also a group's first", {}, async ({ source, ends }) => {
+importTest("Pending transactional offsets block a cut-over, even a group's first", {}, async ({ source, ends }) => {
   await source.createTopic("t");
   await source.createTopic("u");
   await commitOffset(source, "g", "t", 0);
@@ -119,7 +119,7 @@ importTest("Offsets in an open transaction stop a cut-over, also a group's first
   );
 });
 
-Deno.test("Without an open transaction, a comparison does not ask each group about each partition", async () => {
+Deno.test("Without open transactions, import-kafka does not fetch every partition's offset for every group", async () => {
   await using source = await WireBroker.start({}, withHealth);
   using folder = temporaryFolder();
   const groups = 50;
@@ -137,7 +137,7 @@ Deno.test("Without an open transaction, a comparison does not ask each group abo
   assert.ok(bytes < 2 * 20 * groups * partitions, `${bytes} bytes`);
 });
 
-importTest("A share group without a start offset keeps its backlog", {}, async ({ source, target, ends }) => {
+importTest("A cut-over fails if a share group would skip its backlog", {}, async ({ source, target, ends }) => {
   await source.createTopic("t");
   await write(source, "t", "ab");
   await new Queue(() => source.client).begin(-1);
@@ -148,7 +148,7 @@ importTest("A share group without a start offset keeps its backlog", {}, async (
   await imported(ends);
 });
 
-importTest("A topic that version 0.3.0 has published can be checked", {}, async ({ source, target, ends }) => {
+importTest("import-kafka --dry-run can check a topic imported by kaas 0.3.0", {}, async ({ source, target, ends }) => {
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
   await imported(ends, "--sample");
@@ -163,7 +163,7 @@ importTest("A topic that version 0.3.0 has published can be checked", {}, async 
 });
 
 importTest(
-  "A share group goes on from its start offsets, whether or not kaas runs at the cut-over",
+  "import-kafka copies share group start offsets into a running or a stopped cluster",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -187,7 +187,7 @@ importTest(
 );
 
 importTest(
-  "A cut-over wants the source's schemas, and even without them none of their IDs is given out",
+  "Missing schemas block a cut-over, and their IDs stay reserved after --force or --sample",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -223,7 +223,7 @@ importTest(
 );
 
 importTest(
-  "A team needs no --force for the groups of others, and no risk hides a writer",
+  "An import of named topics only warns of unauthorized groups, and still reports active producers",
   { source: secured },
   async (world) => {
     const { source, target } = world;
@@ -248,7 +248,7 @@ importTest(
   },
 );
 
-importTest("The topics of a secured source are not served openly", { source: secured }, async (world) => {
+importTest("Topics from a secured source require a target that enforces ACLs", { source: secured }, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
@@ -261,7 +261,7 @@ importTest("The topics of a secured source are not served openly", { source: sec
   });
 });
 
-importTest("A kaas that allows everyone where it has no ACL says so, whatever is known of the source's ACLs", {
+importTest("import-kafka reports topics and groups that allow.everyone.if.no.acl.found would expose", {
   source: { ...secured, "authorizer.class.name": "" },
   target: { ...secured, "allow.everyone.if.no.acl.found": true },
 }, async (world) => {
@@ -277,7 +277,7 @@ importTest("A kaas that allows everyone where it has no ACL says so, whatever is
   assert.match(said, /Warning: .*the topic u has no ACL, so allow.everyone/);
 });
 
-importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, or warn with --no-acls", {
+importTest("Prefixed and wildcard ACLs block a cut-over from a SASL source without ACLs, or warn with --no-acls", {
   source: { ...secured, "authorizer.class.name": "" },
   target: withoutSuperUsers,
 }, async (world) => {
@@ -299,14 +299,14 @@ importTest("Wide ACLs of kaas stop a cut-over from a source with only a login, o
 
 const bothSecured = { source: secured, target: secured };
 
-importTest("A kaas that ran during a secured import does not restart openly", bothSecured, async (world) => {
+importTest("A running cluster cannot restart unsecured after a secured import", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await imported(ends);
   await assert.rejects(refuseIfSecured(BrokerConfig.of(), target.folder), /imported from a secured cluster/);
 });
 
-importTest("One broker that enforces no ACLs stops a cut-over", bothSecured, async (world) => {
+importTest("A cut-over from a secured source fails if any broker enforces no ACLs", bothSecured, async (world) => {
   const { source, target, ends, cleanup } = world;
   await source.createTopic("t");
   const inTrial = { ...secured, "authorizer.trial.enable": true, "log.dir": target.folder, "node.id": 7 };
@@ -315,7 +315,7 @@ importTest("One broker that enforces no ACLs stops a cut-over", bothSecured, asy
   await assertImportFails(/kaas enforces no ACLs on broker 7/, ends, "--force");
 });
 
-importTest("A broker that cannot be asked for its settings stops a cut-over", bothSecured, async (world) => {
+importTest("A cut-over fails if a target broker's configs cannot be read", bothSecured, async (world) => {
   const { source, target, ends, cleanup } = world;
   await source.createTopic("t");
   cleanup.use(await WireBroker.start({ "listeners": ["OTHER://127.0.0.1:0"], "log.dir": target.folder, "node.id": 7 }));
@@ -324,7 +324,7 @@ importTest("A broker that cannot be asked for its settings stops a cut-over", bo
   assert.equal(existsSync(`${target.folder}/t`), false);
 });
 
-importTest("A cut-over does not wait for a silent broker of kaas once that counts as down", {}, async (world) => {
+importTest("A cut-over stops waiting for a paused target broker once that counts as down", {}, async (world) => {
   const { source, target, ends, cleanup } = world;
   await source.createTopic("t");
   const other = await startBroker({ dataFolder: target.folder, settings: { "node.id": "7" } });
@@ -345,7 +345,7 @@ async function openToAllUsers(source: WireBroker): Promise<void> {
   );
 }
 
-importTest("An ACL for all users opens nothing to clients without a login", {
+importTest("A cut-over fails if an imported User:* ACL would admit unauthenticated clients", {
   source: secured,
   target: withoutSuperUsers,
 }, async (world) => {
@@ -362,13 +362,13 @@ importTest("An ACL for all users opens nothing to clients without a login", {
   await assertImportFails(opened, ...asAlice(world, "--topics t --dry-run"));
 });
 
-importTest("No denial keeps out clients without a login if they are super users", bothSecured, async (world) => {
+importTest("A cut-over fails if User:ANONYMOUS is a super user, despite a Deny ACL", bothSecured, async (world) => {
   await openToAllUsers(world.source);
   await admin("acls deny ANONYMOUS --operation All --topic t", world.target);
   await assertImportFails(/listener PLAINTEXT .*, where User:ANONYMOUS is a super user/, ...asAlice(world));
 });
 
-importTest("A listener's own ssl.client.auth decides whether its clients need a login", {
+importTest("import-kafka judges whether a listener authenticates by its per-listener ssl.client.auth", {
   source: secured,
   target: { ...withoutSuperUsers, listeners: ["SASL_PLAINTEXT://127.0.0.1:0"] },
   ignore: !hasOpenssl(),
@@ -400,7 +400,7 @@ importTest("A listener's own ssl.client.auth decides whether its clients need a 
   await assertImportFails(/without a login may reach the listener SSL of kaas's broker 8/, ...asAlice(world));
 });
 
-importTest("A denial of kaas that locks out a user of the source stops a cut-over", bothSecured, async (world) => {
+importTest("A cut-over fails if a Deny ACL at the target would lock out a source user", bothSecured, async (world) => {
   const { source, target, ends } = world;
   for (const name of ["team-a", "team-b", "team-c"]) await source.createTopic(name);
   await new LooseClient(source.client).grant({ name: "team-", patternType: "prefix" });
@@ -411,7 +411,7 @@ importTest("A denial of kaas that locks out a user of the source stops a cut-ove
   await assertImportFails(/Deny User:alice Read on topic team-b\n.*Deny User:\* Read on topic team-c/, ends);
 });
 
-importTest("A refusal that begins with kaas is not rewritten like a command", bothSecured, async (world) => {
+importTest("An import error that starts with 'kaas' does not become 'npx kaas'", bothSecured, async (world) => {
   const { source, target } = world;
   await source.createTopic("t");
   await source.createTopic("u");
@@ -421,7 +421,7 @@ importTest("A refusal that begins with kaas is not rewritten like a command", bo
   assert.match((await run(args, { invocation: "npx kaas" })).err, /^ +- kaas lacks a denial/m);
 });
 
-importTest("The users of a group of kaas do not gain the offsets of its namesake", bothSecured, async (world) => {
+importTest("A cut-over fails if an existing group's ACLs expose imported offsets", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
@@ -433,7 +433,7 @@ importTest("The users of a group of kaas do not gain the offsets of its namesake
   await imported(ends, "--dry-run");
 });
 
-importTest("A later cut-over adds no ACL that would outlast the removal of its prefix", bothSecured, async (world) => {
+importTest("A second cut-over adds no literal ACL under an imported prefixed ACL", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await new LooseClient(source.client).grant({ name: "team-", patternType: "prefix" });
   for (const name of ["team-a", "team-b"]) {
@@ -443,7 +443,7 @@ importTest("A later cut-over adds no ACL that would outlast the removal of its p
   }
 });
 
-importTest("A sample names the access that it gives", bothSecured, async (world) => {
+importTest("import-kafka --sample adds no ACL, and reports extra access at the target", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
@@ -459,7 +459,7 @@ importTest("A sample names the access that it gives", bothSecured, async (world)
   assert.deepEqual(await aclsAt(target), before);
 });
 
-importTest("ACLs and quotas that would reach other topics are printed as commands", {
+importTest("import-kafka prints, but does not apply, ACLs and quotas that would affect other topics", {
   source: secured,
   target: secured,
 }, async ({ source, target, ends }) => {
@@ -492,7 +492,7 @@ importTest("ACLs and quotas that would reach other topics are printed as command
   await assertImportFails(/Allow User:eve Write on topic views/, ends, "--topics views");
 });
 
-importTest("A dry run names the settings that differ, and the groups that would miss records", {
+importTest("import-kafka --dry-run reports differing configs, and groups that would miss records", {
   source: { "auto.create.topics.enable": false },
 }, async ({ source, ends }) => {
   await source.createTopic("t", { "retention.ms": "86400000" });

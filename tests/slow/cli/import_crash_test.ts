@@ -98,7 +98,7 @@ async function published(disk: SimulatedDisk): Promise<typeof expected | null> {
   return { values, offsets: offsets.map(({ offset }) => Number(offset)) };
 }
 
-Deno.test("After a power cut at any point, a topic is absent or whole, and a second import completes it", async () => {
+Deno.test("After a power failure during an import, a topic is absent or complete, and a rerun completes it", async () => {
   await using source = await WireBroker.start();
   using client = clientAt(source.port);
   await source.createTopic("t", { "segment.bytes": "100000" });

@@ -15,7 +15,7 @@ for (
     "import-kafka --from 127.0.0.1:1 --timeout 0.1 --data DIR --since",
   ]
 ) {
-  Deno.test(`kaas ${command} takes local time, and prints the instant`, () =>
+  Deno.test(`kaas ${command} reads a time without a zone as local time, and prints it in UTC`, () =>
     withFolder(async (folder) => {
       const args = ["run", "-A", "main.ts", ...command.replaceAll("DIR", folder).split(" "), "2024-12-30T12:00"];
       const { stderr } = await new Deno.Command(Deno.execPath(), { args, env: { TZ: "America/New_York" } }).output();

@@ -49,7 +49,7 @@ clusterTest(
 );
 
 clusterTest(
-  "A topic that is deleted is gone everywhere, leaves nothing open, and its name is free",
+  "DeleteTopics closes the topic's files on all brokers, and a recreated topic is empty with a new ID",
   { brokerCount: 2 },
   async (cluster) => {
     const all = await loads(cluster, "orders", 4);

@@ -117,7 +117,7 @@ async function raceSettings(clients: readonly RawClient[], value: number): Promi
 }
 
 clusterTest(
-  "Changes through three brokers at once take effect one at a time",
+  "Concurrent topic and config changes through three brokers are serialized",
   { brokerCount: 3 },
   async (cluster) => {
     await cluster.createTopic("t", 3);

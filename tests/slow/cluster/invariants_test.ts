@@ -13,7 +13,7 @@ function healthShows(wire: WireBroker, text: RegExp): Promise<void> {
   return until(async () => text.test((await kaas(wire, "health")).out), `${text} in the health`, 30_000);
 }
 
-Deno.test("An invalid plan shows in the health, and the leaders keep serving", () =>
+Deno.test("An assignment that violates an invariant is reported by kaas health, and leaders keep serving", () =>
   withWireBroker(async (wire) => {
     await wire.createTopic("served");
     const { plan } = Planner.prototype;
@@ -31,7 +31,7 @@ Deno.test("An invalid plan shows in the health, and the leaders keep serving", (
     assert.notEqual((await kaas(wire, "health")).code, 0);
   }));
 
-Deno.test("An invalid lease record shows in the health, and the next session serves the records", () =>
+Deno.test("A lease that violates an invariant is reported by kaas health, and the broker then serves again", () =>
   withWireBroker(async (wire) => {
     await wire.createTopic("served");
     await wire.append("served", { records: [{ value: "a" }] });

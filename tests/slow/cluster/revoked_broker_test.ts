@@ -37,7 +37,7 @@ const cases: Record<string, [ErrorCode, (wire: WireBroker) => Promise<{ errorCod
 };
 
 for (const [name, [expected, ask]] of Object.entries(cases)) {
-  Deno.test(`A revoked broker that is asked about ${name} sends the client elsewhere`, async () => {
+  Deno.test(`A broker with a revoked session returns a not-leader or not-coordinator error for ${name}`, async () => {
     const errors: string[] = [];
     const logger = { ...silentLogger, error: (message: string) => void errors.push(message) };
     await using wire = await WireBroker.start({ "broker.session.timeout.ms": SESSION_MS }, { logger });

@@ -15,7 +15,7 @@ import { startController } from "../../support/processes/controller_process.ts";
 const { NONE, NOT_LEADER_OR_FOLLOWER } = ErrorCode;
 
 clusterTest(
-  "The survivor refuses one partition of an idle fetch session and of an idempotent producer, and keeps the order",
+  "After a broker hangs, librdkafka gets NOT_LEADER_OR_FOLLOWER for one partition to refresh metadata, without reordering",
   { brokerCount: 2, settings: longSessions },
   async (cluster) => {
     await cluster.createTopic("t", 2, {}, 0);
@@ -74,7 +74,7 @@ clusterTest(
 );
 
 clusterTest(
-  "While a dead coordinator has no successor, librdkafka is still told its address",
+  "FindCoordinator gives librdkafka a dead coordinator's address until it has a successor",
   { brokerCount: 2, settings: longSessions },
   async (cluster) => {
     const [survivor, victim] = cluster.brokers;

@@ -95,7 +95,7 @@ async function write(cluster: TestCluster, topic: string, batches: number): Prom
 }
 
 Deno.test({
-  name: "On a volume like NFS two brokers retain, compact and delete under ten readers, and leave nothing behind",
+  name: "With NFS-style silly renames, retention, compaction and DeleteTopics under ten consumers leave no file",
   ignore: !hasSillyVolumes || !brokerIsKaas || !brokersAreOwned,
   async fn() {
     const volume = await sillyVolume();

@@ -46,7 +46,7 @@ async function loggedTopic(cluster: TestCluster, topic: string, valueBytes = 0):
   return load;
 }
 
-clusterTest("Undelete finds all records, and purged ones leave the WAL", { brokerCount: 2 }, async (cluster) => {
+clusterTest("Undelete recovers records from the WAL, and --purge erases them", { brokerCount: 2 }, async (cluster) => {
   const [leader, other] = cluster.brokers;
   const ask = (command: string) => adminText(command, other);
   const early = await loggedTopic(cluster, "early");
@@ -97,7 +97,7 @@ troubleTest("Clones, snapshots, backups and repair see the records in the WAL", 
   });
 });
 
-clusterTest("Moves in a large cluster outlast its controller", { brokerCount: 2 }, async (cluster) => {
+clusterTest("Reassignments in a large cluster survive a controller crash", { brokerCount: 2 }, async (cluster) => {
   const { dataFolder, brokers } = cluster;
   const read = (name: string) => JSON.parse(Deno.readTextFileSync(`${dataFolder}/__cluster/${name}`));
   await cluster.createTopic("quiet", 2048);
@@ -147,24 +147,28 @@ async function untilBallastCovers(load: KeyedLoad, dataFolder: string, configure
   }, "the ballast to grow");
 }
 
-troubleTest("The ballast has room for a replay under a quota", canInjectFaults && await mayMount(), async () => {
-  using volume = (await mountImage(64 * MIB))!;
-  using faults = new InjectedFaults();
-  faults.start("hide capacity", volume.folder);
-  const dataFolder = `${volume.folder}/data`;
-  const settings = { "log.dir.ballast.bytes": String(2 * MIB) };
-  await withCluster({ brokerCount: 1, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
-    const load = await loggedTopic(cluster, "orders", 50_000);
-    await untilBallastCovers(load, dataFolder, 2 * MIB);
-    await cluster.brokers[0].kill();
-    succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
-    await cluster.brokers[0].restart();
-    await load.verify();
-  });
-});
+troubleTest(
+  "A broker frees its ballast for a WAL replay on a full volume",
+  canInjectFaults && await mayMount(),
+  async () => {
+    using volume = (await mountImage(64 * MIB))!;
+    using faults = new InjectedFaults();
+    faults.start("hide capacity", volume.folder);
+    const dataFolder = `${volume.folder}/data`;
+    const settings = { "log.dir.ballast.bytes": String(2 * MIB) };
+    await withCluster({ brokerCount: 1, dataFolder, settings, optionsOf: () => faults }, async (cluster) => {
+      const load = await loggedTopic(cluster, "orders", 50_000);
+      await untilBallastCovers(load, dataFolder, 2 * MIB);
+      await cluster.brokers[0].kill();
+      succeeds("dd", "if=/dev/zero", `of=${volume.folder}/other`, "bs=4096", "conv=fsync");
+      await cluster.brokers[0].restart();
+      await load.verify();
+    });
+  },
+);
 
 troubleTest(
-  "A successor takes the room for its replay from the dead broker's ballast",
+  "A new leader frees the dead broker's ballast to replay its WAL on a full volume",
   canInjectFaults && await mayMount(),
   async () => {
     using volume = (await mountImage(64 * MIB))!;
@@ -183,7 +187,7 @@ troubleTest(
   },
 );
 
-clusterTest("All commands see a lost WAL, and its records return with it", { brokerCount: 1 }, async (cluster) => {
+clusterTest("A lost WAL is reported, and putting it back recovers its records", { brokerCount: 1 }, async (cluster) => {
   const { dataFolder, brokers: [broker] } = cluster;
   const load = await loggedTopic(cluster, "orders");
   await broker.kill();
@@ -215,7 +219,7 @@ clusterTest("All commands see a lost WAL, and its records return with it", { bro
 });
 
 clusterTest(
-  "Purged records leave the WAL after a long downtime, and vanished ones by a repair",
+  "The WAL drops a purged topic after a long downtime, but a vanished topic only after kaas repair",
   { brokerCount: 1 },
   async (cluster) => {
     const { dataFolder, brokers: [broker] } = cluster;
@@ -234,7 +238,7 @@ clusterTest(
 );
 
 clusterTest(
-  "A deleted topic with lost records can be restored once the loss is accepted",
+  "topics undelete fails for a topic with lost WAL records until kaas repair accepts the loss",
   { brokerCount: 1 },
   async (cluster) => {
     const { dataFolder, brokers: [broker] } = cluster;

@@ -37,7 +37,7 @@ const MAX_GROWTH_BYTES = 300 << 20;
 const MAX_WAIT_MS = 20_000;
 
 Deno.test({
-  name: `A broker lives through ${seconds} s of damaged and random frames (seed ${seed})`,
+  name: `A broker keeps serving during ${seconds} s of corrupt and random requests (seed ${seed})`,
   ignore: !brokersAreOwned || !brokerIsKaas,
   async fn() {
     console.log(`KAAS_TEST_SEED=${seed}`);

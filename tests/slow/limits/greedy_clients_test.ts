@@ -44,26 +44,26 @@ Deno.test("The largest requests of every API end no session and lose nothing", {
   await broker.verify();
 });
 
-Deno.test("With default settings", { ignore }, async (t) => {
+Deno.test("A broker with default settings withstands abusive clients", { ignore }, async (t) => {
   await using broker = await BesiegedBroker.start();
   const logged = (line: RegExp) => until(() => line.test(broker.process.logs()), `${line}`);
 
-  await t.step("one user cannot blind the audit trail", async () => {
+  await t.step("one user's flood of denials does not suppress another's in the audit log", async () => {
     await broker.flood("nobody", 1, manyGroupsFrame(5000));
     await broker.as("tenant", 1, (client) => client.call("DescribeGroups", { groups: ["payroll"] }));
     await logged(/access denied.*User:tenant.*payroll/);
   });
-  await t.step("the huge certificates of strangers are not parsed", async () => {
+  await t.step("oversized client certificates fail authentication", async () => {
     await broker.during(hugeCertificates(broker, 200 * SCALE));
     await logged(/authentication failed.*the certificates take 6\d{4} bytes/);
   });
-  await t.step("a user without rights does not stall the broker", async () => {
+  await t.step("huge requests from a user without ACLs do not stall the broker", async () => {
     assert.equal(await broker.during(broker.flood("nobody", 60, manyGroupsFrame(260_000))), 0);
     assert.equal(await broker.during(broker.flood("nobody", 60, manyGroupsFrame(32_000))), 60);
     await broker.admin.raw.sendBytes(manyGroupsFrame(40_000));
     assert.notEqual(await broker.admin.raw.receiveFrame(), null, "an administrator may ask for more");
   });
-  await t.step("a monitor may ask about all groups and their offsets", async () => {
+  await t.step("a user with Describe on all groups may send very large group requests", async () => {
     await broker.admin.grant({ principal: "User:monitor", type: "group", name: "*", operation: "Describe" });
     const topics = [{ name: "t", partitionIndexes: Array.from({ length: 1000 }, (_, index) => index) }];
     const groups = Array.from({ length: 50 }, (_, index) => ({ groupId: `g${index}`, topics }));
@@ -71,7 +71,7 @@ Deno.test("With default settings", { ignore }, async (t) => {
     assert.equal(fetched.groups.length, 50);
     assert.equal(await broker.flood("monitor", 1, manyGroupsFrame(40_000)), 1);
   });
-  await t.step("a user without rights does not take the fetch sessions", async () => {
+  await t.step("a user without ACLs gets no fetch session", async () => {
     const sessionOf = (user: string, length: number) => {
       const topics = [{ topic: "t", partitions: Array.from({ length }, (_, partition) => ({ partition })) }];
       return broker.as(
@@ -85,16 +85,19 @@ Deno.test("With default settings", { ignore }, async (t) => {
     assert.equal(await broker.pool("fetchSessions"), 0);
     assert.notDeepEqual(await sessionOf("tenant", 1), [0]);
   });
-  await t.step("unfinished requests are bounded", () =>
-    unfinishedRequests(broker, async () => {
-      await broker.produce(900_000);
-      await until(async () => await broker.pool("requests", "shortages_total") > 0, "the limit");
-      assert.equal(await broker.pool("requests"), 200 * MIB);
-    }));
-  await t.step("the console's messages are bounded", async () => {
+  await t.step(
+    "incomplete requests use at most 200 MiB, and Produce continues",
+    () =>
+      unfinishedRequests(broker, async () => {
+        await broker.produce(900_000);
+        await until(async () => await broker.pool("requests", "shortages_total") > 0, "the limit");
+        assert.equal(await broker.pool("requests"), 200 * MIB);
+      }),
+  );
+  await t.step("the console answers 503 to all but one of 64 concurrent requests for a huge record", async () => {
     assert.deepEqual((await broker.during(hugeMessages(broker))).sort(), [200, ...new Array(63).fill(503)]);
   });
-  await t.step("a token has few renewers", async () => {
+  await t.step("CreateDelegationToken with 30,000 renewers returns POLICY_VIOLATION", async () => {
     const renewers = new Array(30_000).fill({ principalType: "User", principalName: "" });
     const [refused] = await broker.as("nobody", 1, (client) => client.call("CreateDelegationToken", { renewers }));
     assert.equal(refused.errorCode, ErrorCode.POLICY_VIOLATION);
@@ -104,7 +107,7 @@ Deno.test("With default settings", { ignore }, async (t) => {
   await broker.verify();
 });
 
-Deno.test("A user may name all its groups, however many they are", { ignore }, async () => {
+Deno.test("FindCoordinator may exceed max.request.elements if the user has that many groups", { ignore }, async () => {
   await using broker = await BesiegedBroker.start({ "max.request.elements": "4096" });
   const coordinatorKeys = Array.from({ length: 5000 }, (_, index) => `t-with-a-long-name-${index}`);
   const find = () => broker.as("tenant", 1, (client) => client.call("FindCoordinator", { coordinatorKeys }, 4));
@@ -118,7 +121,7 @@ Deno.test("A user may name all its groups, however many they are", { ignore }, a
 });
 
 for (const [kind, request] of Object.entries(stateRequests)) {
-  Deno.test(`A user's ${kind} are bounded, and others go on`, { ignore }, async () => {
+  Deno.test(`client.memory.max.bytes limits one user's ${kind}, and not other users`, { ignore }, async () => {
     await using broker = await BesiegedBroker.start({
       "client.memory.max.bytes": `${2 * MIB}`,
       "queued.max.request.bytes": `${5 * MIB}`,

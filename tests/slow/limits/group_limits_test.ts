@@ -70,7 +70,7 @@ async function groupsOf(client: RawClient): Promise<string[]> {
   return listed.groups.map(({ groupId }) => groupId);
 }
 
-test("Members that nobody knows are told so, in every version", async (client) => {
+test("Every version of the classic group APIs rejects an unknown member, and creates no group", async (client) => {
   const groupId = "unknown";
   const memberId = "nobody";
   const generationId = 3;
@@ -100,7 +100,7 @@ test("Members that nobody knows are told so, in every version", async (client) =
   assert.ok(!(await groupsOf(client)).includes(groupId), "nothing of this made a group");
 });
 
-test("Commits to partitions that are not there, or with too much metadata, are refused one by one", async (client) => {
+test("OffsetCommit returns OFFSET_METADATA_TOO_LARGE and UNKNOWN_TOPIC_OR_PARTITION per partition", async (client) => {
   const commit = commitOf("limits", TOPIC, {
     0: { offset: 1, metadata: "x".repeat(4096) },
     1: { offset: 1, metadata: "x".repeat(4097) },
@@ -116,7 +116,7 @@ test("Commits to partitions that are not there, or with too much metadata, are r
   ]);
 });
 
-test("Members that say giant things of themselves fill the group, not the broker", async () => {
+test("JoinGroup returns GROUP_MAX_SIZE_REACHED once the members' metadata is too large in total", async () => {
   const metadata = new Uint8Array(15 * MIB);
   const clients = await Promise.all(Array.from({ length: 6 }, () => RawClient.connect(broker.port)));
   try {
@@ -184,7 +184,7 @@ test("Ten thousand members of one group are served with bounded memory", async (
   }
 });
 
-test("Thousands of names of groups leave nothing behind", async (client) => {
+test("Groups whose only member never rejoins after MEMBER_ID_REQUIRED are removed", async (client) => {
   const before = await groupsOf(client);
   const count = 5_000;
   const ask = async (index: number) => {
@@ -199,7 +199,7 @@ test("Thousands of names of groups leave nothing behind", async (client) => {
   await until(isGone, "the groups to be forgotten");
 });
 
-test("What is no subscription is passed on as it is, and taken for one of everything", async (client) => {
+test("A malformed subscription is relayed unchanged, and OffsetDelete treats it as all topics", async (client) => {
   const random = new SeededRandom(7);
   const groups = Array.from({ length: 40 }, (_, index) => ({
     groupId: `malformed-${index}`,
@@ -226,7 +226,7 @@ test("What is no subscription is passed on as it is, and taken for one of everyt
 });
 
 Deno.test({
-  name: "A group is no larger than group.max.size, and who is refused is told why",
+  name: "JoinGroup returns GROUP_MAX_SIZE_REACHED beyond group.max.size",
   ignore,
   fn: async () => {
     const small = await startBroker({

@@ -42,7 +42,7 @@ function accepted(request: () => Promise<number>): Promise<void> {
   }, "the coordinator");
 }
 
-Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) => {
+Deno.test("A broker admits heavy legitimate workloads", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) => {
   const port = freePort();
   const saslPort = freePort();
   const tlsPort = freePort();
@@ -143,7 +143,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
       }
     }));
   });
-  await t.step("so do slow consumers of 12 partitions on Ethernet", async () => {
+  await t.step("slow consumers of 12 partitions with Ethernet-sized packets hold up no small request", async () => {
     if (!isAvailable("python3", succeeds("python3", "--version"))) return;
     const partitionData = times(12, (at) => ({ index: 20 + at, records: batchOf(["x".repeat(1_000_000)]) }));
     await admin.call("Produce", { acks: -1, timeoutMs: 30_000, topicData: [{ name: "wide", partitionData }] }, 9);
@@ -164,7 +164,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     assert.ok((await slow.status).success);
     await output.cancel();
   });
-  await t.step("300 tasks flush a full, compressed batch at once", async () => {
+  await t.step("300 concurrent Produce requests with a large gzip batch succeed", async () => {
     const records = [{ value: randomBytes(900_000) }, { value: new Uint8Array(2_000_000) }];
     const batch = buildBatch({ timestamp: Date.now(), compression: Compression.gzip, records });
     await spread(300, 300, async ({ raw }) => {
@@ -186,7 +186,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     await Promise.race(retries);
     await Promise.all(times(20, (at) => logIn(at % 2 ? "app" : "outdated"))).finally(() => Promise.all(retries));
   });
-  await t.step("3,000 functions connect, and then log in at once", async () => {
+  await t.step("3,000 clients connect, and then authenticate with PLAIN at once", async () => {
     const clients: LooseClient[] = [];
     using _ = { [Symbol.dispose]: () => clients.forEach(({ raw }) => raw.close()) };
     while (clients.length < 3000) {
@@ -197,7 +197,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     const replies = await Promise.all(clients.map((client) => client.call("SaslAuthenticate", { authBytes })));
     assert.ok(replies.every(({ errorCode }) => errorCode === 0));
   });
-  await t.step("functions authenticate at once with TLS and SCRAM", async () => {
+  await t.step("hundreds of clients authenticate at once with TLS and SCRAM", async () => {
     const scram = "SCRAM-SHA-256";
     const key = await saltPassword(scram, "secret", randomBytes(16));
     await admin.call("AlterUserScramCredentials", { upsertions: [{ name: "function", mechanism: 1, ...key }] });
@@ -205,14 +205,14 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     await until(() => logInAtOnce(1, credentials).then(() => true, () => false), "the user");
     await logInAtOnce(isFullSize ? 5000 : 300, credentials);
   });
-  await t.step("functions authenticate at once with TLS and OAuth tokens that list 500 groups", async () => {
+  await t.step("hundreds of clients authenticate at once with TLS and OAuth tokens that list 500 groups", async () => {
     const claims = { sub: "function", aud: "kafka", iss: "issuer", groups: times(500, () => crypto.randomUUID()) };
     const token = await new SignJWT(claims).setProtectedHeader({ alg: "RS256", kid: "key" })
       .setIssuedAt().setExpirationTime("1h").sign(issuer.privateKey);
     await logInAtOnce(isFullSize ? 2000 : 400, { mechanism: "OAUTHBEARER", token });
   });
   await t.step({
-    name: "a scheduler takes a delegation token for each of a day's 1,500 jobs",
+    name: "one user creates 1,500 delegation tokens",
     ignore: !isFullSize,
     async fn() {
       const request = { ownerPrincipalType: null, ownerPrincipalName: null, maxLifetimeMs: -1 };
@@ -225,7 +225,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     },
   });
   await t.step({
-    name: "each of 120,000 calls of a function is a new producer",
+    name: "a partition accepts 120,000 producer IDs, and still deduplicates a late retry",
     ignore: !isFullSize,
     async fn() {
       const produce = async ({ raw }: LooseClient, at: number) => {
@@ -237,7 +237,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
       assert.equal((await wire.fetch("large", 0)).highWatermark, highWatermark, "a late retry is recognized");
     },
   });
-  await t.step("200 producers write to 100 partitions before those exist, and retry", async () => {
+  await t.step("200 producers that write before the topic exists succeed exactly once on retry", async () => {
     const produce = async (client: LooseClient, at: number): Promise<boolean> => {
       const topicData = [{
         name: "late",
@@ -252,10 +252,10 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     assert.equal((await wire.fetch("late", 0)).highWatermark, 200);
   });
   await t.step(
-    "200 tasks commit 100 offsets with the longest metadata at once",
+    "200 concurrent OffsetCommits of 100 offsets with 4 KiB of metadata each succeed",
     () => spread(200, 200, (client) => commit(client, "annotated", PARTITIONS, "x".repeat(4096))),
   );
-  await t.step("a generated topology has 1,000 subtopologies with five stores each", async () => {
+  await t.step("StreamsGroupHeartbeat accepts 1,000 subtopologies with five stores each", async () => {
     const topology = topologyOf(...times(1000, (at) => ({
       sourceTopics: [`source-${at}`],
       stateChangelogTopics: times(5, (store) => internalTopic(`generated-${at}-${store}-changelog`)),
@@ -263,7 +263,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     const join = { ...JOINING_THREAD, groupId: "generated", processId: "p", topology };
     await accepted(async () => (await admin.call("StreamsGroupHeartbeat", join, 0)).errorCode);
   });
-  await t.step("a pattern lists 250 topics", async () => {
+  await t.step("ConsumerGroupHeartbeat accepts a regex that lists 250 topics", async () => {
     const subscribedTopicRegex = times(250, () => crypto.randomUUID()).join("|");
     const join = {
       groupId: "pattern",
@@ -274,7 +274,7 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
     };
     await accepted(async () => (await admin.call("ConsumerGroupHeartbeat", join)).errorCode);
   });
-  await t.step("a queue delivers a batch of 50,000 records", async () => {
+  await t.step("ShareFetch delivers a batch of 50,000 records", async () => {
     await wire.createTopic("jobs");
     await until(async () => (await wire.fetch("jobs", 0)).errorCode === 0, "the leader");
     await wire.append("jobs", batchOf(times(50_000, () => "")));
@@ -299,30 +299,30 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
       await until(async () => (await member.fetch()).errorCode === 0, "the session");
     });
   });
-  await t.step("a stream job takes a transactional ID for each subtask and checkpoint", async () => {
+  await t.step("InitProducerId accepts 150,400 transactional IDs", async () => {
     const init = (client: LooseClient, at: number): Promise<Loose> =>
       client.call("InitProducerId", { transactionalId: `sink-${at % 32}-${at >> 5}`, transactionTimeoutMs: 60_000 }, 4);
     await spread(150_400, 200, (client, at) => accepted(async () => (await init(client, at)).errorCode));
     assert.equal((await init(admin, 0)).producerEpoch, 1);
     assert.equal((await admin.call("ListTransactions", {})).transactionStates.length, 150_400);
   });
-  await t.step("a week of jobs leaves two million offsets, and an operator deletes most", async () => {
+  await t.step("thousands of groups commit 100 offsets each, and DeleteGroups succeeds", async () => {
     const jobs = isFullSize ? 20_000 : 3000;
     await spread(jobs, 20, (client, at) => commit(client, `job-${at}`, PARTITIONS));
     await spread(jobs - 2500, 20, async (client, at) => {
       assert.equal((await client.call("DeleteGroups", { groupsNames: [`job-${at}`] })).results[0].errorCode, 0);
     });
   });
-  await t.step("test runs leave their groups behind", async () => {
+  await t.step("tens of thousands of groups commit one offset each", async () => {
     await spread(isFullSize ? 200_000 : 40_000, 200, (client, at) => commit(client, `test-${at}`, 1));
   });
-  await t.step("a monitor asks for the offsets of 30,000 groups at once", async () => {
+  await t.step("OffsetFetch returns 30,000 groups in one response", async () => {
     await admin.grant({ principal: "User:app", type: "group", name: "*", operation: "Describe" });
     using monitor = await LooseClient.connect(saslPort, "app");
     const groups = times(30_000, (at) => ({ groupId: `test-${at}`, topics: null }));
     assert.equal((await monitor.call("OffsetFetch", { groups }, 8)).groups.length, groups.length);
   });
-  await t.step("a company has ten ACLs and ten quotas for each of thousands of services", async () => {
+  await t.step("tens of thousands of ACLs and client quotas are accepted", async () => {
     for (let team = 0; team < (isFullSize ? 10 : 5); team++) {
       const userOf = (at: number) => `CN=service-${at % 1000},OU=team-${team},O=Example`;
       await admin.grant(
@@ -335,10 +335,13 @@ Deno.test("Heavy use", { ignore: !brokersAreOwned || !hasOpenssl() }, async (t) 
       assert.equal((await admin.call("AlterClientQuotas", { entries })).entries[0].errorCode, 0);
     }
   });
-  await t.step("after all that, a group of 500 members starts", () =>
-    spread(500, 20, (client, at) => {
-      const member = { memberId: `m${at}`, subscribedTopicNames: ["wide"], topicPartitions: [] };
-      const join = { groupId: "live", rebalanceTimeoutMs: 60_000, ...member };
-      return accepted(async () => (await client.call("ConsumerGroupHeartbeat", join)).errorCode);
-    }));
+  await t.step(
+    "500 members can still join a new group after the previous steps",
+    () =>
+      spread(500, 20, (client, at) => {
+        const member = { memberId: `m${at}`, subscribedTopicNames: ["wide"], topicPartitions: [] };
+        const join = { groupId: "live", rebalanceTimeoutMs: 60_000, ...member };
+        return accepted(async () => (await client.call("ConsumerGroupHeartbeat", join)).errorCode);
+      }),
+  );
 });

@@ -61,7 +61,7 @@ async function answersDuring(port: number, work: Promise<unknown>): Promise<numb
   return answers;
 }
 
-Deno.test("While a large batch is unpacked for one client, others are served", async () => {
+Deno.test("The broker serves other clients while it decompresses a large batch", async () => {
   assert.ok(records.length < UNPACKED_BYTES / 500);
   const broker = await startBroker();
   const client = await RawClient.connect(broker.port);

@@ -16,7 +16,7 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 const PARTITIONS = 12;
 const [ROUNDS, ROUND_MS, INODES] = isFullSize ? [3600, 1000, 8192] : [60, 0, 2048];
 
-Deno.test("Topics and groups that come and go wear nothing out", { ignore: !await mayMount() }, async () => {
+Deno.test("Creating and deleting topics and groups leaks no resources", { ignore: !await mayMount() }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const dataFolder = cleanup.use(temporaryFolder()).path;
   assert.ok(await mountSmallVolume(dataFolder, 256 << 20, INODES));

@@ -55,7 +55,7 @@ Deno.test("A broker slows down clients that send more at once than its memory li
   await overload(broker);
 });
 
-Deno.test("The smallest broker refuses the connections and batches that it has no memory for", { ignore }, async () => {
+Deno.test("A 256 MiB broker rejects excess connections, and batches that expand past 4 MiB", { ignore }, async () => {
   using cgroup = cgroupOf("256M")!;
   const broker = await startBroker({ wrapper: cgroup.wrapper });
   await using stack = new AsyncDisposableStack();
@@ -89,7 +89,7 @@ Deno.test("The smallest broker refuses the connections and batches that it has n
 });
 
 Deno.test(
-  "The smallest broker soon ends its schema thread, and names the setting that bounds a schema",
+  "A broker with 256 MiB rejects a large schema, logs the limit, and stops its idle schema thread",
   { ignore },
   async () => {
     using cgroup = cgroupOf("256M")!;

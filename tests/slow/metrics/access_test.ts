@@ -103,7 +103,7 @@ Deno.test("Metrics and details need authentication and Describe on the cluster, 
   await until(() => get(`${secure}/livez`, undefined, second).then(() => true, () => false), "the new certificate");
 });
 
-Deno.test("Status and lag leave out what the caller may not describe", async () => {
+Deno.test("DescribeStatus and DescribeLag omit resources that the caller may not describe", async () => {
   await using wire = await WireBroker.start({ ...withAcls, "health.anonymous.enable": true }, withHealth);
   const names = ["open", "secret"];
   for (const topic of names) {

@@ -27,7 +27,7 @@ async function lagAt(wire: WireBroker, ...offsets: number[]): Promise<number[][]
   return results.map(({ lag, lagMs }) => [lag, lagMs <= 0 ? lagMs : Math.round(lagMs / HOUR_MS)]);
 }
 
-Deno.test("Traffic counts records and the bytes that were sent, and a duplicate only as a request", async () => {
+Deno.test("Topic metrics count records, bytes and requests, and a duplicate batch only as a request", async () => {
   await using wire = await WireBroker.start({}, withHealth);
   const port = wire.broker.healthPort;
   await wire.createTopic("t");
@@ -73,7 +73,7 @@ Deno.test("Traffic counts records and the bytes that were sent, and a duplicate 
   await scrapes(port, { [traffic("messagesin")]: undefined, [traffic("messagesin", "")]: 4 });
 });
 
-Deno.test("Lag in time is the age of the next record, also within a batch and below the log start", async () => {
+Deno.test("Lag in seconds is the age of the next record, also within a batch and below the log start", async () => {
   await using wire = await WireBroker.start(eager, withHealth);
   await wire.createTopic("t");
   const records = [5, 3, 2].map((hours) => ({ value: "x", timestamp: Date.now() - hours * HOUR_MS }));
@@ -90,7 +90,7 @@ Deno.test("Lag in time is the age of the next record, also within a batch and be
   assert.doesNotMatch(await scrapeText(wire.broker.healthPort), /consumergroup=/);
 });
 
-Deno.test("A transaction marker is no lag in time, and a record without a timestamp has no age", async () => {
+Deno.test("Lag in seconds is 0 at a transaction marker, and unknown for a record without a timestamp", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   await wire.append("t", batchOf(["x"], { timestamp: -1 }));
@@ -101,7 +101,7 @@ Deno.test("A transaction marker is no lag in time, and a record without a timest
   assert.deepEqual(await lagAt(wire, 0, 1), [[2, -1], [1, 0]]);
 });
 
-Deno.test("Idle partitions have offsets and lag without being opened, unless they need recovery", async () => {
+Deno.test("Metrics report offsets and lag without opening idle partitions, unless those need recovery", async () => {
   await using wire = await WireBroker.start({ ...eager, "node.id": 0 }, withHealth);
   await wire.createTopic("t", {}, 3);
   const batch = batchOf(["a", "b", "c"]);
@@ -120,7 +120,7 @@ Deno.test("Idle partitions have offsets and lag without being opened, unless the
   });
 });
 
-Deno.test("Limits leave series out and say so, but not out of the totals", async () => {
+Deno.test("Series beyond metrics.max.* are counted in kaas_metrics_omitted, and still in the totals", async () => {
   const limits = { "metrics.max.topics": 0, "metrics.max.partitions": 1, "metrics.max.group.offsets": 2 };
   await using wire = await WireBroker.start({ ...eager, ...limits }, withHealth);
   await wire.createTopic("t", {}, 3);
@@ -140,7 +140,7 @@ Deno.test("Limits leave series out and say so, but not out of the totals", async
   assert.deepEqual(Object.keys(all).filter((name) => /partition="[12]"/.test(name)), []);
 });
 
-Deno.test("Idle groups do not keep a group with members out of the metrics", async () => {
+Deno.test("metrics.max.group.offsets prefers a group with members to empty groups", async () => {
   await using wire = await WireBroker.start({ ...eager, "metrics.max.group.offsets": 1 }, withHealth);
   await wire.createTopic("t");
   for (const groupId of [..."abcdefghijklmnopqrstuvwxyz", "live"]) await commit([wire], groupId, "t", [0]);

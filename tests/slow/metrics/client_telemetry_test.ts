@@ -39,7 +39,7 @@ function ask({ client }: WireBroker, clientInstanceId = ZERO_UUID) {
   return client.call(getTelemetrySubscriptionsRequest, getTelemetrySubscriptionsResponse, 0, { clientInstanceId });
 }
 
-Deno.test("A client gets the union of the subscriptions that select it", async () => {
+Deno.test("GetTelemetrySubscriptions returns the union of the subscriptions that match the client", async () => {
   await using wire = await WireBroker.start();
   wire.client.clientId = "billing-1";
   await subscribe(wire, "one", { metrics: "b,a", "interval.ms": "200000", match: "client_id=billing-.*" });
@@ -64,7 +64,7 @@ Deno.test("A client gets the union of the subscriptions that select it", async (
   }
 });
 
-Deno.test("Pushes are forwarded over TLS, are bounded in rate and size, and cannot claim another sender", async () => {
+Deno.test("PushTelemetry forwards over TLS with the real principal, and limits rate and size", async () => {
   const terms = { nowMs: Date.now(), days: 1 };
   const issuer = await issueCertificate({ ...terms, commonName: "ca", issuer: null });
   using ca = temporaryFile("ca.crt", issuer.cert);

@@ -10,7 +10,7 @@ import { WireBroker } from "../../support/brokers/wire_broker.ts";
 import { withHealth } from "../../support/metrics/scrape.ts";
 import { run } from "../../support/processes/command_line.ts";
 
-Deno.test("A broker, a controller and a standby name the address that fills their health port", async () => {
+Deno.test("A broker, controller and standby report the client that reaches the health port's connection limit", async () => {
   await using stack = new AsyncDisposableStack();
   const hostname = "127.0.0.1";
   const warnings: string[] = [];

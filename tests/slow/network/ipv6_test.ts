@@ -18,7 +18,7 @@ function hasIpv6(): boolean {
 
 const ignore = !isAvailable("IPv6 on the loopback interface", hasIpv6());
 
-Deno.test("The default host and the empty one serve both address families", { ignore }, async () => {
+Deno.test("Listeners on localhost and on an empty host accept both IPv4 and IPv6", { ignore }, async () => {
   const usual = BrokerConfig.of().get("listeners")[0].replace("9092", "0");
   await using wire = await WireBroker.start({ listeners: [usual, "ALL://:0"] });
   for (const [at, { port }] of wire.broker.listeners.entries()) {

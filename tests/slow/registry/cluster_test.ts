@@ -15,7 +15,7 @@ function start(dataFolder: string, nodeId = 0, settings = {}) {
   return startServed({ dataFolder, flags, settings: { "broker.session.timeout.ms": "6000", ...settings } });
 }
 
-Deno.test("Three brokers register at once, while the owner is killed, paused and stopped", async () => {
+Deno.test("Schemas registered through three brokers keep their IDs while the registry's owner fails or stops", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   const brokers = await Array.fromAsync([0, 1, 2], async (nodeId) => stack.use(await start(folder, nodeId)));
@@ -48,7 +48,7 @@ Deno.test("Three brokers register at once, while the owner is killed, paused and
   for (const broker of brokers) assert.doesNotMatch(broker.logs(), /unexpected failure/);
 });
 
-Deno.test("A broker answers a known ID while the owner is paused, and follows its deletion and import at once", async () => {
+Deno.test("A broker's cached schema ID follows deletion and import, and is served while the registry's owner is paused", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   const settings = { "broker.session.timeout.ms": "60000" };
@@ -74,7 +74,7 @@ Deno.test("A broker answers a known ID while the owner is paused, and follows it
   assert.equal(await ownerNow(), owner);
 });
 
-Deno.test("A backup has the schemas of its records, and no restore hands out an ID again", async () => {
+Deno.test("A restored registry has the backed-up schemas, and reuses no schema ID", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   await Deno.mkdir(`${folder}/store`);
@@ -105,7 +105,7 @@ Deno.test("A backup has the schemas of its records, and no restore hands out an 
   }
 });
 
-Deno.test("A promoted standby has the schemas that only incremental backups hold, and hands out no ID again", async () => {
+Deno.test("A promoted standby has the schemas from incremental backups, and reuses no schema ID", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   await Deno.mkdir(`${folder}/store`);

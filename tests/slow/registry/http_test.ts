@@ -22,7 +22,7 @@ async function isIdle(pid: number): Promise<boolean> {
   return success && !new TextDecoder().decode(stdout).includes(") R ");
 }
 
-Deno.test("An open registry needs no set-up, and withstands web pages and hostile schemas", async (t) => {
+Deno.test("An unsecured registry works by default, and withstands cross-site requests and hostile schemas", async (t) => {
   // If this fails, the port is busy anyway.
   using _busy = await Promise.try(() => Deno.listen({ hostname: "127.0.0.1", port: 8081 })).catch(() => null);
   await using broker = await startServed({ workers: 2, flags: ["--node-id=0", "--registry-host=schemas.example"] });
@@ -30,7 +30,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
   const rest = Rest.at(url);
   await checkRegistry(url);
 
-  await t.step("web pages", async () => {
+  await t.step("cross-site requests and unknown Host headers are rejected", async () => {
     await Rest.at(url, { origin: "http://evil.example" }).refuses(403, "DELETE /subjects/AVRO");
     await Rest.at(url, { "sec-fetch-site": "same-site" }).refuses(403, "GET /subjects");
     await Rest.at(url, { "content-type": "text/plain" }).refuses(415, "POST /subjects/a/versions", submitted('"int"'));
@@ -42,7 +42,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     }
   });
 
-  await t.step("large requests, and large responses that give their memory back", async () => {
+  await t.step("an oversized request gets 413, and large responses release their memory", async () => {
     const ofSize = (bytes: number) => submitted("message A {}".padEnd(bytes - 37), { schemaType: "PROTOBUF" });
     await rest.ok("POST /subjects/a/versions", ofSize(MAX_REQUEST_BYTES));
     using client = Deno.createHttpClient({});
@@ -51,7 +51,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     for (let count = 0; count < 40; count++) await rest.ok(`GET /schemas/ids/${id}`);
   });
 
-  await t.step("the serializers of a large job connect at once, and all are answered", async () => {
+  await t.step("600 concurrent connections are all answered", async () => {
     const sockets: Deno.Conn[] = [];
     while (sockets.length < 600) sockets.push(await connect(url));
     for (const status of await Promise.all(sockets.map((one) => statusWithHost(one, "kafka")))) {
@@ -59,7 +59,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     }
   });
 
-  await t.step("the log names the client that reaches a bound", async () => {
+  await t.step("the log names the client that reaches a limit", async () => {
     const symbols = Array.from({ length: 100_001 }, (_, at) => `a${at}`);
     await rest.refuses(42201, "POST /subjects/b/versions", submitted({ type: "enum", name: "E", symbols }), /parts/);
     for (const bound of ["registry requests", "the size of a schema"]) {
@@ -68,7 +68,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
     }
   });
 
-  await t.step("a comparison that would never end", async () => {
+  await t.step("an endless compatibility check fails after 6 s, and the registry keeps serving", async () => {
     await rest.register("slow", { const: `${"a".repeat(60)}!` }, { schemaType: "JSON" });
     const endless = submitted({ pattern: "^(a+)+\\1$" }, { schemaType: "JSON" });
     await Promise.all([
@@ -81,7 +81,7 @@ Deno.test("An open registry needs no set-up, and withstands web pages and hostil
   assert.doesNotMatch(broker.logs(), /unexpected failure/);
 });
 
-Deno.test("A secured registry has TLS, the cluster's users, rights for each subject, and an audit trail", async () => {
+Deno.test("A secured registry uses TLS, authenticates Kafka users, checks ACLs per subject, and audits", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   await adminText(`certificates create ${folder}`);
@@ -172,7 +172,7 @@ Deno.test("A secured registry has TLS, the cluster's users, rights for each subj
   }
 });
 
-Deno.test("A container's registry stays off a network on which clients need certificates", async () => {
+Deno.test("In a container, the registry is off or loopback-only if the public listener requires mutual TLS", async () => {
   await using stack = new AsyncDisposableStack();
   const folder = stack.use(temporaryFolder()).path;
   await adminText(`certificates create ${folder}`);

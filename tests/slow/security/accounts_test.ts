@@ -21,17 +21,17 @@ function noAccounts(): Accounts {
   return new Accounts({ clock, users, tokens: null });
 }
 
-Deno.test("A long run of combining marks is not sorted, which would stall the broker", () => {
+Deno.test("saslPrep() does not normalize a long run of combining marks, which would stall the broker", () => {
   const name = "a" + "\u0301".repeat(1000) + "\u0316".repeat(1000);
   assert.ok(saslPrep(name) === name);
   assert.equal(saslPrep("e\u0301"), "é");
 });
 
-Deno.test("A huge password does not wait in memory to be hashed", async () => {
+Deno.test("checkPassword() rejects a password of 500 kB as too long", async () => {
   await assert.rejects(noAccounts().checkPassword("a", "x".repeat(500_000), [], { clientHost: "::1" }), /too long/);
 });
 
-Deno.test("A flood of passwords from one address neither locks out another nor goes first", async () => {
+Deno.test("A flood of password checks from one address does not starve another address", async () => {
   const accounts = noAccounts();
   const leaving = new AbortController();
   const outcomes: string[] = [];
@@ -46,7 +46,7 @@ Deno.test("A flood of passwords from one address neither locks out another nor g
   await Promise.all(flood);
 });
 
-Deno.test("A right password does not overtake the guesses before it, which would then cost nothing", async () => {
+Deno.test("A correct password queued after 30 wrong guesses is rejected with TooManyFailures", async () => {
   const accounts = noAccounts();
   const clock = new SimulatedClock();
   const failures = new FailedLogins(clock, 1);
@@ -64,7 +64,7 @@ Deno.test("A right password does not overtake the guesses before it, which would
   assert.ok(await outcomes[30] instanceof TooManyFailures);
 });
 
-Deno.test("A burst of more authentications than may wait does not keep each of them from ending", async () => {
+Deno.test("PendingLogins still completes authentications while more arrive than it may hold", async () => {
   for (const hostOf of [() => "a", (index: number) => `host ${index}`]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 100, 1024);
@@ -94,7 +94,7 @@ Deno.test("A burst of more authentications than may wait does not keep each of t
   }
 });
 
-Deno.test("Authentications take one step per turn, and more if a busy broker's turns are long", async () => {
+Deno.test("PendingLogins runs one step per event loop iteration, and more if iterations are slow", async () => {
   for (const [turnMs, expected] of [[2, 11], [40, 101]]) {
     const clock = new SimulatedClock();
     const pending = new PendingLogins(clock, 2048, 1024);
@@ -109,7 +109,7 @@ Deno.test("Authentications take one step per turn, and more if a busy broker's t
   }
 });
 
-Deno.test("A handshake in many pieces loses its priority, and gets no turn once its connection is closed", async () => {
+Deno.test("A fragmented TLS handshake loses its priority, and stops when its connection closes", async () => {
   const priorities: boolean[] = [];
   const pending = {
     add() {},
@@ -131,7 +131,7 @@ Deno.test("A handshake in many pieces loses its priority, and gets no turn once 
   assert.deepEqual(priorities, [false, ...Array(9).fill(true), ...Array(10).fill(false)]);
 });
 
-Deno.test("Costly steps end their turn, and do not make the next turn longer", async () => {
+Deno.test("PendingLogins runs only one expensive step per event loop iteration", async () => {
   const clock = new SimulatedClock();
   const pending = new PendingLogins(clock, 2048, 1024);
   let steps = 0;
@@ -145,7 +145,7 @@ Deno.test("Costly steps end their turn, and do not make the next turn longer", a
   }
 });
 
-Deno.test("Hundreds of clients may send a large token at once, but few a huge token", () => {
+Deno.test("PendingLogins admits 256 concurrent SASL messages of 20 kB, but only 64 of 500 kB", () => {
   for (const [bytes, expected] of [[20_000, 256], [500_000, 64]]) {
     const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10);
     const clients = Array.from({ length: 300 }, () => ({ clientHost: "a", close() {} }));
@@ -155,7 +155,7 @@ Deno.test("Hundreds of clients may send a large token at once, but few a huge to
   }
 });
 
-Deno.test("An authentication's time runs only while the broker waits for the client", async () => {
+Deno.test("The authentication timeout excludes the time that the client waits for the broker", async () => {
   const clock = new SimulatedClock();
   const pending = { add() {}, delete() {}, turn: () => drainEventLoop().then(() => clock.advance(60_000)) };
   const shared = { clock, config: BrokerConfig.of({}), pending, security: { protocol: "SASL_SSL", hasSasl: true } };
@@ -171,7 +171,7 @@ Deno.test("An authentication's time runs only while the broker waits for the cli
   assert.ok(isClosed);
 });
 
-Deno.test("A large token that finds no memory waits, and that is reported", () => {
+Deno.test("PendingLogins queues a large SASL message until memory is free, and reports the limit", () => {
   const events: string[] = [];
   const pending = new PendingLogins(new SimulatedClock(), 1000, 512 << 10, (setting) => events.push(setting));
   const clients = Array.from({ length: 65 }, () => ({ clientHost: "a", close() {} }));
@@ -181,7 +181,7 @@ Deno.test("A large token that finds no memory waits, and that is reported", () =
   assert.deepEqual(events, ["granted"]);
 });
 
-Deno.test("A user's password may look like a placeholder, but not like a usual placeholder", async () => {
+Deno.test("storePassword() rejects unexpanded environment placeholders, but accepts other text in braces", async () => {
   const users = { alter: () => Promise.resolve() } as unknown as Users;
   await storePassword(users, "alice", "${a:b}");
   for (const password of ["${PASSWORD}", "${PASSWORD:-x}", "${env:PASSWORD}"]) {

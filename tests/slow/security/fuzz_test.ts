@@ -73,7 +73,7 @@ async function clientHello(): Promise<Uint8Array> {
   return bytes.subarray(0, count!);
 }
 
-securityTest(`Mutated authentications and handshakes get nobody in (seed ${seed})`, async (pki) => {
+securityTest(`Fuzzed SASL and TLS handshakes authenticate nobody (seed ${seed})`, async (pki) => {
   await using broker = await SecuredBroker.start(pki, ["SASL_PLAINTEXT", "SASL_SSL"], {
     "inter.broker.listener.name": "SASL_PLAINTEXT",
     "sasl.enabled.mechanisms": saslMechanisms.join(),
@@ -108,7 +108,7 @@ securityTest(`Mutated authentications and handshakes get nobody in (seed ${seed}
   assert.ok(await getsIn(broker.connectTls("SASL_SSL"), scram()));
 });
 
-securityTest(`A mutated certificate is refused, or still says the same (seed ${seed})`, (pki) => {
+securityTest(`A fuzzed certificate is rejected, or keeps its subject and key (seed ${seed})`, (pki) => {
   const random = new SeededRandom(seed);
   const [alice] = certificatesIn(pki.read("alice.crt"));
   const trust = { caCerts: certificatesIn(pki.read("ca.crt")), revoked: new Set<string>() };

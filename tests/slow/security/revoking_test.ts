@@ -15,7 +15,7 @@ import { SimulatedClock } from "../../support/simulation/simulated_clock.ts";
 
 const SASL = "SASL_PLAINTEXT";
 
-securityTest("Revoking", async (pki, t) => {
+securityTest("A secured broker revokes credentials and resists hostile clients", async (pki, t) => {
   const health = freePort();
   const web = freePort();
   await using broker = await SecuredBroker.start(pki, [SASL], {
@@ -46,7 +46,7 @@ securityTest("Revoking", async (pki, t) => {
       broker.admin(`users set-password alice --password-file ${pki.write("other", "other")}`),
   };
   for (const [how, end] of Object.entries(endings)) {
-    await t.step(`a token ends when ${how}`, async () => {
+    await t.step(`a delegation token is revoked when ${how}`, async () => {
       const { tokenId, hmac } = await call("alice", "CreateDelegationToken", {});
       const token = { ...scram(tokenId, Buffer.from(hmac).toString("base64")), isDelegationToken: true };
       using thief = await loggedIn(broker.connect(SASL), token);
@@ -56,13 +56,13 @@ securityTest("Revoking", async (pki, t) => {
       assert.deepEqual((await call("root", "DescribeDelegationToken", { owners: null })).tokens, []);
     });
   }
-  await t.step("a deletion does not bring back the password of the settings", async () => {
+  await t.step("deleting a user does not reactivate its password from the static config", async () => {
     assert.ok(await getsIn(broker.connect(SASL), scram("app", "stolen")));
     await broker.createUser("app");
     assert.equal((await broker.admin("users delete app")).code, 0);
     assert.ok(!await getsIn(broker.connect(SASL), scram("app", "stolen")));
   });
-  await t.step("names do not act on the administrator's terminal", async () => {
+  await t.step("groups list escapes control characters in group IDs", async () => {
     const groupId = "a\x1b[2J\nb\x9b\u202e";
     const join = () =>
       call("root", "JoinGroup", { groupId, sessionTimeoutMs: 60_000, protocolType: "x", protocols: [{}] });
@@ -70,14 +70,14 @@ securityTest("Revoking", async (pki, t) => {
     assert.ok((await broker.admin("groups list")).out.includes(String.raw`a\u001b[2J\u000ab\u009b\u202e`));
     assert.ok((await broker.admin("groups list --json")).out.includes(String.raw`a\u001b[2J\nb\u009b\u202e`));
   });
-  await t.step("the health port on loopback checks Host", async () => {
+  await t.step("the health port on loopback answers 403 to a foreign Host header", async () => {
     for (const [host, status] of [["evil.example", 403], ["localhost", 401], ["127.0.0.1:1", 401]]) {
       using client = await RawClient.connect(health);
       await client.sendBytes(Buffer.from(`GET /partitions HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`));
       assert.match(await new Response(client.connection.readable).text(), new RegExp(`^HTTP/1.1 ${status}`));
     }
   });
-  await t.step("guessing is limited on every port", async () => {
+  await t.step("failed logins are rate-limited on the Kafka, health and console ports", async () => {
     const headers = { authorization: `Basic ${btoa("root:guess")}`, "content-type": "application/json" };
     const guess = async (localAddress: string, url: string, method: string) => {
       using client = Deno.createHttpClient({ localAddress });
@@ -98,7 +98,7 @@ securityTest("Revoking", async (pki, t) => {
   });
 });
 
-Deno.test("A guesser learns one verdict a second, right or wrong, and other addresses do not wait", async () => {
+Deno.test("FailedLogins answers a guessing address once a second, right or wrong, and does not delay others", async () => {
   const clock = new SimulatedClock();
   const failures = new FailedLogins(clock, 1);
   const told: string[] = [];
@@ -122,7 +122,7 @@ Deno.test("A guesser learns one verdict a second, right or wrong, and other addr
   assert.deepEqual((await toldWithin(3000)).filter((one) => !one.startsWith("too many")), ["wrong", "wrong", "wrong"]);
 });
 
-Deno.test("Retries of outdated passwords delay no other claim of their address, and get one verdict a second", async () => {
+Deno.test("FailedLogins answers retries of stale passwords once a second, without delaying other credentials", async () => {
   const clock = new SimulatedClock();
   const failures = new FailedLogins(clock, 1);
   let verdicts = 0;

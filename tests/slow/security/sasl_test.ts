@@ -55,14 +55,14 @@ async function finishWith(broker: SecuredBroker, last: (nonce: string) => string
   return (await step(client, `${last(nonce)},p=${Buffer.from(proof).toString("base64")}`)).errorCode;
 }
 
-securityTest("Passwords", async (pki, t) => {
+securityTest("SASL/PLAIN and SCRAM verify passwords", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL], {
     "listener.name.sasl_plaintext.plain.sasl.jaas.config":
       `M required user_carol="${PASSWORD}" /* user_dave="${PASSWORD}" */;`,
   });
   const admits = (credentials: SaslCredentials) => getsIn(broker.connect(SASL), credentials);
 
-  await t.step("a finished exchange is not a passed one, and the answer does not say why", async () => {
+  await t.step("a wrong password and an unknown user get the same SASL_AUTHENTICATION_FAILED", async () => {
     for (const mechanism of ["PLAIN", ...scramMechanismNames] as const) {
       assert.ok(await admits({ ...scram(), mechanism }));
       const [wrong, unknown] = await Promise.all([scram("alice", `${PASSWORD}!`), scram(PASSWORD)].map(async (one) => {
@@ -74,13 +74,13 @@ securityTest("Passwords", async (pki, t) => {
     await broker.logged(/authentication failed.*"user":"alice","reason":"wrong password"/);
     await broker.logged(/authenticated.*User:alice.*PLAIN/);
   });
-  await t.step("the last message must repeat the nonce and the header", async () => {
+  await t.step("SCRAM's client-final message must repeat the nonce and the GS2 header", async () => {
     assert.equal(await finishWith(broker, (nonce) => `c=biws,r=${nonce}`), 0);
     assert.equal(await finishWith(broker, (nonce) => `c=biws,r=own${nonce}`), 0);
     assert.equal(await finishWith(broker, () => "c=biws,r=own"), 58);
     assert.equal(await finishWith(broker, (nonce) => `c=eSws,r=${nonce}`), 58);
   });
-  await t.step("names are escaped and passwords are not; both may be unnormalized", async () => {
+  await t.step("SCRAM escapes user names but not passwords, and PLAIN normalizes both", async () => {
     await broker.createUser("é,b=2C", `${PASSWORD},=2Cé`);
     assert.ok(await admits(scram("é,b=2C", `${PASSWORD},=2Cé`)));
     assert.ok(await admits(plain("e\u0301,b=2C", `${PASSWORD},=2Ce\u0301`)));
@@ -90,7 +90,7 @@ securityTest("Passwords", async (pki, t) => {
     const tries = [plain("carol"), plain("carol", "other"), plain("dave"), scram("carol")];
     assert.deepEqual(await Promise.all(tries.map(admits)), [true, false, false, false]);
   });
-  await t.step("nobody acts as another user", async () => {
+  await t.step("an authorization ID of another user gets SASL_AUTHENTICATION_FAILED", async () => {
     for (
       const [mechanism, message] of [["PLAIN", `root\0alice\0${PASSWORD}`], ["SCRAM-SHA-256", "n,a=root,n=alice,r=x"]]
     ) {
@@ -99,7 +99,7 @@ securityTest("Passwords", async (pki, t) => {
       assert.equal((await step(client, message)).errorCode, 58);
     }
   });
-  await t.step("after handshake v0, tokens have no header", async () => {
+  await t.step("after SaslHandshake v0, SASL tokens are exchanged without request headers", async () => {
     for (const password of [PASSWORD, "wrong"]) {
       using client = await broker.connect(SASL);
       await handshake(client, "SCRAM-SHA-512", 0);
@@ -125,19 +125,19 @@ securityTest("Passwords", async (pki, t) => {
   });
 });
 
-securityTest("Sessions and users", async (pki, t) => {
+securityTest("SASL sessions follow their lifetime and changes of credentials", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
     "listener.name.sasl_plaintext.scram-sha-256.connections.max.reauth.ms": "6000",
     "ssl.client.auth": "required",
   });
   await broker.createUser("bob");
 
-  await t.step("re-authentication keeps the user and the mechanism", async () => {
+  await t.step("re-authentication fails with another user, another mechanism or a wrong password", async () => {
     const again = (credentials: SaslCredentials) => getsIn(loggedIn(broker.connect(SASL)), credentials);
     const tries = [scram(), scram("bob"), scram("alice", "wrong"), plain("alice")];
     assert.deepEqual(await Promise.all(tries.map(again)), [true, false, false, false]);
   });
-  await t.step("a session that is not renewed ends", async () => {
+  await t.step("a connection that does not re-authenticate in time is no longer served", async () => {
     using client = await broker.connect(SASL);
     assert.equal((await tryLogIn(client, { ...scram(), mechanism: "SCRAM-SHA-256" })).sessionLifetimeMs, 6000);
     await handshake(client, "SCRAM-SHA-256");
@@ -152,7 +152,7 @@ securityTest("Sessions and users", async (pki, t) => {
     assert.ok(await getsIn(broker.connect(SASL), scram("bob", `${PASSWORD}2`)));
     await broker.logged(/credential set.*"user":"bob"/);
   });
-  await t.step("each user of a request has its own result", async () => {
+  await t.step("AlterUserScramCredentials returns an error code per user", async () => {
     using client = await broker.connect("PLAINTEXT");
     const good = { mechanism: 1, ...await saltPassword("SCRAM-SHA-256", PASSWORD) };
     const flaws = {
@@ -197,7 +197,7 @@ securityTest("Sessions and users", async (pki, t) => {
     for (const path of [file, `${file}.copy`]) assert.equal((await Deno.stat(path)).mode! & 0o777, 0o600);
     assertNoSecret(await Deno.readTextFile(file));
   });
-  await t.step("their quotas apply from the start, until they are removed", async () => {
+  await t.step("the Rust implementation's user quotas are loaded at startup, until they are removed", async () => {
     const quotasAfterRestart = async () => {
       await broker.process.terminate();
       await broker.process.restart();
@@ -213,7 +213,7 @@ securityTest("Sessions and users", async (pki, t) => {
     await client.call(alterClientQuotasRequest, alterClientQuotasResponse, 1, { entries, validateOnly: false });
     assert.deepEqual(await quotasAfterRestart(), [{ entity, values: [values[1]] }]);
   });
-  await t.step("with damaged files, nobody gets in", async () => {
+  await t.step("authentication fails if the credentials file and its copy are damaged", async () => {
     await broker.process.kill();
     for (const path of [file, `${file}.copy`]) await Deno.writeTextFile(path, `{"${PASSWORD}`);
     await broker.process.restart();
@@ -221,13 +221,13 @@ securityTest("Sessions and users", async (pki, t) => {
   });
 });
 
-securityTest("Before authentication", async (pki, t) => {
+securityTest("A broker restricts connections that have not authenticated yet", async (pki, t) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
     "max.unauthenticated.connections": "3",
     "connection.authentication.timeout.ms": "3600000",
   });
 
-  await t.step("no other API is served, not even halfway through SASL", async () => {
+  await t.step("any API but ApiVersions and SASL closes the connection, also during a SASL exchange", async () => {
     for (let apiKey = 0; apiKey < 100; apiKey++) {
       if ([17, 18, 36].includes(apiKey)) continue;
       using client = await broker.connect(SASL);
@@ -236,7 +236,7 @@ securityTest("Before authentication", async (pki, t) => {
       assert.equal(await client.receiveFrame(), null, `API ${apiKey}`);
     }
   });
-  await t.step("a large frame is refused by its length, and accepted afterwards", async () => {
+  await t.step("a request above 512 KiB is rejected before authentication, and accepted after it", async () => {
     using early = await broker.connect(SASL);
     await early.sendBytes(Uint8Array.of(0, 8, 0, 1));
     await early.closedByBroker();
@@ -246,7 +246,7 @@ securityTest("Before authentication", async (pki, t) => {
     await wire.opened("large");
     await wire.append("large", batchOf(["x".repeat(900_000)]));
   });
-  await t.step("waiting connections displace one another, and not those that are in", async () => {
+  await t.step("new connections evict the oldest unauthenticated one, but no authenticated one", async () => {
     using stack = new DisposableStack();
     const inside = stack.use(await loggedIn(broker.connect(SASL)));
     for (const listener of [SASL, "SSL"]) {
@@ -257,7 +257,7 @@ securityTest("Before authentication", async (pki, t) => {
     assert.ok(await isServed(inside));
     assert.ok(await getsIn(broker.connect(SASL), scram()));
   });
-  await t.step("a stranger cannot write at length into the log", async () => {
+  await t.step("a long client ID is truncated in the log", async () => {
     using client = await broker.connect(SASL);
     const frame = Buffer.alloc(14 + 10_000, "z");
     frame.write("0000271a" + "0011" + "0063" + "00000001" + "2710", "hex"); // SaslHandshake v99, and the client id's length
@@ -265,7 +265,7 @@ securityTest("Before authentication", async (pki, t) => {
     await broker.logged(/unsupported version.*zzz/);
     assert.ok(!broker.process.logs().includes("z".repeat(1000)));
   });
-  await t.step("Kerberos is refused by name", async () => {
+  await t.step("GSSAPI gets UNSUPPORTED_SASL_MECHANISM, and the log mentions Kerberos", async () => {
     using client = await broker.connect(SASL);
     assert.deepEqual(await handshake(client, "GSSAPI"), {
       errorCode: 33,
@@ -274,7 +274,7 @@ securityTest("Before authentication", async (pki, t) => {
     await client.closedByBroker();
     await broker.logged(/Kerberos/);
   });
-  await t.step("a client at the wrong listener is recognized", async () => {
+  await t.step("a TLS mismatch is logged, and SASL on a PLAINTEXT listener gets ILLEGAL_SASL_STATE", async () => {
     assert.ok(!await getsIn(broker.connectTls("PLAINTEXT")));
     await broker.logged(/wrong listener.*the client uses TLS","meant":"SSL"/);
     assert.ok(!await getsIn(broker.connect("SSL")));
@@ -284,7 +284,7 @@ securityTest("Before authentication", async (pki, t) => {
   });
 });
 
-securityTest("The time for authentication is bounded, and a delayed failure holds up nobody else", async (pki) => {
+securityTest("Unauthenticated connections time out, and a delayed failure blocks no other client", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL, "SSL"], {
     "connection.authentication.timeout.ms": "500",
     "connection.failed.authentication.delay.ms": "3600000",
@@ -296,7 +296,7 @@ securityTest("The time for authentication is bounded, and a delayed failure hold
   await silent.closedByBroker();
 });
 
-securityTest("The start line names a listener that other machines can use without authenticating", async () => {
+securityTest("The startup log warns of a listener that other machines can use without authentication", async () => {
   const broker = await startBroker({ flags: ["--listen", "OPEN=0.0.0.0:0", "--listen", `${SASL}=0.0.0.0:0`] });
   await broker.terminate();
   await broker.stop();
@@ -326,7 +326,7 @@ securityTest("A burst of connections waits for a busy broker instead of being dr
   for (let count = 0; count < 120; count++) stack.use(await broker.connect(SASL));
 });
 
-securityTest("A large authentication message that finds no memory is answered once others have left", async (pki) => {
+securityTest("A large SaslAuthenticate waits for memory, and succeeds once other clients disconnect", async (pki) => {
   await using broker = await SecuredBroker.start(pki, [SASL], { "connection.authentication.timeout.ms": "3600000" });
   using holders = new DisposableStack();
   const sendLarge = async (client: RawClient) => {

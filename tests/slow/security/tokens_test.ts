@@ -115,7 +115,7 @@ securityTest("An OAuth token needs the right signature, issuer, audience, times,
   assert.equal((await broker.admin(`topics list --token-file ${pki.write("token", await sign())}`, SASL)).err, "");
 });
 
-securityTest("A claim of OAuth tokens may stay unverified only if no value is expected", async (pki) => {
+securityTest("sasl.oauthbearer.allow.unverified.* skips a claim only if no value is expected", async (pki) => {
   const { jwks, sign } = await signer("one");
   await using broker = await SecuredBroker.start(pki, [SASL], {
     ...oauthSettings(pki.write("jwks", jwks)),
@@ -128,7 +128,7 @@ securityTest("A claim of OAuth tokens may stay unverified only if no value is ex
   assert.deepEqual([await accepts({ aud: "x" }), await accepts({ iss: "x" })], [true, false]);
 });
 
-Deno.test("Keys are read for an unknown key id, but not each time, and outlive their issuer for a while", async () => {
+Deno.test("The JWKS is reloaded for an unknown key ID at a limited rate, and cached for a while in an outage", async () => {
   const [first, second, stranger] = await Promise.all(["1", "2", "3"].map(signer));
   let published = first.jwks;
   let reads = 0;
@@ -172,7 +172,7 @@ async function startAuthentication(
   return authentication;
 }
 
-securityTest("An HTTP header names a principal, and hashing leaves the event loop free", async (pki) => {
+securityTest("httpPrincipal() checks Basic and Bearer headers, and hashing is asynchronous", async (pki) => {
   const { jwks, sign } = await signer("one");
   await using stack = new AsyncDisposableStack();
   const authentication = await startAuthentication(stack, pki.folder, {

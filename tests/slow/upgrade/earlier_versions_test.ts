@@ -29,7 +29,7 @@ function unpack(commit: string, folder: string): string[] {
 for (const [version, commit] of Object.entries(COMMITS)) {
   const ignore = lacks(version, commit);
 
-  Deno.test(`${version} keeps a folder while it runs, and never leads after the upgrade`, { ignore }, async () => {
+  Deno.test(`A running kaas ${version} blocks the format upgrade, and never leads after it`, { ignore }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const folder = cleanup.use(temporaryFolder()).path;
     const oldKaas = unpack(commit, folder);

@@ -151,7 +151,7 @@ Deno.test("After a failed sync, appends keep failing with KAFKA_STORAGE_ERROR wh
   });
 });
 
-Deno.test("Markers for a partition and a group shard whose syncs hang are answered, and can be repeated", async () => {
+Deno.test("WriteTxnMarkers fails only for the partition and group shard whose syncs hang, and can be retried", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     for (const topic of ["t", "healthy"]) await wire.createTopic(topic);
     const shard = groupParticipant("g");
@@ -333,7 +333,7 @@ Deno.test("A data folder that disappeared after the session expired is not treat
   }, { "broker.session.timeout.ms": 2_000 });
 });
 
-Deno.test("A long poll on a partition whose session ends is answered", async () => {
+Deno.test("A waiting Fetch returns NOT_LEADER_OR_FOLLOWER when the broker's session expires", async () => {
   await withFlawedVolume(async ({ wire, clock }) => {
     await wire.createTopic("t");
     await wire.append("t", { records: [{ value: "before" }] });
@@ -345,7 +345,7 @@ Deno.test("A long poll on a partition whose session ends is answered", async () 
   }, { "broker.session.timeout.ms": 2_000 });
 });
 
-Deno.test("A partition that takes long to open is answered with a retriable code; everything else is served meanwhile", async () => {
+Deno.test("Produce returns NOT_LEADER_OR_FOLLOWER for a partition that is slow to open, and others are served", async () => {
   await withFlawedVolume(async ({ wire, disk }) => {
     await wire.createTopic("slow");
     await wire.createTopic("works");

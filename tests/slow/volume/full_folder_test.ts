@@ -27,7 +27,7 @@ async function assertControllerRefuses(folders: string[]): Promise<void> {
   assert.match(JSON.stringify(await topics.create(plan.name, () => plan)), /is full/);
 }
 
-Deno.test("A full data folder takes its own partitions down and no others, gets no new ones, and recovers", {
+Deno.test("A full data folder rejects Produce only for its own partitions, gets no new ones, and recovers", {
   ignore: !await mayMount(),
 }, async () => {
   const FOLDER_BYTES = 8 << 20;

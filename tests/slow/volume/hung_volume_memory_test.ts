@@ -21,13 +21,13 @@ const clock: Clock = {
 };
 
 for (
-  const [waitsFor, producer] of [["room", {}], ["a sync", {
+  const [waitsFor, producer] of [["buffer space", {}], ["a sync", {
     producerId: 7,
     producerEpoch: 0,
     baseSequence: 0,
   }]] as const
 ) {
-  Deno.test(`Requests that wait for ${waitsFor} are dropped with their connection`, async () => {
+  Deno.test(`Produce requests that wait for ${waitsFor} are freed when their connection closes`, async () => {
     const disk = new HookedDisk();
     await using wire = await WireBroker.start({}, { disk, clock });
     await wire.createTopic("hangs");

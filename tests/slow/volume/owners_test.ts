@@ -19,7 +19,7 @@ function pathsIn(folder: string): string[] {
 }
 
 Deno.test(
-  "A command of another user keeps owners and modes, or changes nothing",
+  "An admin command run by another OS user preserves file owners and modes, or fails without changes",
   { ignore },
   () =>
     withFolder(async (folder) => {

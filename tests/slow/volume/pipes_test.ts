@@ -15,7 +15,7 @@ async function shell(line: string): Promise<string> {
   return new TextDecoder().decode((await new Deno.Command("bash", { args, cwd: repositoryFolder }).output()).stdout);
 }
 
-Deno.test("Settings can be read from a pipe under any of its names", { ignore }, async () => {
+Deno.test("--config reads from stdin and other pipes, but a key store must be a regular file", { ignore }, async () => {
   const text = "echo 'num.partitions: many'";
   for (const file of ["-", "/dev/stdin", `<(${text})`, `/proc/self/fd/63 63< <(${text})`]) {
     assert.match(await shell(`${text} | "$@" broker --config ${file}`), /num\.partitions.*"many"/, file);
@@ -26,7 +26,7 @@ Deno.test("Settings can be read from a pipe under any of its names", { ignore },
   });
 });
 
-Deno.test("Commands read from pipes, and write a bundle to one", { ignore }, async () => {
+Deno.test("produce and --command-config read from pipes, and health --bundle writes to one", { ignore }, async () => {
   const broker = await startBroker();
   await using _ = { [Symbol.asyncDispose]: () => broker.stop() };
   const login = `--command-config <(echo bootstrap.servers=${broker.bootstrap})`;
@@ -35,7 +35,7 @@ Deno.test("Commands read from pipes, and write a bundle to one", { ignore }, asy
   assert.match(await shell(`"$@" health --bundle /dev/stdout ${login}`), /kaas_session_valid/);
 });
 
-Deno.test("A profile keeps a password that looks like a placeholder, but no pipe", { ignore }, async () => {
+Deno.test("profiles create accepts a placeholder-like password, but no pipe as --token-file", { ignore }, async () => {
   await withFolder(async (folder) => {
     const profiles = `XDG_CONFIG_HOME=${folder} "$@" profiles`;
     await shell(`echo '\${env:b}' | ${profiles} create p -b host:1 --username u --login-password-file /dev/stdin`);

@@ -9,7 +9,7 @@ import { beginTransaction, read, settings, troubleTest, write } from "../cluster
 
 const canTrace = isAvailable("strace", succeeds("strace", "true"));
 
-troubleTest("The serving thread makes no system call on a network volume", canTrace && hasSillyVolumes, async () => {
+troubleTest("The main thread makes no system call on a network volume", canTrace && hasSillyVolumes, async () => {
   const volume = await sillyVolume();
   using trace = temporaryFile("trace");
   // Only the main thread, with the path of each descriptor, and without the bytes of log lines.

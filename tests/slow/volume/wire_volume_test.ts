@@ -97,7 +97,7 @@ async function newProducerId(client: RawClient): Promise<number> {
 }
 
 Deno.test({
-  name: "A second broker with the node id of one that runs is refused, and the first one goes on",
+  name: "A second broker with a running broker's node ID fails to start, and the first keeps serving",
   ignore,
   fn: () =>
     withBroker(async (broker) => {
@@ -111,7 +111,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "After a kill the next process on this machine serves at once, with all that was acknowledged",
+  name: "A killed broker restarts on the same machine without waiting for its session, and loses nothing",
   ignore,
   // The session is so long that a broker which waited for its end would not be up in time.
   fn: () =>
@@ -147,7 +147,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A broker whose data folder is removed acknowledges nothing more, says so, and ends",
+  name: "A broker whose data folder is removed stops acknowledging, logs the reason, and exits with 1",
   ignore,
   fn: () =>
     withBroker(async (broker) => {
@@ -174,7 +174,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A partition whose folder is removed is refused soon and stays so; the others go on",
+  name: "Produce keeps failing for a partition whose folder was removed, and other partitions are served",
   ignore,
   fn: () =>
     withBroker(async (broker) => {
@@ -208,7 +208,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "A data path that is a file, or where nothing can be made, is refused with the path in one line",
+  name: "kaas broker fails with a one-line error if --data is a file or cannot be created",
   ignore,
   fn: () =>
     withFolder(async (folder) => {

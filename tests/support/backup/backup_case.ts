@@ -1,4 +1,4 @@
-/** A test of one broker in this process, with a folder as its store. */
+/** Defines tests with one in-process broker, whose object store is a folder. */
 
 import { backupStateFile } from "../../../lib/backup/backup_state.ts";
 import type { StaticSettings } from "../../../lib/config/broker_config.ts";

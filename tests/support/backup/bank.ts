@@ -19,10 +19,10 @@ export function bank(brokers: readonly BrokerProcess[], cleanup: AsyncDisposable
     await client.connect();
     return cleanup.adopt(client, () => client.disconnect());
   };
-  /** Works off one partition of orders, from the group's offset on. Resolves to where it began and ended. */
+  /** Processes one partition of `orders` from the group's committed offset. Resolves to the start and end offsets. */
   async function teller(partition: number, goesOn: (done: number) => boolean) {
     const producer = await connect(kafka.producer({ transactionalId: `teller-${partition}`, maxInFlightRequests: 1 }));
-    // The first transaction ends what the teller's predecessor has left.
+    // Starting the first transaction ends any transaction that the previous producer left open.
     let transaction = await producer.transaction();
     const [{ partitions }] = await (await connect(kafka.admin())).fetchOffsets({
       groupId: "tellers",

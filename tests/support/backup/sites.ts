@@ -1,4 +1,4 @@
-/** Brokers in this process that share a folder as their store, and upload changes all the time. */
+/** In-process brokers that share a folder as their object store, and make incremental backups continuously. */
 
 import assert from "node:assert/strict";
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
@@ -82,7 +82,7 @@ export type Site = WireBroker & {
   readonly faults: { isStoreAway: boolean; storeStall: Promise<void> | null; readonly linked: string[] };
 };
 
-/** Returns a clock whose timers run faster. Its wall clock is right. */
+/** Returns a clock whose timers run `speed` times faster. Its wall clock runs at normal speed. */
 export function fastClock(speed: number): Clock {
   return {
     wallMs: () => steadyClock.wallMs(),

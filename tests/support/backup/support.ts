@@ -1,4 +1,4 @@
-/** What the tests of backups share. */
+/** Helpers for the backup tests. */
 
 import assert from "node:assert/strict";
 import { backupStatus } from "../../../lib/admin/operations/backup.ts";
@@ -21,7 +21,7 @@ export async function incompleteBackup(broker: { port: number }) {
   return JSON.parse(out);
 }
 
-/** Resolves, to a time for `--to-datetime`, when the object store has all that the cluster has acknowledged. */
+/** Waits until all acknowledged writes are in the object store. Resolves to a time for `--to-datetime`. */
 export async function archived(broker: { port: number }): Promise<string> {
   const sinceMs = Date.now();
   const client = new ClusterClient({ bootstrap: [{ host: "127.0.0.1", port: broker.port }], timeoutMs: 60_000 });

@@ -1,4 +1,4 @@
-/** Calls a request handler as a connection does: through the encoding of one version. */
+/** Calls a request handler without a socket, but encodes and decodes the messages as a connection does. */
 
 import { ANONYMOUS_PRINCIPAL } from "../../../lib/base/principal.ts";
 import type { CheckingHandler } from "../../../lib/broker/handlers/shared/guard.ts";
@@ -9,7 +9,7 @@ import type { InputOf, Message, ValueOf } from "../../../lib/protocol/schema.ts"
 import { Writer } from "../../../lib/protocol/writer.ts";
 import { noAuthorizer } from "./no_authorizer.ts";
 
-/** Asks `handler` in `version` of the messages, as a connection on the listener `advertised:19092` does. */
+/** Calls `handler` with API version `version`, as if the request came from the listener `advertised:19092`. */
 export async function ask<Request extends Message<unknown, unknown>, Response extends Message<unknown, unknown>>(
   // deno-lint-ignore no-explicit-any
   handler: CheckingHandler<any, any>,

@@ -1,4 +1,4 @@
-/** The first half of a `TestBroker`: its session, topics and partitions. Tests of partitions need no more. */
+/** The storage layer of a `TestBroker`: its session, topics and partitions. Partition tests use it alone. */
 
 import { Yielder } from "../../../lib/base/async/yielding.ts";
 import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
@@ -28,7 +28,7 @@ export interface BrokerStorageOptions {
   readonly dataFolders?: readonly string[];
   readonly settings?: { readonly [K in BrokerSettingName]?: string | number | boolean };
   readonly nodeId?: number;
-  /** Higher than that of every earlier broker on this volume. */
+  /** Must be higher than the epoch of every earlier broker on this volume. */
   readonly epoch: number;
   /** By default, the session never ends. */
   hasSession?(): boolean;

@@ -1,4 +1,4 @@
-/** Topics, settings and quotas of one process, put together as a broker does. */
+/** Wires up the topic, config and quota stores of one process, as a broker does. */
 
 import assert from "node:assert/strict";
 import { type Clock, type Random, systemRandom } from "../../../lib/base/clock.ts";
@@ -19,7 +19,7 @@ import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import type { Platform } from "../../../lib/volume/platform.ts";
 import { type ChangeFence, ChangeLock } from "../../../lib/volume/state/change_lock.ts";
 
-/** The process and its volume. */
+/** The disk, clock and identity of the process that loads the stores. */
 export interface StatePlace {
   readonly disk: Disk;
   readonly clock: Clock;
@@ -70,7 +70,6 @@ export async function loadState(place: StatePlace, config = BrokerConfig.of()) {
   };
 }
 
-/** What {@link loadState} returns. */
 export type ClusterState = Awaited<ReturnType<typeof loadState>>;
 
 /** A topic store whose changes take the lock themselves, and resolve when it is released. */

@@ -10,7 +10,7 @@ import { batchOf } from "./wire_broker.ts";
 
 const REQUEST_MS = 8000;
 
-/** Remembers every acknowledgement. A record that is not acknowledged is given up. */
+/** Records every acknowledgement. Does not retry a record that was not acknowledged. */
 export class KeyedLoad {
   readonly #acknowledged: [offset: number, value: string][][];
   #sent = 0;
@@ -40,7 +40,7 @@ export class KeyedLoad {
     }));
   }
 
-  /** Sends until each partition has acknowledged so many more records. */
+  /** Sends until each partition has acknowledged `count` more records. */
   async progress(count = 3, timeoutMs = 60_000): Promise<void> {
     const goals = this.#acknowledged.map(({ length }) => length + count);
     const isDone = () => this.#acknowledged.every(({ length }, index) => length >= goals[index]);

@@ -1,4 +1,4 @@
-/** Authorization for tests that are about something else. */
+/** A permissive authorizer, for tests that do not test ACLs. */
 
 import { systemClock } from "../../../lib/base/clock.ts";
 import { Audit } from "../../../lib/base/observability/audit.ts";

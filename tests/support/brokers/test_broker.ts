@@ -1,6 +1,6 @@
 /**
- * The factory of brokers without sockets, on a disk and a clock that belong to the test. The product's own functions wire
- * storage and coordinators. The test takes the place of the lease and the controller.
+ * Creates brokers without sockets, on a disk and a clock that the test controls. Production code wires up storage and
+ * coordinators. The test replaces the lease and the controller.
  */
 
 import { SnapshotStore } from "../../../lib/backup/snapshots/snapshot_store.ts";
@@ -34,7 +34,7 @@ import { noAuthorizer } from "./no_authorizer.ts";
 import { SoleCluster } from "./sole_cluster.ts";
 
 export interface TestBrokerOptions extends BrokerStorageOptions {
-  /** Makes it one of several brokers, which leads only what the test assigns. A sole broker leads everything. */
+  /** Makes the broker a cluster member that leads only what the test assigns. By default it leads everything. */
   readonly member?: Pick<Broker, "cluster" | "connections">;
   /** The kinds of coordinator shard that a sole broker leads. Default: all. */
   readonly shardKinds?: readonly (typeof journalKinds)[number][];

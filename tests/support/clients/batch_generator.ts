@@ -78,7 +78,9 @@ export const recordFlaws = Object.keys(recordChanges);
 /** All flaws, and "none". */
 export const batchFlaws = [...Object.keys(batchChanges), ...recordFlaws, "wrong CRC"];
 
-/** Returns a batch of 2 to 6 records, dated within a second after `timestamp`, and the record that a flaw applies to. */
+/**
+ * Returns a batch of 2 to 6 records, dated within a second after `timestamp`, and the record that a flaw applies to.
+ */
 export function generateBatch(
   random: SeededRandom,
   { flaw, compression, timestamp }: { flaw: string; compression: Compression; timestamp: Int64 },

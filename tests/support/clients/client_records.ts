@@ -1,6 +1,6 @@
 /**
- * Records with which clients are tested: what differs easily between libraries (null and empty, repeated header names,
- * bytes that are no text), and the comparison of what was written with what was read.
+ * Test records for the cases in which client libraries tend to differ (null versus empty, repeated header names, binary
+ * data), and a comparison of written and consumed records.
  */
 
 import assert from "node:assert/strict";
@@ -10,17 +10,17 @@ export function base64(text: string): string {
   return new TextEncoder().encode(text).toBase64();
 }
 
-/** What a client cannot write or read, by its own design. */
+/** The record features that a client library supports. */
 export interface RecordLimits {
   readonly headers?: boolean;
   readonly timestamps?: boolean;
-  /** Whether a header may have no value, other than an empty one. */
+  /** Whether the client distinguishes a null header value from an empty one. */
   readonly nullHeaderValues?: boolean;
   /** Whether the order of headers with different names is kept where a name is repeated. */
   readonly headerOrder?: boolean;
 }
 
-/** Milliseconds of the first record; each next is a second younger, with one step back among them. */
+/** The timestamp of the first record, in ms. The others follow a second apart, with one out of order. */
 export const firstTimestamp = 1_700_000_000_000;
 
 export function canonicalRecords(limits: RecordLimits = {}): SentRecord[] {
@@ -60,7 +60,7 @@ function repeatedHeaders(limits: RecordLimits): (readonly [string, string | null
   return [...headers].sort(([a], [b]) => a < b ? -1 : a > b ? 1 : 0);
 }
 
-/** Asserts that what was read is what was written: in order, byte for byte, at the offsets from `baseOffset` on. */
+/** Asserts that `read` equals `written` in order and byte for byte, at consecutive offsets from `baseOffset`. */
 export function assertSameRecords(
   read: readonly ReadRecord[],
   written: readonly SentRecord[],

@@ -1,8 +1,8 @@
 /**
- * What every Kafka client must be able to do with the broker, as tests over any client: tests/clients/<client>_test.ts
- * names its client and what that one cannot do by its own design, and adds what is particular to it.
+ * The tests that every Kafka client library must pass. Each `tests/clients/libraries/<client>_test.ts` declares the
+ * features of its client, and may add its own tests.
  *
- * All tests of a suite share one broker and one client process; each has topics of its own.
+ * All tests of a suite share one broker and one client process. Each test has its own topics.
  */
 
 import assert from "node:assert/strict";
@@ -11,37 +11,36 @@ import { ClientError, ClientProcess, type Codec, codecs } from "../processes/cli
 import { assertSameRecords, base64, canonicalRecords, firstTimestamp, type RecordLimits } from "./client_records.ts";
 import { clientCommand, type Part } from "./toolchain.ts";
 
-/** What a client cannot do by its own design, or what only some can; what is left out is as with most. */
+/** The features of a client library. An omitted field has the value that is true of most clients. */
 export interface ClientTraits {
   readonly part: Part;
   readonly codecs?: readonly Codec[];
   readonly limits?: RecordLimits;
-  /** Whether it creates, describes and deletes topics. */
+  /** Whether the client can create, describe and delete topics. */
   readonly admin?: boolean;
   readonly describesTopicId?: boolean;
   readonly looksUpTimestamps?: boolean;
   readonly looksUpMaxTimestamp?: boolean;
   readonly idempotent?: boolean;
-  /** Whether its program reads many partitions with one consumer. */
+  /** Whether the client's test program can read many partitions with one consumer. */
   readonly readsTopics?: boolean;
-  /** Whether it gets a record that is larger than what it asked for at most. */
+  /** Whether the client can consume a record that exceeds its maximum fetch size. */
   readonly readsAboveFetchSize?: boolean;
 }
 
 export interface ClientContext {
   readonly broker: BrokerProcess;
   readonly client: ClientProcess;
-  /** A topic name that nobody else uses. */
+  /** Returns a unique topic name. */
   topic(name: string): string;
 }
 
-/** Registers `body` as a test of this client; a client that is not installed has it ignored. */
+/** Registers `body` as a test of this client. The test is ignored if the client is not installed. */
 export type ClientTest = (sentence: string, body: (context: ClientContext) => Promise<void>) => void;
 
 /**
- * Registers the tests of a client, and returns what registers more of them on the same broker and process.
- *
- * @param settings of the broker
+ * Registers the common tests for a client. Returns a function that adds tests on the same broker and process.
+ * @param settings the broker's settings
  */
 export function clientSuite(traits: ClientTraits, settings: Record<string, string> = {}): ClientTest {
   const installed = clientCommand(traits.part) !== null;
@@ -96,7 +95,7 @@ function recordTests({ codecs: supported = codecs, limits }: ClientTraits, test:
       assertSameRecords(records, written, { readLimits: limits });
     });
   }
-  test("appends batch after batch and reads on over their borders", async ({ client, topic }) => {
+  test("consumes across batch boundaries", async ({ client, topic }) => {
     const written = canonicalRecords(limits);
     const name = topic("batches");
     for (const record of written) await client.produce({ topic: name, records: [record] });
@@ -107,7 +106,7 @@ function recordTests({ codecs: supported = codecs, limits }: ClientTraits, test:
 }
 
 function timestampTests(test: ClientTest): void {
-  test("reads the broker's time where the topic wants it", async ({ client, topic }) => {
+  test("reads the broker's timestamps from a LogAppendTime topic", async ({ client, topic }) => {
     const name = topic("append-time");
     await createAndAwaitTopic(client, name, 1, { "message.timestamp.type": "LogAppendTime" });
     const before = Date.now();
@@ -155,7 +154,7 @@ function positionTests(traits: ClientTraits, test: ClientTest): void {
     assert.equal((await context.client.offset({ topic, at: "latest" })).offset, 10);
   });
   if (traits.looksUpTimestamps !== false) {
-    test("finds by timestamp the first record that is at least as young, also inside a batch", async (context) => {
+    test("finds the first offset at or after a timestamp, also inside a batch", async (context) => {
       const topic = await tenRecords(context, timestamps);
       const at = async (milliseconds: number) =>
         (await context.client.offset({ topic, at: firstTimestamp + milliseconds })).offset;
@@ -171,7 +170,7 @@ function positionTests(traits: ClientTraits, test: ClientTest): void {
     });
   }
   if (traits.looksUpMaxTimestamp) {
-    test("finds the youngest record wherever it is in the log", async ({ client, topic }) => {
+    test("finds the offset of the max timestamp in the middle of the log", async ({ client, topic }) => {
       const name = topic("max");
       const records = [3, 9, 4, 9, 1].map((second) => ({
         key: base64(`second ${second}`),
@@ -185,7 +184,7 @@ function positionTests(traits: ClientTraits, test: ClientTest): void {
       assert.deepEqual(found, { offset: 2, timestamp: firstTimestamp + 9_000 });
     });
   }
-  test("is told when it reads beyond the end of the log", async (context) => {
+  test("gets OFFSET_OUT_OF_RANGE beyond the end of the log", async (context) => {
     const topic = await tenRecords(context, timestamps);
     await assert.rejects(
       context.client.consume({ topic, from: 11, count: 1, timeoutMs: 10_000 }),
@@ -212,7 +211,7 @@ function positionTests(traits: ClientTraits, test: ClientTest): void {
     const { records } = await reading.result;
     assert.deepEqual(records.map(({ offset }) => offset), Array.from({ length: count }, (_, i) => 10 + i));
   });
-  test("gets the records that are there when a fetch for more has waited long enough", async (context) => {
+  test("gets fewer than fetch.min.bytes once fetch.max.wait.ms has passed", async (context) => {
     const topic = await tenRecords(context, timestamps);
     const fetch = { topic, from: 0, count: 10, minBytes: 10_000_000, maxWaitMs: 300 };
     assert.equal((await context.client.consumeKeys(fetch)).length, 10);
@@ -249,9 +248,7 @@ function sizeTests(traits: ClientTraits, test: ClientTest): void {
   });
 }
 
-/**
- * Creates a topic. In kaas it is there for everyone when that is answered; in Apache Kafka some time later.
- */
+/** Creates a topic and waits until it is usable, which in Apache Kafka is some time after the response. */
 export async function createAndAwaitTopic(
   client: ClientProcess,
   topic: string,
@@ -309,7 +306,7 @@ function deliveryTests(traits: ClientTraits, test: ClientTest): void {
   });
 }
 
-/** What keeps a fetch session of many partitions busy: some get records, others do not, in turns. */
+/** Exercises a fetch session with many partitions, of which a changing subset has new records. */
 function manyPartitionsTest(test: ClientTest): void {
   test("reads forty partitions with one consumer while they are written to, each in order and once", async (context) => {
     const { client, broker, topic } = context;
@@ -355,7 +352,7 @@ function adminTests(traits: ClientTraits, test: ClientTest): void {
     assert.ok(!(await client.listTopics()).includes(name));
   });
   if (traits.describesTopicId !== false) {
-    test("gets a topic of the same name as a new one, empty and with another id", async ({ client, topic }) => {
+    test("sees a recreated topic as empty, with a new topic ID", async ({ client, topic }) => {
       const name = topic("again");
       await createAndAwaitTopic(client, name, 1);
       const before = await client.describeTopic(name);

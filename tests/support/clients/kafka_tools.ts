@@ -78,7 +78,7 @@ async function runInSharedJvm(words: readonly string[]): Promise<ToolOutput> {
 async function runInOwnJvm(words: readonly string[], input: string): Promise<ToolOutput> {
   const child = startJvm(words, "piped");
   const writer = child.stdin.getWriter();
-  // A tool that ends without reading its input is no failure of ours.
+  // A tool may exit without reading its input.
   await writer.write(new TextEncoder().encode(input)).catch(() => {});
   await writer.close().catch(() => {});
   const { code, stdout, stderr } = await child.output();

@@ -1,4 +1,4 @@
-/** kcat as a process: what it prints, and records read through it. */
+/** Runs kcat, and parses the records that it prints. */
 
 import type { ReadRecord } from "../processes/client_process.ts";
 import { clientCommand } from "./toolchain.ts";
@@ -13,7 +13,7 @@ export interface KcatOutput {
 export async function kcat(bootstrap: string, args: readonly string[], input?: Uint8Array): Promise<KcatOutput> {
   const [program] = clientCommand("kcat")!;
   const child = new Deno.Command(program, {
-    // A broker that was just restarted is not waited for ten seconds.
+    // The default backoff would delay reconnecting to a restarted broker by up to ten seconds.
     args: ["-b", bootstrap, "-X", "reconnect.backoff.max.ms=500", ...args],
     stdin: "piped",
     stdout: "piped",

@@ -11,14 +11,13 @@ import { RawClient } from "./raw_client.ts";
 // deno-lint-ignore no-explicit-any
 export type Loose = any;
 
-/** The handlers of all APIs, by name, for their messages. */
+/** The handler of each API by name, used only for its request and response schemas. */
 export const servedApis = new Map(
   handlersOf({} as Broker).map((one) => [one.request.name.replace(/Request$/, ""), one]),
 );
 
-/** One connection. */
 export class LooseClient {
-  /** Texts that stand for topic ids. */
+  /** Maps placeholder strings in requests to topic IDs. */
   ids: Readonly<Record<string, string>> = {};
 
   constructor(readonly raw: RawClient) {}
@@ -39,7 +38,7 @@ export class LooseClient {
     return this.raw.call(request, response, version ?? request.maxVersion, this.#filled(request.members, fields));
   }
 
-  /** Creates ACLs. They are literal, for every host, and allow, unless they say otherwise. */
+  /** Creates ACLs. The defaults are a literal pattern, any host, and Allow. */
   async grant(...acls: SomeAcl[]): Promise<void> {
     const creations = acls.map(aclOf).map(aclToWire).map((acl) => ({ ...acl, resourcePatternType: acl.patternType }));
     for (const { errorCode } of (await this.call("CreateAcls", { creations })).results) assert.equal(errorCode, 0);
@@ -72,7 +71,9 @@ export function aclOf(acl: SomeAcl): Acl {
   return { principal: "User:alice", host: "*", ...resource, operation: "Read", permission: "Allow", ...acl };
 }
 
-/** Returns the settings for a listener SASL_PLAINTEXT with these users, and ACLs that let other listeners do everything. */
+/**
+ * Returns the settings for a listener SASL_PLAINTEXT with these users, and ACLs that let other listeners do everything.
+ */
 export function plainUsers(...users: string[]): Record<string, string> {
   const passwords = users.map((user) => `user_${user}="secret"`).join(" ");
   return {

@@ -1,6 +1,6 @@
 /**
- * Message sets of magic 0 and 1, written and read the way clients before Kafka 0.11 do, without a line of lib/protocol/records:
- * what they find wrong, such a client finds wrong.
+ * Encodes and decodes message sets of magic 0 and 1, as clients before Kafka 0.11 do. Shares no code with
+ * lib/protocol/records, so that it checks the broker independently. The layout of a message:
  *
  *     offset int64, size int32, CRC-32 uint32, magic int8, attributes int8, [timestamp int64], key, value
  */
@@ -22,7 +22,7 @@ const APPEND_TIME = 8;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** A message set; with `gzip` in one wrapper, whose messages have offsets relative to the first in magic 1. */
+/** Encodes a message set. With `gzip`, it is one wrapper message, whose inner offsets are relative in magic 1. */
 export function messageSet(
   magic: 0 | 1,
   messages: readonly { key?: string | null; value: string | null; timestamp?: number }[],
@@ -70,7 +70,7 @@ function bytesOf(text: string | null): Uint8Array | null {
   return text === null ? null : encoder.encode(text);
 }
 
-/** The messages of a fetched set, each of which must be of `magic` and have a right CRC; wrappers are opened. */
+/** Decodes a fetched message set, and decompresses wrappers. Asserts each message's magic and CRC. */
 export function messagesIn(magic: 0 | 1, set: Uint8Array): OldMessage[] {
   const messages: OldMessage[] = [];
   for (let at = 0; at < set.length;) {

@@ -1,6 +1,6 @@
 /**
- * A Kafka client of the plainest kind for tests of the broker: one connection, every byte under the test's control.
- * Requests and replies are values of lib/protocol's messages; whole frames and bare bytes can be sent as well.
+ * A minimal Kafka client with one connection, on which the test controls every byte. It sends and receives
+ * lib/protocol's messages, and can also send raw frames and bytes.
  *
  *     using client = await RawClient.connect(port);
  *     const reply = await client.call(metadataRequest, metadataResponse, 12, { topics: null, … });
@@ -11,13 +11,11 @@ import { requestHeaderVersion, responseHeaderVersion, writeRequestHeader } from 
 import type { Message } from "../../../lib/protocol/schema.ts";
 import { Writer } from "../../../lib/protocol/writer.ts";
 
-/** A reply with the number of the request it answers. */
 export interface NumberedReply<Value> {
   readonly correlationId: number;
   readonly body: Value;
 }
 
-/** See the file's head. */
 export class RawClient {
   #nextCorrelationId = 1;
   #buffer = new Uint8Array(64 * 1024);
@@ -54,7 +52,7 @@ export class RawClient {
     for (let sent = 0; sent < bytes.length;) sent += await this.connection.write(bytes.subarray(sent));
   }
 
-  /** The next reply on this connection, which must be one to `response` in `version`. */
+  /** Reads the next response, and decodes it as `response` in `version`. */
   async receive<Value>(response: Message<Value, unknown>, version: number): Promise<NumberedReply<Value>> {
     const frame = await this.receiveFrame();
     if (frame === null) throw new Error(`the broker closed the connection instead of sending ${response.name}`);
@@ -63,7 +61,7 @@ export class RawClient {
     return { correlationId, body: decode(response, version, frame, headerBytes) };
   }
 
-  /** Sends a request and gives the reply to it; no other reply may be on its way. */
+  /** Sends a request and returns its response. No other request may be in flight. */
   async call<Input, Value>(
     request: Message<unknown, Input>,
     response: Message<Value, unknown>,
@@ -129,7 +127,7 @@ export class RawClient {
   }
 }
 
-/** A request as it travels, its length in front. */
+/** Encodes a request with its header and length prefix. */
 export function requestFrame<Input>(
   request: Message<unknown, Input>,
   version: number,
@@ -145,7 +143,7 @@ export function requestFrame<Input>(
   return joined(writer.finish());
 }
 
-/** Chunks as one piece. */
+/** Concatenates the chunks. */
 export function joined(chunks: readonly Uint8Array[]): Uint8Array {
   const whole = new Uint8Array(chunks.reduce((bytes, chunk) => bytes + chunk.length, 0));
   let position = 0;

@@ -1,14 +1,13 @@
-/** What the Java client sees of transactions. */
+/** Helpers for reading with the Java client at isolation level read_committed. */
 
 import { until } from "../processes/broker_process.ts";
 import type { ClientProcess } from "../processes/client_process.ts";
 
-/** Settings of a consumer that reads no record before its transaction is committed. */
 export const committed = { "isolation.level": "read_committed" };
 
 /**
- * Resolves when no transaction of a partition is without its marker any more. Markers are written after the outcome stands,
- * and the one for a group's offsets may come before those for the records.
+ * Waits until every transaction in a partition has its marker. Markers are written after the outcome is decided, and
+ * the marker for a group's offsets may precede those for the records.
  */
 export async function allEnded(reader: ClientProcess, topic: string, partition: number, config = {}): Promise<void> {
   const place = { topic, partition, at: "latest", config } as const;

@@ -6,7 +6,7 @@ import { clientCommand } from "./toolchain.ts";
 /** The application counts the records by the number in their keys, modulo this. */
 export const GROUPS = 250;
 
-/** The application; it writes to stderr only. */
+/** Runs the Streams application as a process, which logs only to stderr. */
 export class Application {
   #child: Deno.ChildProcess;
   readonly #said: string[] = [];

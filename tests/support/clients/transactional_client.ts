@@ -1,6 +1,6 @@
 /**
- * A transactional producer of the plainest kind against simulated brokers: each method is one request to whoever keeps
- * what it is about, and gives the code of the answer.
+ * A minimal transactional producer for simulated brokers. Each method sends one request to the responsible leader or
+ * coordinator, and returns the error code.
  */
 
 import type { Clock } from "../../../lib/base/clock.ts";
@@ -28,28 +28,27 @@ import { txnOffsetCommitRequest, txnOffsetCommitResponse } from "../../../lib/pr
 import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import type { TestBroker } from "../brokers/test_broker.ts";
 
-/** The versions of requests that clients of a protocol use. */
+/** The API versions that clients use, by transaction protocol version (KIP-890). */
 const versions = {
   1: { add: 3, addOffsets: 3, produce: 11, offsets: 4, end: 4, init: 4 },
   2: { add: 3, addOffsets: 3, produce: 12, offsets: 5, end: 5, init: 5 },
 } as const;
 
-/** Where requests go. */
+/** Routes the client's requests to brokers. */
 export interface Servers {
   readonly clock: Clock;
-  /** The broker that keeps a partition, or a shard of coordinators' state. */
+  /** Returns the leader of a partition or coordinator shard. */
   at(place: TopicPartition): Pick<TestBroker, "call">;
   topicIdOf(topic: string): string;
 }
 
 export interface InitOptions {
   readonly timeoutMs?: number;
-  /** Names its own id and epoch (KIP-360). */
+  /** Sends the current producer ID and epoch in InitProducerId (KIP-360). */
   readonly again?: boolean;
   readonly version?: number;
 }
 
-/** See the file's head. */
 export class TransactionalClient {
   identity: ProducerIdentity = NO_PRODUCER;
   /** The next sequence number, by `topic/partition`. */

@@ -6,7 +6,7 @@ import { allEnded, committed } from "./read_committed.ts";
 
 type Consumed = { records: [offset: number, key: string][]; position: number };
 
-/** Waits for something new of each command; one that has ended meanwhile says why. */
+/** Waits for a new event `name` from each command. Rejects if a command ends first. */
 export async function goesOn(commands: readonly Running<unknown>[], name: ClientEvent["event"]): Promise<void> {
   await Promise.all(commands.map(({ events, until }) => {
     const seen = events.length;
@@ -15,10 +15,10 @@ export async function goesOn(commands: readonly Running<unknown>[], name: Client
 }
 
 /**
- * Each record of a partition is there once, and where it was acknowledged (null: it does not matter where). Only a producer
- * that is not idempotent may find its records in another order: it has several requests on their way.
- * @param options.settings of the reader
- * @param options.wasCutOff whether records without an acknowledgement may follow
+ * Asserts that each record is in its partition once, at its acknowledged offset (null: at any offset). Only a
+ * non-idempotent producer's records may be reordered, because it has several requests in flight.
+ * @param options.settings the consumer's settings
+ * @param options.wasCutOff whether unacknowledged records may follow
  */
 export async function verifyLog(
   client: ClientProcess,

@@ -1,4 +1,4 @@
-/** A share group on partition 0 of one topic, request by request. Works with real and simulated brokers. */
+/** Sends single share group requests for partition 0 of one topic, to a real or simulated broker. */
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
@@ -110,7 +110,7 @@ export class Sharer {
     return { errorCode, acknowledgeErrorCode, acquiredRecords, records, throttleTimeMs: reply.throttleTimeMs };
   }
 
-  /** Fetches once the partition is open. Returns the runs as `0-4#1 7-7#2`, with their delivery counts. */
+  /** Fetches once the partition is open. Returns the acquired ranges and delivery counts as `0-4#1 7-7#2`. */
   async take(terms: Parameters<Sharer["fetch"]>[0] = {}, ...verdicts: Verdict[]): Promise<string> {
     const { errorCode, acknowledgeErrorCode, acquiredRecords } = await this.fetch(terms, ...verdicts);
     assert.equal(acknowledgeErrorCode, ErrorCode.NONE);

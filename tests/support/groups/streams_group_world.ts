@@ -41,7 +41,7 @@ export function taskNames(tasks: TopicPartitions): string[] {
   return [...tasks].flatMap(([key, partitions]) => Array.from(partitions, (partition) => `${key}_${partition}`)).sort();
 }
 
-/** A member of the group `g`, which does what it is told. */
+/** A member of the streams group `g` that adopts every assignment it receives. */
 export class ToyThread {
   epoch = 0;
   owned = NO_PARTITIONS;

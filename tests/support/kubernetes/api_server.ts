@@ -14,7 +14,7 @@ import { runTool } from "./tools.ts";
 /** The administrator's bearer token. */
 export const ADMIN_TOKEN = "kaas-test-admin";
 
-/** Keeps its state over restarts, and ends with the test file. */
+/** The server keeps its state across restarts, and is stopped when the test file ends. */
 export class ApiServer {
   readonly #temporary = temporaryFolder();
   readonly folder = this.#temporary.path;

@@ -1,6 +1,6 @@
 /**
- * A Kubernetes API server in memory, with what its clients have to cope with: versions and conflicts, watches that end,
- * break off or are too old, deletion that waits for finalizers, and being away altogether.
+ * An in-memory Kubernetes API server. It simulates resource versions and conflicts, watches that end, fail or expire,
+ * finalizers, and outages.
  */
 
 import {
@@ -21,7 +21,7 @@ interface Change {
   readonly version: number;
   readonly plural: string;
   readonly event: WatchEvent & { readonly object: KubeObject };
-  /** What it was before, null where it is new. */
+  /** The object before the change; null if the change created it. */
   readonly before: KubeObject | null;
 }
 
@@ -32,16 +32,16 @@ interface Watcher {
   readonly end: (error: KubeError | null) => void;
 }
 
-/** What all clients share. */
+/** The server's state, shared by all clients from {@link api}. */
 export class FakeKube {
   #version = 100;
   #oldest = 0;
   readonly #objects = new Map<string, KubeObject>();
   readonly #changes: Change[] = [];
   readonly #watchers = new Set<Watcher>();
-  /** What the next requests fail with, whatever they ask for; null: nothing. */
+  /** While set, every request fails with this error. */
   failure: KubeError | null = null;
-  /** Requests by `VERB plural`, in order. */
+  /** All requests so far, each as `VERB plural`. */
   readonly requests: string[] = [];
 
   /** A client in a namespace. */
@@ -64,12 +64,12 @@ export class FakeKube {
     };
   }
 
-  /** Ends all watches: in order, or as if the connection broke. */
+  /** Ends all watches: cleanly, or with `error` as if the connection broke. */
   endWatches(error: KubeError | null = null): void {
     for (const watcher of [...this.#watchers]) watcher.end(error);
   }
 
-  /** Forgets what happened until now: watches that go on from there are told 410. */
+  /** Discards the change history, so that a watch from an older resource version gets 410 Gone. */
   compact(): void {
     this.#oldest = this.#version;
     this.#changes.length = 0;
@@ -212,7 +212,7 @@ export class FakeKube {
   }
 }
 
-/** Resolves when whatever could be done without time passing is done. */
+/** Resolves when all pending promise callbacks have run. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, 0));
 }
@@ -221,7 +221,7 @@ function keyOf({ plural, group, namespaced }: ResourceKind, namespace: string, n
   return `${group}/${plural}/${namespaced ? namespace : ""}/${name}`;
 }
 
-/** Tells a change as far as it is to be seen: what does not match any more is gone, what does so newly has been added. */
+/** Sends a change to a watcher. An object that starts or stops matching its selector is ADDED or DELETED. */
 function show({ event, before }: Change, { options, onEvent }: Pick<Watcher, "options" | "onEvent">): void {
   const was = before !== null && matches(before, options);
   const is = matches(event.object, options);
@@ -239,7 +239,7 @@ function matches({ metadata }: KubeObject, { labelSelector, fieldSelector }: Lis
   });
 }
 
-/** `over` on `under`, objects key by key. */
+/** Merges `over` into `under` recursively. Values other than objects are replaced. */
 function merge(under: unknown, over: unknown): unknown {
   if (!isRecord(under) || !isRecord(over)) return over;
   const merged: Record<string, unknown> = { ...under };

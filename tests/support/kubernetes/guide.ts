@@ -1,4 +1,4 @@
-/** Runs the commands of the guide and the reference for Kubernetes as they stand. */
+/** Runs the commands of the Kubernetes guide and reference as they are written. */
 import assert from "node:assert/strict";
 import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
@@ -8,7 +8,7 @@ import type { KubeServer } from "./kube.ts";
 import { outputOf } from "./tools.ts";
 
 const text = ["docs/guides/install-on-kubernetes.md", "docs/reference/kubernetes.md"].map(readSource).join("\n");
-/** The YAML examples of those pages. */
+/** The YAML examples of the guide and the reference. */
 export const examples = codeBlocks(text, "yaml");
 const commands = commandsIn(text).filter((command) => /^(kubectl|helm|kaas) /.test(command))
   // Without nodes, no pod becomes ready.

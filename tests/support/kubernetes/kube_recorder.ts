@@ -1,16 +1,16 @@
 /**
- * A proxy before an API server that keeps what was asked of it, and how it answered: a test can say which of its rights a
- * program used. It listens on loopback alone, with the API server's own certificate.
+ * A proxy in front of an API server that records each request and its status, so that a test can tell which RBAC
+ * permissions a program used. It listens only on loopback, with the API server's certificate.
  */
 
 import type { KubeServer } from "./kube.ts";
 
-/** One request, in the words of RBAC. */
+/** A request, described by the fields of an RBAC rule. */
 export interface RecordedRequest {
   readonly verb: string;
   /** `""` for the core group. */
   readonly group: string;
-  /** With its subresource, as rules have it: `kafkatopics/status`. */
+  /** Includes the subresource, as in RBAC rules: `kafkatopics/status`. */
   readonly resource: string;
   /** Null where the request names no object. */
   readonly name: string | null;
@@ -19,13 +19,13 @@ export interface RecordedRequest {
 
 export interface KubeRecorder {
   readonly url: string;
-  /** Path of the certificate that it shows. */
+  /** The path of the proxy's TLS certificate. */
   readonly certificate: string;
   readonly requests: readonly RecordedRequest[];
   close(): Promise<void>;
 }
 
-/** Starts the proxy before an API server of this machine. Where `forge` returns a body, that is the answer. */
+/** Starts a proxy for a local API server. If `forge` returns a body, the proxy responds with that instead. */
 export async function recordRequests(
   { port, kubeconfig }: KubeServer,
   forge: (request: Omit<RecordedRequest, "status">) => string | null = () => null,
@@ -60,14 +60,14 @@ export async function recordRequests(
   return { url: `https://127.0.0.1:${server.addr.port}`, certificate, requests, close };
 }
 
-/** What RBAC calls a request: `GET …/leases/x` is `get`, `GET …/leases` is `list`, with `watch=true` it is `watch`. */
+/** Maps an HTTP request to RBAC terms: `GET …/leases/x` is `get`, and `GET …/leases` is `list` or `watch`. */
 function requestOf(method: string, { pathname, searchParams }: URL): Omit<RecordedRequest, "status"> {
   const match = /^\/(?:api|apis\/([^/]+))\/[^/]+(?:\/namespaces\/[^/]+)?\/([^/]+)(?:\/([^/]+))?(?:\/([^/]+))?$/.exec(
     pathname,
   );
   const [, group = "", resource = pathname, name, subresource] = match ?? [];
   const isWatch = ["true", "1"].includes(searchParams.get("watch") ?? "");
-  // A list or watch of one object is one of a name, to RBAC.
+  // RBAC treats a field selector on `metadata.name` as a resource name.
   const selected = /(?:^|,)metadata\.name=([^,]+)/.exec(searchParams.get("fieldSelector") ?? "")?.[1];
   const verbs: Record<string, string> = {
     GET: isWatch ? "watch" : name === undefined ? "list" : "get",

@@ -1,14 +1,14 @@
 /**
- * What Kubernetes gives a pod for asking the API server: the server's address in the environment, and a token, a certificate
- * and the namespace as files at a place that is the same for all. Only the process that is started sees them there: it has a
- * mount namespace of its own.
+ * Gives a process the in-cluster credentials of a pod: the API server's address in the environment, and the token,
+ * certificate and namespace at the standard service account path. A mount namespace hides those files from other
+ * processes.
  */
 
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
 export interface PodAccess {
   readonly environment: Readonly<Record<string, string>>;
-  /** The beginning of a command line: what follows is run with the files in place. */
+  /** A command prefix that runs the rest of the command with the service account files mounted. */
   readonly wrapper: readonly string[];
   remove(): void;
 }
@@ -16,7 +16,7 @@ export interface PodAccess {
 export interface PodAccount {
   /** Address of the API server. */
   readonly server: string;
-  /** Path of its certificate. */
+  /** Path of the API server's certificate. */
   readonly certificate: string;
   readonly token: string;
   readonly namespace: string;

@@ -12,7 +12,7 @@ const words = [
 const expressions = { matchExpressions: [{ key: "zone", operator: "In", values: ["a"] }] };
 const podTerm = { topologyKey: "zone", labelSelector: expressions };
 
-/** Samples of what the schema leaves open, mostly because Kubernetes defines it. */
+/** Sample values for fields that the schema does not constrain, mostly because Kubernetes defines them. */
 const samples: Record<string, Manifest[]> = {
   settings: [{ "log.retention.ms": 86400000 }, { "auto.create.topics.enable": false }, { "num.partitions": "6" }],
   resources: [{ limits: { cpu: 2 } }, { requests: { cpu: 0.25, memory: "100Mi" } }],

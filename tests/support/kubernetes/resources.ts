@@ -15,7 +15,7 @@ export function conditionOf(resource: Manifest, type: string): Manifest {
   return resource?.status?.conditions?.find((one: Manifest) => one.type === type);
 }
 
-/** Waits until an object, or null if it does not exist, passes `test`. Resolves to it. */
+/** Polls an object until `test` accepts it, and returns it. `test` gets null while the object does not exist. */
 export async function objectWhen(
   kube: KubeServer,
   kind: ResourceKind,

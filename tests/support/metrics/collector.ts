@@ -23,7 +23,7 @@ export function attributesAt(message: Uint8Array, ...path: number[]): Record<str
   return Object.fromEntries(fieldsAt(message, ...path).map((pair) => [textAt(pair, 1), textAt(pair, 2, 1)]));
 }
 
-/** Starts a receiver that wants the header of its `environment`. */
+/** Starts a receiver that requires the header configured in its returned `environment`. */
 export function startCollector(tls?: Deno.TlsCertifiedKeyPem) {
   const received: { path: string; resource: Record<string, string>; item: Uint8Array }[] = [];
   const server = Deno.serve(

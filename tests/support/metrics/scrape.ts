@@ -1,4 +1,4 @@
-/** Reads `/metrics`, and sends what the tests of metrics have in common. */
+/** Helpers for the metrics tests: scraping `/metrics`, and committing offsets. */
 
 import assert from "node:assert/strict";
 import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol/messages/offset_commit.ts";

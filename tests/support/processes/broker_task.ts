@@ -5,7 +5,7 @@ import { repositoryFolder } from "../source/source_files.ts";
 
 interface Started {
   readonly child: Deno.ChildProcess;
-  /** What it wrote to stdout until its start line, that one included. */
+  /** The broker's stdout, up to and including the "broker started" line. */
   readonly output: string;
   /** Reads on until the process ends. Deno itself writes to stderr when it fills its cache. */
   ended(): Promise<{ code: number; output: string; stderr: string }>;

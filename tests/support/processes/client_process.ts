@@ -1,5 +1,5 @@
 /**
- * A real Kafka client as a process: a small program in the client's own language (tests/clients/<client>/) that reads
+ * A real Kafka client as a process: a small program in the client's own language (in tests/clients/programs) that reads
  * one JSON command a line from stdin, runs commands concurrently, and prints JSON lines:
  *
  *   → {"id": 1, "op": "produce", …}
@@ -16,13 +16,13 @@ import { clientCommand, type Part } from "../clients/toolchain.ts";
 export type Codec = "none" | "gzip" | "snappy" | "lz4" | "zstd";
 export const codecs: readonly Codec[] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
-/** Bytes are base64, null is null. */
+/** Keys and values are base64, or null. */
 export interface SentRecord {
   readonly partition?: number;
   readonly key: string | null;
   readonly value: string | null;
   readonly headers?: readonly (readonly [name: string, value: string | null])[];
-  /** Milliseconds; the client's clock where it is left out. */
+  /** In milliseconds. Default: the client's current time. */
   readonly timestamp?: number;
 }
 
@@ -38,7 +38,7 @@ export interface ReadRecord {
 export interface ProduceCommand {
   readonly topic: string;
   readonly records?: readonly SentRecord[];
-  /** Instead of records: keys `prefix-0`, `prefix-1`, …, values of that length, dealt to the partitions in turn. */
+  /** Replaces `records`: generates the keys `prefix-0`, `prefix-1`, …, round-robin over the partitions. */
   readonly generate?: {
     readonly count: number;
     readonly prefix: string;
@@ -50,27 +50,27 @@ export interface ProduceCommand {
   readonly idempotent?: boolean;
   readonly lingerMs?: number;
   readonly batchBytes?: number;
-  /** The client's own limit, where it has one. */
+  /** The client-side limit on request size, if the library has one. */
   readonly maxRequestBytes?: number;
   readonly timeoutMs?: number;
-  /** Settings by the client's own names, where it takes such. */
+  /** Native settings of the client library, if it accepts any. */
   readonly config?: Readonly<Record<string, unknown>>;
 }
 
-/** An offset, an end of the log, or the first record that is at least as young. */
+/** An offset, either end of the log, or the first record at or after a timestamp. */
 export type Start = number | "earliest" | "latest" | { readonly timestamp: number };
 
 export interface ConsumeCommand {
   readonly topic: string;
   readonly partition?: number;
   readonly from: Start;
-  /** Ends the command when so many records were read; without it, the timeout does. */
+  /** Ends the command after this many records. By default the command runs until its timeout. */
   readonly count?: number;
   readonly timeoutMs?: number;
   readonly minBytes?: number;
   readonly maxBytes?: number;
   readonly maxWaitMs?: number;
-  /** An event for each record. */
+  /** Whether to emit an event for each record. */
   readonly stream?: boolean;
   readonly config?: Readonly<Record<string, unknown>>;
 }
@@ -90,8 +90,8 @@ export interface MemberCommand {
   readonly clientId?: string;
   readonly protocol?: "classic" | "consumer";
   /**
-   * Of the classic protocol: range, roundrobin, sticky, cooperative-sticky (franz-go: several, with commas, the one liked
-   * best first); of the newer: uniform, range.
+   * The assignor. Classic protocol: range, roundrobin, sticky or cooperative-sticky; franz-go takes a comma-separated
+   * list in order of preference. Consumer protocol: uniform or range.
    */
   readonly strategy?: string;
   readonly instanceId?: string;
@@ -99,16 +99,16 @@ export interface MemberCommand {
   readonly heartbeatMs?: number;
   readonly rebalanceTimeoutMs?: number;
   readonly metadataMaxAgeMs?: number;
-  /** After each batch of records (default), by the client itself from time to time, or never. */
+  /** When to commit offsets: after each batch of records (default), by auto-commit, or never. */
   readonly commit?: "each" | "auto" | "none";
   readonly config?: Readonly<Record<string, unknown>>;
 }
 
 /** One transaction of a `transact` command. */
 export interface TransactionSpec extends Pick<ProduceCommand, "topic" | "records" | "generate"> {
-  /** Commits without it. */
+  /** Default: commit. */
   readonly end?: "commit" | "abort";
-  /** Tells "held" when everything is written, and ends when the command is stopped. */
+  /** Emits "held" after writing the records, and keeps the transaction open until the command is stopped. */
   readonly hold?: boolean;
 }
 
@@ -129,9 +129,9 @@ export interface CopyCommand {
   readonly groupId: string;
   readonly topic: string;
   readonly output: string;
-  /** At most so many records a transaction. */
+  /** The maximum number of records per transaction. */
   readonly batch?: number;
-  /** Aborts each such transaction instead, and does it again. */
+  /** Aborts every n-th transaction, and then repeats it. */
   readonly abortEvery?: number;
   readonly transactionTimeoutMs?: number;
   readonly sessionTimeoutMs?: number;
@@ -139,8 +139,8 @@ export interface CopyCommand {
 }
 
 /**
- * One producer that stays open and writes a record to each partition every few milliseconds, until it is stopped; the
- * first error that the client does not get over by itself ends it. Event: progress. kafka-clients 4.4 has it.
+ * A long-lived producer that writes a record to each partition every few milliseconds, until it is stopped or gets an
+ * error that the client does not retry. Event: progress. Implemented for kafka-clients 4.4.
  */
 export interface WriteCommand {
   readonly topic: string;
@@ -148,9 +148,9 @@ export interface WriteCommand {
   readonly config?: Readonly<Record<string, unknown>>;
   readonly everyMs?: number;
   readonly idempotent?: boolean;
-  /** Never waits for an acknowledgement, and ends with the records that have got one. */
+  /** Does not wait for acknowledgements, and returns only the records that were acknowledged. */
   readonly mayBeCutOff?: boolean;
-  /** Each round is a transaction. */
+  /** If set, each pass over the partitions is one transaction. */
   readonly transactionalId?: string;
 }
 
@@ -159,7 +159,7 @@ export type ClientEvent =
   | { readonly event: "positioned" | "record"; readonly offset: number }
   | {
     readonly event: "assigned" | "revoked" | "lost";
-    /** When, in ms since 1970 on this machine; of Go clients only. */
+    /** The time of the event, in epoch milliseconds. Only the Go clients report it. */
     readonly at?: number;
     readonly partitions: readonly (readonly [topic: string, partition: number])[];
   }
@@ -175,7 +175,7 @@ export type ClientEvent =
   }
   | { readonly event: "warning"; readonly message: string };
 
-/** What a client says went wrong. */
+/** An error reported by a client program. */
 export class ClientError extends Error {
   /** The broker's error code; null where the client failed by itself. */
   readonly code: number | null;
@@ -187,10 +187,10 @@ export class ClientError extends Error {
   }
 }
 
-/** A command that takes longer has lost its way: the client ignored its own time-outs. */
+/** A command that takes longer counts as hung: the client has ignored its own timeouts. */
 const longestCommandMs = 150_000;
 
-/** A command that runs: its events as they come, and its end. */
+/** A running command, with its events so far and its eventual result. */
 export interface Running<Result> {
   readonly id: number;
   readonly result: Promise<Result>;
@@ -238,15 +238,15 @@ export class ClientProcess {
     return this.start<{ records: ReadRecord[]; position: number }>("consume", command).result;
   }
 
-  /** Reads `count` records with text keys; what is returned is less to carry than `consume` returns. */
+  /** Like `consume`, but returns only offsets and text keys, which is cheaper for many records. */
   async consumeKeys(command: ConsumeCommand): Promise<{ offset: number; key: string }[]> {
     const read = this.start<{ records: [number, string][] }>("consume", { ...command, keysOnly: true });
     return (await read.result).records.map(([offset, key]) => ({ offset, key }));
   }
 
   /**
-   * Reads all partitions of a topic from their beginning with one consumer. Progress events tell how many records came.
-   * Not every client's program has it.
+   * Reads all partitions of a topic from the beginning with one consumer, and reports the record count in progress
+   * events. Not every client program implements this command.
    */
   consumeTopic(
     command: { topic: string; partitions: number; count: number; timeoutMs?: number },
@@ -283,7 +283,9 @@ export class ClientProcess {
     return this.start("member", command);
   }
 
-  /** A member of a share group, until it is stopped. Keys begin with their verdict: `ACCEPT-`, `RELEASE-` or `REJECT-`. */
+  /**
+   * A member of a share group, until it is stopped. Keys begin with their verdict: `ACCEPT-`, `RELEASE-` or `REJECT-`.
+   */
   share(command: { groupId: string; topic: string }): Running<unknown> {
     return this.start("share", command);
   }
@@ -296,18 +298,18 @@ export class ClientProcess {
     return this.start("copy", command);
   }
 
-  /** Ends with the offset of each record by partition; the i-th one of a partition has the key i. */
+  /** The result has each record's offset, by partition. The i-th record of a partition has the key i. */
   write(command: WriteCommand): Running<{ offsets: number[][] }> {
     return this.start("write", command);
   }
 
-  /** Lets a command end that runs until it is told to. */
+  /** Stops a long-running command, and returns its result. */
   async stop<Result>(running: Running<Result>): Promise<Result> {
     await this.start("stop", { target: running.id }).result;
     return await running.result;
   }
 
-  /** Ends a member: it leaves its group as its client does when it is closed. */
+  /** Closes a member's consumer, which leaves the group as its library normally does. */
   async stopMember(member: Running<unknown>): Promise<void> {
     await this.start("stop", { target: member.id }).result;
     await member.result;
@@ -320,13 +322,12 @@ export class ClientProcess {
     return this.start<{ offset: number | null; metadata: string | null }>("committed", command).result;
   }
 
-  /** Starts a command. */
   start<Result>(op: string, fields: object): Running<Result> {
     const id = this.#nextId++;
     const events: ClientEvent[] = [];
     const watchers = new Set<() => void>();
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
-    // Whoever waits for an event only must not be hit by the end as an unhandled rejection.
+    // Avoids an unhandled rejection if the caller awaits only an event.
     promise.catch(() => {});
     const timer = ["member", "share", "write"].includes(op)
       ? undefined
@@ -348,24 +349,24 @@ export class ClientProcess {
     return { id, events, result: promise, until: (wanted) => waitForEvent(waiting, wanted, promise) };
   }
 
-  /** Ends the process, and with it every command, each with an error that says why. */
+  /** Kills the client process, so that every pending command fails with the reason. */
   #giveUp(op: string): void {
     this.#errors.push(`The command ${op} did not end within ${longestCommandMs} ms.`);
     this.signal("SIGKILL");
   }
 
-  /** SIGSTOP and SIGCONT pause and resume; SIGKILL ends without a farewell to the broker. */
+  /** SIGSTOP and SIGCONT pause and resume the client. SIGKILL ends it without a LeaveGroup. */
   signal(signal: Deno.Signal): void {
     this.#child.kill(signal);
   }
 
-  /** Ends the process, whatever it is doing, and waits for that. */
+  /** Kills the client process, and waits for its exit. */
   async close(): Promise<void> {
     await this.#stdin.close().catch(() => {});
     try {
       this.#child.kill("SIGKILL");
     } catch {
-      // It ended by itself.
+      // The process has already exited.
     }
     await this.#finished;
   }

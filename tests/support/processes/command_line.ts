@@ -1,6 +1,4 @@
-/**
- * Runs command lines inside the test's own process, with everything they say kept.
- */
+/** Runs kaas commands in the test's process, and captures their output. */
 
 import type { CommandContext } from "../../../cli/command_context.ts";
 import { runCommandLine } from "../../../cli/program.ts";
@@ -12,7 +10,7 @@ export interface Ran {
   readonly err: string;
 }
 
-/** Runs `kaas ARGS`; `context` replaces what the command may touch. */
+/** Runs `kaas ARGS`. `context` overrides the command's environment, terminal and other dependencies. */
 export async function run(args: readonly string[], context: Partial<CommandContext> = {}): Promise<Ran> {
   let out = "";
   let err = "";

@@ -1,4 +1,4 @@
-/** Checks that a packaged broker has brought its console along. */
+/** Checks that a packaged broker serves the web console. */
 
 import assert from "node:assert/strict";
 

@@ -16,7 +16,7 @@ export interface Executable {
   /** The file, alone in a folder that only root may write to. */
   readonly path: string;
   readonly folder: string;
-  /** The bundled modules that were put in, one after the other. */
+  /** The concatenated source of the bundled modules. */
   readonly sources: string;
   remove(): Promise<void>;
 }

@@ -1,4 +1,4 @@
-/** Asks a broker's or a controller's health checks. */
+/** Queries the health endpoints of a broker or controller. */
 
 import assert from "node:assert/strict";
 import { type BrokerProcess, until } from "./broker_process.ts";
@@ -8,7 +8,7 @@ export interface Answer {
   readonly text: string;
 }
 
-/** Null where nobody answers. */
+/** Sends a GET request. Returns null if the port does not answer. */
 export async function ask(port: number, path: string): Promise<Answer | null> {
   try {
     const response = await fetch(`http://127.0.0.1:${port}${path}`, { signal: AbortSignal.timeout(5000) });
@@ -18,7 +18,7 @@ export async function ask(port: number, path: string): Promise<Answer | null> {
   }
 }
 
-/** The port of the health checks, of the broker's last start. */
+/** Returns the health port that the broker logged at its latest start. */
 export function healthPortOf(broker: Pick<BrokerProcess, "logs">): number {
   const port = [...broker.logs().matchAll(/"health":(\d+)/g)].at(-1)?.[1];
   assert.ok(port !== undefined, broker.logs());

@@ -74,7 +74,7 @@ export class ImportProcess implements AsyncDisposable {
     });
   }
 
-  /** Resolves when the copy has all that the source has now, in so many partitions. */
+  /** Waits until the import has `partitions` partitions, and has caught up with the source's current records. */
   untilUpToDate(partitions: number): Promise<void> {
     const sinceMs = Date.now();
     return this.until(

@@ -1,6 +1,6 @@
 /**
- * Machines whose clocks differ, on one machine: libfaketime (Debian's faketime) shifts what a program is told of the time
- * of day, and leaves its monotonic clock alone.
+ * Simulates clock skew between machines. libfaketime (Debian's faketime) shifts a process's wall clock, and leaves its
+ * monotonic clock alone.
  */
 import { isAvailable } from "./programs.ts";
 
@@ -13,10 +13,10 @@ const library = LIBRARIES.find((path) => {
   }
 });
 
-/** Whether there is such a library. */
+/** Whether libfaketime is installed. */
 export const hasMachineClocks = isAvailable("Debian's faketime", library !== undefined);
 
-/** The environment of a program whose clock is so many seconds ahead of (above 0) or behind this machine's. */
+/** Returns the environment variables that shift a process's wall clock by `seconds`, which may be negative. */
 export function clockOffBy(seconds: number): Record<string, string> {
   if (library === undefined) throw new Error("libfaketime is not installed");
   return {
@@ -27,7 +27,10 @@ export function clockOffBy(seconds: number): Record<string, string> {
   };
 }
 
-/** The environment of a program whose clock is off by what `file` says, such as `+1h`. It is reread every second. */
+/**
+ * Returns the environment variables that shift the wall clock by the offset in `file`, such as `+1h`. The file is
+ * reread every second.
+ */
 export function clockSetBy(file: string): Record<string, string> {
   const { FAKETIME: _, ...environment } = clockOffBy(0);
   return { ...environment, FAKETIME_TIMESTAMP_FILE: file, FAKETIME_CACHE_DURATION: "1" };

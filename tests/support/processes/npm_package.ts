@@ -24,7 +24,7 @@ export class NpmProject implements Disposable {
     );
   }
 
-  /** The project's commands come first, and Deno begins with an empty cache. */
+  /** Puts the project's executables first on the PATH, and gives Deno an empty cache. */
   get environment(): Record<string, string> {
     return {
       PATH: `${this.folder}/node_modules/.bin:${Deno.env.get("PATH")}`,

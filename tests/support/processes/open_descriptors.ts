@@ -1,6 +1,6 @@
 /**
- * The descriptors of this process, as the system sees them. Read by another program: with the rights that tests run with,
- * Deno does not let a process look into `/proc` itself.
+ * Lists the open file descriptors of this process. Runs `find`, because the tests' Deno permissions do not allow
+ * reading `/proc`.
  */
 
 /** Paths that this process has open below `folder` (an absolute path). Linux only. */

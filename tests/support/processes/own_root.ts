@@ -24,7 +24,7 @@ export function mayHaveOwnRoot(): boolean {
 
 export class OwnRoot implements Disposable {
   readonly #temporary = temporaryFolder();
-  /** Holds the volumes. Lines see it at the same path. */
+  /** Holds the volumes. Shell commands see this folder at the same path. */
   readonly folder = this.#temporary.path;
   readonly #env: Record<string, string>;
 

@@ -6,7 +6,7 @@
  */
 
 const FIRST_PORT = 12_000;
-/** Apache Kafka also listens 10,000 higher. That is still below the ports that the system gives to connections. */
+/** Apache Kafka also listens 10,000 ports higher, which must stay below the ephemeral port range. */
 const PORT_COUNT = 10_000;
 /** The distance between the ports of a broker's workers. */
 const STEP = 100;

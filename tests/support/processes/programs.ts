@@ -10,7 +10,7 @@ export function succeeds(command: string, ...args: string[]): boolean {
   }
 }
 
-/** Returns `isThere`. If it is false, reports that tests are skipped, or throws where none may be. */
+/** Returns `isThere`. If it is false, reports that tests are skipped, or throws if skipping is not allowed. */
 export function isAvailable(what: string, isThere: boolean): boolean {
   if (isThere) return true;
   const message = `${what} is missing, so the tests that need it cannot run`;

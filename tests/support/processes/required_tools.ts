@@ -1,4 +1,6 @@
-/** The programs that Apache Kafka, the oracle and the benchmarks need, so that a missing one is named before any work. */
+/**
+ * The programs that Apache Kafka, the oracle and the benchmarks need, so that a missing one is named before any work.
+ */
 
 import { existsSync } from "node:fs";
 

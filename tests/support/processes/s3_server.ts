@@ -18,7 +18,7 @@ export class S3Server implements AsyncDisposable {
   readonly url = "s3://backups";
   readonly #ports = { master: freePort(), volume: freePort(), filer: freePort(), s3: freePort() };
   readonly endpoint = `http://127.0.0.1:${this.#ports.s3}`;
-  /** What kaas needs to reach this server. */
+  /** The environment variables with which kaas reaches this server. */
   readonly environment = {
     AWS_ENDPOINT_URL: this.endpoint,
     AWS_ACCESS_KEY_ID: s3Keys.accessKeyId,
@@ -39,7 +39,7 @@ export class S3Server implements AsyncDisposable {
 
   /** Starts the process on the same data and ports. Resolves when it stores objects. */
   async restart(): Promise<void> {
-    // Each part also listens 10,000 ports higher.
+    // Each SeaweedFS component also listens 10,000 ports higher.
     const ports = Object.entries(this.#ports).map(([part, port]) => `-${part}.port=${port}`);
     this.#child = new Deno.Command(s3Tool("weed")!, {
       args: [
@@ -83,8 +83,8 @@ export class S3Server implements AsyncDisposable {
 }
 
 /**
- * Plays the services from which AWS's roles get credentials. `ways` has the variables of each kind of role, by a text that
- * its last request in `asked` contains.
+ * Fakes the services that issue credentials for AWS roles. `ways` has the environment variables for each kind of role,
+ * keyed by a string that the role's last request in `asked` must contain.
  */
 export function roleServices() {
   const folder = temporaryFolder();

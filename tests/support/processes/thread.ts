@@ -1,4 +1,6 @@
-/** A broker's thread without the rest of the program: main.ts would have its types checked as a thread's. */
+/**
+ * The entry point of a broker's threads in tests. With main.ts, Deno would type-check the whole program as worker code.
+ */
 
 import { serveThread } from "../../../lib/broker/thread_entry.ts";
 

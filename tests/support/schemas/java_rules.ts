@@ -1,4 +1,6 @@
-/** How Confluent's Java serializers treat Protobuf. They are not in Maven Central, so tests follow their rules instead. */
+/**
+ * How Confluent's Java serializers treat Protobuf. They are not in Maven Central, so tests follow their rules instead.
+ */
 
 const order = (tags: string) =>
   `syntax = "proto3"; package shop;

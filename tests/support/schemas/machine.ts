@@ -26,7 +26,7 @@ export class Machine {
   }
 }
 
-/** Afterwards, checks that a power failure changes nothing. */
+/** Defines a registry test, which ends by checking that the registry's state survives a power failure. */
 export function registryTest(name: string, test: (rest: Rest, machine: Machine) => Promise<void>): void {
   Deno.test(name, async () => {
     const machine = new Machine();

@@ -1,4 +1,4 @@
-/** Registers schemas on several brokers at once, and checks that an answered ID means one schema everywhere. */
+/** Registers schemas on several brokers at once, and checks that each returned ID means one schema on all. */
 
 import assert from "node:assert/strict";
 import { SCHEMA_SHARDS } from "../../../lib/cluster/membership/shard_layout.ts";
@@ -15,7 +15,7 @@ export function registryOwnerIn(assignment: string): number {
 }
 
 export class Registrations {
-  /** The answered IDs, by the name of their record. */
+  /** The returned schema IDs, by Avro record name. */
   readonly ids = new Map<string, number>();
   #rounds = 0;
 
@@ -44,7 +44,7 @@ export class Registrations {
   }
 }
 
-/** Like the serializers, tries again after a server's error or a lost connection, and after nothing else. */
+/** Retries only after a server error or a lost connection, as Confluent's serializers do. */
 async function patiently(broker: Rest, line: string, input?: object) {
   let reply!: Awaited<ReturnType<Rest["call"]>>;
   const attempt = () => broker.call(line, input).catch((error) => ({ status: 503, json: error }));

@@ -15,12 +15,12 @@ export function record(name: string, types: Record<string, unknown> = {}) {
   return { type: "record", name, fields };
 }
 
-/** Returns the body of a request for a schema, which is a text or else JSON. */
+/** Returns a request body with this schema, which is serialized as JSON unless it is a string. */
 export function submitted(schema: unknown, more = {}) {
   return { schema: typeof schema === "string" ? schema : JSON.stringify(schema), ...more };
 }
 
-/** Returns the part of a request that has one reference. */
+/** Returns the `references` field of a request, with one reference. */
 export function uses(name: string, subject: string, version = 1) {
   return { references: [{ name, subject, version }] };
 }
@@ -75,7 +75,7 @@ export class Rest {
   }
 }
 
-/** Checks that a packaged broker has brought all formats along. Each type becomes a subject. */
+/** Checks that a packaged broker supports all schema types. Registers one subject per type. */
 export async function checkRegistry(url: string): Promise<void> {
   const rest = Rest.at(url);
   const proto = 'import "google/type/color.proto"; message A { optional google.type.Color a = 1 [deprecated = true]; }';

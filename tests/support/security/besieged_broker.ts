@@ -65,7 +65,7 @@ export class BesiegedBroker implements AsyncDisposable {
     return new BesiegedBroker(process, pki, ports, admin, ordinary, { name: "t", topicId });
   }
 
-  /** Runs `use` on each of so many connections of a user at once, and then closes them. */
+  /** Opens `count` connections as `user`, runs `use` on all concurrently, and closes them. */
   async as<T>(user: string, count: number, use: (client: LooseClient, index: number) => Promise<T>): Promise<T[]> {
     const clients = await Promise.all(Array.from({ length: count }, () => LooseClient.connect(this.ports.sasl, user)));
     return await Promise.all(clients.map(use)).finally(() => clients.forEach(({ raw }) => raw.close()));
@@ -99,12 +99,14 @@ export class BesiegedBroker implements AsyncDisposable {
     return (await scrape(this.ports.health))[`kaas_memory_pool_${name}{pool="${pool}"}`];
   }
 
-  /** The most memory that the process has had. */
+  /** The peak resident memory of the broker's process. */
   peakBytes(): number {
     return 1024 * Number(/VmHWM:\s*(\d+)/.exec(this.pki.run("cat", `/proc/${this.process.pid()}/status`))![1]);
   }
 
-  /** Checks that the session has held, that no memory stays charged, and that a SIGKILL loses no acknowledged record. */
+  /**
+   * Checks that the session has held, that no memory stays charged, and that a SIGKILL loses no acknowledged record.
+   */
   async verify(): Promise<void> {
     for (const pool of ["requests", "responses", "decompression", "console"]) {
       await until(async () => await this.pool(pool) === 0, `the pool for ${pool} to be empty`);
@@ -148,7 +150,7 @@ export async function hugeCertificates({ pki, ports }: BesiegedBroker, count = 2
   }));
 }
 
-/** Returns a DescribeGroups of so many names. */
+/** Returns a DescribeGroups request with `length` group IDs. */
 export function manyGroupsFrame(length: number): Uint8Array {
   const groups = Array.from({ length }, (_, at) => at.toString(36));
   return requestFrame(describeGroupsRequest, 5, { groups, includeAuthorizedOperations: false }, { correlationId: 0 });
@@ -166,7 +168,7 @@ export async function unfinishedRequests(broker: BesiegedBroker, meanwhile: () =
   });
 }
 
-/** Returns a small batch that holds so many zeros. */
+/** Returns a small gzip batch whose record has `bytes` zero bytes. */
 function bombOf(bytes: number): Uint8Array {
   return buildBatch({
     timestamp: Date.now(),
@@ -175,7 +177,10 @@ function bombOf(bytes: number): Uint8Array {
   });
 }
 
-/** Opens a message of 31 MiB in the console 64 times, and reads none; then reads it `reads` times. Resolves to the first statuses. */
+/**
+ * Requests a record of 31 MiB from the console 64 times at once without reading the responses, and then downloads it
+ * `reads` times. Resolves to the HTTP statuses of the 64 requests.
+ */
 export async function hugeMessages(broker: BesiegedBroker, reads = 0): Promise<number[]> {
   const { baseOffset: offset } = await new WireClient(broker.admin.raw).produce("t", bombOf(31 << 20), { version: 9 });
   const { body: token } = await broker.process.call("login", {}, { authorization: `Basic ${btoa("tenant:secret")}` });

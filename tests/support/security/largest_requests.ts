@@ -18,7 +18,7 @@ export interface LargeRequest {
   frame(): Uint8Array;
 }
 
-/** What the requests name: `name` stands in every text, and distinct texts start with it. */
+/** The resource that requests address. String fields are `name`, or start with it if they must be distinct. */
 export interface Target {
   readonly name: string;
   readonly topicId: string;
@@ -71,7 +71,7 @@ export function* largestRequests(target: Target, scale = 1): Iterable<LargeReque
   }
 }
 
-/** Copies a schema, so that a structure that it uses in several places has an identity in each. */
+/** Deep-copies a schema, so that a struct that is used in several places is a distinct object in each. */
 function unshared(members: readonly MemberSpec[]): MemberSpec[] {
   const copy = (spec: FieldSpec): FieldSpec => ({
     ...spec,

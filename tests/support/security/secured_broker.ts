@@ -28,7 +28,7 @@ export function assertNoSecret(text: string, ...more: string[]): void {
 }
 
 export class SecuredBroker implements AsyncDisposable {
-  /** What must not appear in its output, besides {@link PASSWORD}. */
+  /** Strings that must not appear in the broker's output, besides {@link PASSWORD}. */
   readonly secrets: string[] = [];
 
   private constructor(readonly pki: Pki, readonly process: BrokerProcess, readonly ports: Record<string, number>) {}

@@ -18,7 +18,7 @@ import {
   type OpenMode,
 } from "../../../lib/volume/disk/disk.ts";
 
-/** What the machines on one disk share. */
+/** The NFS server's state, shared by all machines that mount one disk. */
 interface Server {
   readonly clients: CachingDisk[];
   readonly recalls: Map<string, Promise<void>>;
@@ -30,7 +30,7 @@ function serverOf(disk: Disk): Server {
   return servers.get(disk) ?? servers.set(disk, { clients: [], recalls: new Map() }).get(disk)!;
 }
 
-/** Gives the delegation of a file to a machine that then dies. The result ends that machine's NFS lease. */
+/** Gives a file's NFS delegation to a dead machine. Returns a function that expires that machine's NFS lease. */
 export function delegateToDeadMachine(disk: Disk, path: string): () => void {
   const { promise, resolve } = Promise.withResolvers<void>();
   serverOf(disk).recalls.set(path, promise);
@@ -39,7 +39,7 @@ export function delegateToDeadMachine(disk: Disk, path: string): () => void {
 
 type Cache<T> = Map<string, { value: T; readonly untilMs: number }>;
 
-/** See the file's head. A file that a read found missing stays so only with `lookups` of "all" (NFS: lookupcache). */
+/** A read caches that a file is missing only if `lookups` is "all", as with the NFS option lookupcache. */
 export class CachingDisk implements Disk {
   readonly #server: Server;
   readonly #attributes: Cache<FileStat> = new Map();
@@ -130,7 +130,7 @@ export class CachingDisk implements Disk {
     return this.disk.space(path);
   }
 
-  /** Changes names. The server looks up the last component of each path. */
+  /** Runs an operation that changes directory entries. The server resolves the last component of each path. */
   async #change<T>(paths: readonly string[], run: (...resolved: string[]) => Promise<T>): Promise<T> {
     const folders = paths.map(dirname);
     for (const [at, folder] of folders.entries()) {
@@ -159,7 +159,7 @@ export class CachingDisk implements Disk {
   #forgetNamesIn(folder: string): void {
     const isBelow = (path: string) => path.startsWith(folder) && path[folder.length] === "/";
     const isInside = (path: string) => isBelow(path) && !path.includes("/", folder.length + 1);
-    // A name that now leads to another folder also leads to other files.
+    // If a subfolder was renamed, the cached entries below its old name are stale too.
     const isForgotten = this.#renamed.keys().some(isInside) ? isBelow : isInside;
     for (const cache of [this.#attributes, this.#missing, this.#renamed]) {
       for (const path of cache.keys()) if (isForgotten(path)) cache.delete(path);

@@ -1,10 +1,10 @@
-/** Disks that keep a promise less than they should: for proving that the simulation notices. */
+/** Disks that each break one guarantee, to prove that the simulation detects the resulting bugs. */
 
 import { isTemporaryName } from "../../../lib/partition_state.ts";
 import type { Disk, Entry, FileHandle, FileStat, OpenHints, OpenMode } from "../../../lib/volume/disk/disk.ts";
 import { isOwnerName } from "../volumes/fenced_names.ts";
 
-/** Passes everything on; the base of the others. */
+/** Forwards every call to `disk`. The base class of the flawed disks. */
 export class DiskWrapper implements Disk {
   constructor(protected readonly disk: Disk) {}
 
@@ -47,14 +47,12 @@ export class DiskWrapper implements Disk {
   }
 }
 
-/** Storage that forgets to sync folders. */
 export class WithoutFolderSync extends DiskWrapper {
   override syncFolder(): Promise<void> {
     return Promise.resolve();
   }
 }
 
-/** Storage that forgets to sync files. */
 export class WithoutFileSync extends DiskWrapper {
   override async open(path: string, mode: OpenMode, hints?: OpenHints): Promise<FileHandle> {
     return withoutSync(await super.open(path, mode, hints));
@@ -74,7 +72,7 @@ function withoutSync(handle: FileHandle): FileHandle {
   };
 }
 
-/** Waits before each asynchronous call for what the test wants: a process that is held up anywhere. */
+/** Awaits `before` ahead of each asynchronous call, so that a test can pause a process at any disk call. */
 export class HeldUpDisk extends DiskWrapper {
   #calls = 0;
 
@@ -112,7 +110,7 @@ export class HeldUpDisk extends DiskWrapper {
   }
 }
 
-/** Storage that deposes nobody: it sees no owner folder but its own, and no temporary file. */
+/** Disables fencing: listings hide other owners' folders and all temporary files, so no former owner is deposed. */
 export class WithoutFence extends DiskWrapper {
   #own = "";
 

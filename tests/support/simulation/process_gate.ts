@@ -1,9 +1,10 @@
 /**
- * A process in a simulation of several: its view of time and of the disk, which end while it is paused or dead, and lag
- * while its volume hangs. All processes share one disk and one time; each has a wall clock that is off by something.
+ * One simulated process's view of the clock and the disk. Both block while the process is paused or dead, and disk
+ * calls are delayed while its volume hangs. All processes share one disk and one time, but each has its own wall clock
+ * offset.
  *
- * Whatever a process awaits (a timer, the disk) is where it can be stopped: a paused one goes on from there later, with
- * the time that has passed meanwhile; a dead one never does.
+ * A process can be stopped wherever it awaits a timer or the disk. A paused process later resumes there, and sees that
+ * time has passed. A dead process never resumes.
  */
 
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
@@ -16,13 +17,12 @@ export interface GateOptions {
   readonly attributeCacheMs?: number;
   /** Whether the process's clocks stand still while it is paused, which no machine's wall clock does. */
   readonly clockStops?: boolean;
-  /** Called when the process removes a file, with whether it has it open itself. */
+  /** Called when the process removes a file. `isOpen` says whether the same process has the file open. */
   removing?(path: string, isOpen: boolean): Promise<void>;
 }
 
-/** See the file's head. */
 export class ProcessGate {
-  /** How often the process has each file open. */
+  /** The number of open handles, by path. */
   readonly #open = new Map<string, number>();
   #blocked = 0;
   #dead = false;
@@ -79,7 +79,7 @@ export class ProcessGate {
     this.#wallJumpMs += ms;
   }
 
-  /** SIGSTOP, or the suspension of its machine, which only the wall clock counts. */
+  /** Simulates SIGSTOP. With `isSuspended`, suspends the machine instead, so that only the wall clock advances. */
   pause(isSuspended = false): void {
     this.#isSuspended = isSuspended;
     if (this.#blocked++ === 0) this.#pausedAtMs = this.world.monotonicMs();
@@ -103,18 +103,18 @@ export class ProcessGate {
     this.#waiting = [];
   }
 
-  /** Every operation of this process on the volume takes until then. */
+  /** Blocks all disk operations of this process for the next `ms`. */
   stallDisk(ms: number): void {
     this.#stalledUntilMs = this.world.monotonicMs() + ms;
   }
 
-  /** Resolves when the process may go on. */
+  /** Resolves when the process is not paused. Never resolves for a dead process. */
   pass(): Promise<void> | void {
     if (this.isRunning) return;
     return new Promise((resolve) => this.#dead || this.#waiting.push(resolve));
   }
 
-  /** Resolves when the process may go on, and its volume answers. */
+  /** Like {@link pass}, but also waits for the end of a disk stall. */
   async passToDisk(): Promise<void> {
     await this.pass();
     while (this.world.monotonicMs() < this.#stalledUntilMs) {
@@ -124,7 +124,7 @@ export class ProcessGate {
     }
   }
 
-  /** Does something on the volume, held up on the way there and back. */
+  /** Runs a disk operation. A pause or a stall can delay both its start and its result. */
   async through<T>(run: () => Promise<T>): Promise<T> {
     await this.passToDisk();
     try {
@@ -238,7 +238,7 @@ class GatedHandle implements FileHandle {
     this.#isOpen = false;
   }
 
-  /** In the order asked, also where a call is held up before it reaches the handle. */
+  /** Keeps a handle's calls in order, even if the gate delays one of them. */
   #through<T>(run: () => Promise<T>): Promise<T> {
     const turn = this.#last.then(() => this.gate.through(run));
     this.#last = turn.catch(() => {});

@@ -1,7 +1,4 @@
-/**
- * Chance that comes from a seed alone: the same seed gives the same numbers, on every machine (sfc32, seeded by
- * splitmix32).
- */
+/** A deterministic random number generator: sfc32, seeded by splitmix32. */
 
 import type { Random } from "../../../lib/base/clock.ts";
 
@@ -51,7 +48,7 @@ export class SeededRandom implements Random {
     return items[this.below(items.length)];
   }
 
-  /** An own stream of chance: drawing from it does not move this one on. */
+  /** Returns an independent generator, whose use does not advance this generator. */
   fork(): SeededRandom {
     return new SeededRandom(this.#uint32());
   }

@@ -1,4 +1,4 @@
-/** Time that moves only when a test says so. */
+/** A clock that advances only when the test advances it. */
 
 import type { Clock, Timer } from "../../../lib/base/clock.ts";
 
@@ -31,7 +31,7 @@ export class SimulatedClock implements Clock {
     return { cancel: () => void this.#pending.delete(pending) };
   }
 
-  /** Lets `ms` pass, firing what falls due in order. */
+  /** Advances the clock by `ms`, and fires the due timers in order. */
   advance(ms: number): void {
     const endMs = this.#monotonicMs + ms;
     for (let next = this.#next(endMs); next !== null; next = this.#next(endMs)) {
@@ -42,7 +42,7 @@ export class SimulatedClock implements Clock {
     this.#monotonicMs = endMs;
   }
 
-  /** Sets the wall clock back or forth; monotonic time goes on as it was. */
+  /** Shifts the wall clock by `ms`, which may be negative. The monotonic clock is not affected. */
   jumpWall(ms: number): void {
     this.#wallOffsetMs += ms;
   }

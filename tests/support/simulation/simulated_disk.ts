@@ -1,22 +1,24 @@
 /**
- * A {@link Disk} that loses, tears and fails, all of it from one seed. The fault model:
+ * A {@link Disk} with lost writes, torn writes and I/O errors, all determined by one seed.
  *
- * - **Crash.** After the n-th operation, or when told to, the machine stops: every later call fails, and what was under
- *   way had any part of its effect. {@link SimulatedDisk.restart} gives the disk of the next start: unsynced bytes
- *   survived as any torn part (none, all, a prefix, any sectors, zeros in place of data), and so did creations, renames
- *   and removals that no sync of their folder covered. What was synced is whole.
- * - **Failed sync.** The pages are lost: any part of them reached the volume, no later sync brings the rest, although it
- *   succeeds. Every handle that was open then is told once. Programs go on reading the pages from the cache, or no longer
- *   do.
- * - **Errors.** Reads, writes, syncs, opens and changes of names fail with EIO, writes and creations with ENOSPC, by
- *   rates or because the volume is full. A write that fails may have written a part; a change of names that fails may
- *   have happened (the answer was lost).
- * - **Time.** Asynchronous calls take some turns of the event loop, a sync many: others go on meanwhile.
- * - **Folders by handle.** As on NFS, a change of names looks its folders up first and takes effect later, even if they
- *   were renamed in between.
+ * The fault model:
+ * - **Crash.** After the n-th operation, or on demand, the machine stops. Every later call fails, and calls in flight
+ *   may have a partial effect. {@link SimulatedDisk.restart} returns the disk after the reboot. Synced data is intact.
+ *   Any part of the unsynced bytes survives (none, all, a prefix, some sectors, or zeros in place of data), as does any
+ *   subset of the creations, renames and removals that no folder sync has covered.
+ * - **Failed sync.** Any part of the dirty pages reaches the volume. Later syncs succeed, but do not write the rest.
+ *   Each handle that was open at the time gets the error once. The lost pages may or may not stay readable in the
+ *   cache.
+ * - **Errors.** Reads, writes, syncs, opens and directory operations fail with EIO, and writes and creations with
+ *   ENOSPC, at configured rates or because the volume is full. A failed write may be partial. A failed directory
+ *   operation may have taken effect, as if its response was lost.
+ * - **Time.** Asynchronous calls take a few turns of the event loop, and a sync takes many. Other calls run meanwhile.
+ * - **Folders by handle.** As on NFS, a directory operation resolves its folders first and takes effect later, even if
+ *   they were renamed in between.
  *
- * One host sees the volume here, so caches never differ and handles are never stale. Every call is counted and leaves
- * one line in the log of a failing seed.
+ * Only one host uses the volume, so caches never differ and handles are never stale.
+ *
+ * Every call is counted, and adds one line to the log that a failing seed prints.
  */
 
 import type { Clock } from "../../../lib/base/clock.ts";
@@ -34,35 +36,33 @@ import type { SeededRandom } from "./seeded_random.ts";
 import { type DiskAccess, fail, type FaultRates, LogLine, NO_FAULTS, SimulatedHandle } from "./simulated_handle.ts";
 import { FileNode, FolderNode, type Node, type Place, Volume } from "./simulated_volume.ts";
 
-/** No schedule needs so many calls of one start of the machine. */
+/** More calls than this without a restart indicate an endless loop. */
 const ENDLESS_CALLS = 200_000;
-/** A program that has not called for this many turns of the event loop waits for something else than the disk. */
+/** The disk counts as idle after this many turns of the event loop without a call in flight. */
 const IDLE_TURNS = 40;
 
 export interface SimulatedDiskOptions {
   readonly random: SeededRandom;
   readonly volume?: Volume;
-  /** Dates what is written. */
+  /** Provides the modification times of files. */
   readonly clock?: Clock;
   /** Starts of the machine so far; part of {@link Disk.writerId}. */
   readonly starts?: number;
-  /** Gets one entry for each call, whose text is complete when the call is. */
+  /** Receives one log entry per call. The entry gets its outcome when the call finishes. */
   readonly journal?: unknown[];
   /** Longest time of a sync, in turns of the event loop. */
   readonly syncTurns?: number;
-  /** May hold a call up: before each lookup of a folder, and before the call takes effect. */
+  /** Can delay a call. It is awaited before each folder lookup, and before the call takes effect. */
   readonly delay?: (call: string) => Promise<void> | void;
 }
 
-/** See the file's head. */
 export class SimulatedDisk implements Disk {
   readonly writerId: string;
   faults: FaultRates = NO_FAULTS;
-  /** Room for file contents; writes beyond it find no space. */
+  /** Writes fail with ENOSPC once the files' total size would exceed this. */
   capacityBytes = Infinity;
   /** Calls so far. */
   operations = 0;
-  /** Handles open now. */
   openHandles = 0;
   /** Asynchronous calls under way. */
   inFlight = 0;
@@ -103,7 +103,7 @@ export class SimulatedDisk implements Disk {
     this.#crashed = true;
   }
 
-  /** The disk as the next start of the machine finds it; this one is dead from now on. */
+  /** Crashes this disk, and returns a new disk with the contents that survive the reboot. */
   restart(): SimulatedDisk {
     this.#crashed = true;
     const random = this.#random.fork();
@@ -117,7 +117,7 @@ export class SimulatedDisk implements Disk {
     });
   }
 
-  /** No more faults, and room for everything. */
+  /** Turns off all faults and the capacity limit. */
   calm(): void {
     this.faults = NO_FAULTS;
     this.capacityBytes = Infinity;
@@ -262,7 +262,6 @@ export class SimulatedDisk implements Disk {
     return new SimulatedHandle(path, node, mode, this.#access);
   }
 
-  /** What a handle needs of the disk. */
   readonly #access: DiskAccess = {
     later: (operation, path, detail, run) => this.#later(operation, path, detail, 3, run),
     sync: (path, begin, run) => this.#later("sync", path, "", this.#syncTurns, run, begin),
@@ -298,7 +297,7 @@ export class SimulatedDisk implements Disk {
     }
   }
 
-  /** Resolves when nothing is under way any more, nor follows from what was. */
+  /** Resolves when no call is in flight, and finished calls have triggered no further calls. */
   async settle(): Promise<void> {
     for (let idle = 0; idle < IDLE_TURNS; idle = this.inFlight === 0 ? idle + 1 : 0) await null;
   }
@@ -320,7 +319,7 @@ export class SimulatedDisk implements Disk {
     if (this.#random.chance(rate)) throw fail(line, "io");
   }
 
-  /** Changes names, or fails; when it fails the change may have happened all the same. */
+  /** Runs a directory operation, or injects an error. A failed operation may still take effect. */
   #changeNames(line: LogLine, change: () => void): void {
     const fails = this.#random.chance(this.faults.names);
     if (!fails || this.#random.chance(0.5)) change();
@@ -334,7 +333,7 @@ export class SimulatedDisk implements Disk {
   }
 }
 
-/** Returns what has the name now, or null. Fails the call if the folder is gone. */
+/** Returns the file or folder at `place`, or null. Throws if the parent folder does not exist. */
 function nodeAt(place: Place | null, line: LogLine): Node | null {
   if (place === null || place.folder.isRemoved) throw fail(line, "not-found");
   return place.folder.current.get(place.name) ?? null;

@@ -1,6 +1,4 @@
-/**
- * An open file of a simulated disk, and what both need: the rates at which operations fail, and the journal's lines.
- */
+/** The file handle of a simulated disk, and the fault rates and call log that it shares with the disk. */
 
 import { DiskError, type FileHandle, type OpenMode } from "../../../lib/volume/disk/disk.ts";
 import type { SeededRandom } from "./seeded_random.ts";
@@ -14,13 +12,13 @@ export interface FaultRates {
   readonly open: number;
   /** Rename, remove, make folder, list, stat, sync of a folder. */
   readonly names: number;
-  /** A write or creation finds no room. */
+  /** ENOSPC from a write or a file creation. */
   readonly noSpace: number;
 }
 
 export const NO_FAULTS: FaultRates = { read: 0, write: 0, sync: 0, open: 0, names: 0, noSpace: 0 };
 
-/** One call, as a line of the journal. */
+/** One disk call in the simulation's log. */
 export class LogLine {
   outcome = "";
 
@@ -36,13 +34,13 @@ export class LogLine {
   }
 }
 
-/** The error of a call that its line shows, too. */
+/** Records a failure in the call's log line, and returns the error to throw. */
 export function fail(line: LogLine, kind: DiskError["kind"], why = `simulated ${kind}`): DiskError {
   line.outcome = ` => ${kind}`;
   return new DiskError(kind, line.operation, line.path, { cause: why });
 }
 
-/** What a handle needs of its disk. */
+/** The internals of `SimulatedDisk` that its handles use. */
 export interface DiskAccess {
   later<T>(operation: string, path: string, detail: string, run: (line: LogLine) => T): Promise<T>;
   sync(path: string, begin: () => void, run: (line: LogLine) => void): Promise<void>;
@@ -56,7 +54,7 @@ export interface DiskAccess {
 export class SimulatedHandle implements FileHandle {
   #last: Promise<unknown> = Promise.resolve();
   #closing: Promise<void> | null = null;
-  /** Failed syncs of the file that need not be told any more. */
+  /** How many of the file's failed syncs predate this handle, or were already reported through it. */
   #failuresTold: number;
 
   constructor(

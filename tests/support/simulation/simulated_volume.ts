@@ -1,12 +1,12 @@
 /**
- * What a simulated volume holds: files and folders as programs see them now, and what of that a crash would leave.
+ * The files and folders of a simulated volume: the state that programs see, and the durable state.
  *
- * - A file's writes and truncations wait, in order, until a sync of the file takes them to stable storage.
- * - A folder's names wait until a sync of that folder. A rename is never half: source and target change together, with
- *   the sync of either folder. What waits for one name is kept in order.
- * - A folder that is not yet named on stable storage takes everything in it along when it is lost.
+ * - A file's writes and truncations are pending, in order, until the file is synced.
+ * - Changes of directory entries are pending until their folder is synced. A rename is atomic, and becomes durable with
+ *   a sync of either folder. Pending changes of one name stay in order.
+ * - If a crash loses a folder's own directory entry, it loses the folder's contents too.
  *
- * A crash keeps any part of what waits; see {@link Volume.afterCrash}.
+ * Any part of the pending changes may survive a crash; see {@link Volume.afterCrash}.
  */
 
 import type { SeededRandom } from "./seeded_random.ts";
@@ -20,7 +20,7 @@ type Change =
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Bytes that grow. */
+/** A growable byte buffer. */
 class Content {
   #bytes = NO_BYTES;
   /** Copies share their bytes until they change, because a crash copies every file and few change afterwards. */
@@ -60,7 +60,7 @@ class Content {
   }
 }
 
-/** A file's bytes; it may have a name, or only handles. */
+/** A file's contents, like an inode: open handles keep it usable after an unlink. */
 export class FileNode {
   static #count = 0;
   readonly kind = "file";
@@ -81,7 +81,7 @@ export class FileNode {
     return this.#current.bytes;
   }
 
-  /** Number of changes so far: a sync that begins now is to cover them. */
+  /** The number of changes so far, all of which a sync that starts now must cover. */
   get changes(): number {
     return this.#settled + this.#waiting.length;
   }
@@ -94,14 +94,14 @@ export class FileNode {
     this.#change({ kind: "truncate", size });
   }
 
-  /** The first `count` changes reach stable storage, unless they were lost. */
+  /** Makes the first `count` changes durable, except those that a failed sync has lost. */
   settle(count: number): void {
     for (const change of this.#take(count)) this.#stable.apply(change);
   }
 
   /**
-   * A sync failed: of the first `count` changes any part is on stable storage, and no later sync will bring the rest.
-   * Programs go on seeing them in the cache, unless `forget`.
+   * Simulates a failed sync: a random part of the first `count` changes becomes durable, and no later sync writes the
+   * rest. Reads still see all changes, as from the page cache, unless `forget` is set.
    */
   lose(count: number, random: SeededRandom, forget: boolean): void {
     this.failedSyncs++;
@@ -127,7 +127,7 @@ export class FileNode {
     this.#waiting.push(change);
   }
 
-  /** Removes those of the first `count` changes that still wait. */
+  /** Removes and returns the changes among the first `count` that are still pending. */
   #take(count: number): Change[] {
     const taken = this.#waiting.splice(0, Math.max(0, count - this.#settled));
     this.#settled += taken.length;
@@ -135,7 +135,7 @@ export class FileNode {
   }
 }
 
-/** Takes any part of `changes` to `stable`: none, all, all up to a torn one, or any of their sectors. */
+/** Applies a random part of `changes` to `stable`: none, all, a prefix that ends in a torn write, or some sectors. */
 function keepPart(stable: Content, changes: readonly Change[], random: SeededRandom): void {
   const way = random.pick(["none", "all", "prefix", "prefix", "sectors"] as const);
   if (way === "none") return;
@@ -156,7 +156,7 @@ function keepSectors(stable: Content, change: Change, random: SeededRandom): voi
   }
   const { position, bytes } = change;
   const end = position + bytes.byteLength;
-  // The new size may be stored although the bytes are not: zeros then.
+  // The new file size may be durable without the data, which then reads as zeros.
   if (random.chance(0.5) && end > stable.size) stable.apply({ kind: "truncate", size: end });
   for (let from = position; from < end;) {
     const to = Math.min(end, from - from % SECTOR_BYTES + SECTOR_BYTES);
@@ -167,7 +167,7 @@ function keepSectors(stable: Content, change: Change, random: SeededRandom): voi
   }
 }
 
-/** A folder: names as programs see them, and as stable storage has them. */
+/** A folder's entries: `current` as programs see them, and `stable` as they are on durable storage. */
 export class FolderNode {
   readonly kind = "folder";
   modifiedMs = 0;
@@ -179,13 +179,13 @@ export class FolderNode {
 
 export type Node = FileNode | FolderNode;
 
-/** A place for a name. */
+/** The location of a directory entry, which need not exist. */
 export interface Place {
   readonly folder: FolderNode;
   readonly name: string;
 }
 
-/** A change of names that waits for a folder's sync: `node` gets the name `to`, or loses its name, or both. */
+/** A creation (only `to`), removal (only `from`) or rename (both) that is not durable until a folder is synced. */
 interface NameChange {
   readonly node: Node;
   readonly from: Place | null;
@@ -215,7 +215,7 @@ export class Volume {
     return node ?? null;
   }
 
-  /** Where the last name of a path belongs; null when its folder is not there. */
+  /** Splits a path into its parent folder and last component. Returns null if the parent does not exist. */
   place(path: string): Place | null {
     const slash = path.lastIndexOf("/");
     const name = path.slice(slash + 1);
@@ -236,12 +236,12 @@ export class Volume {
     this.#change({ node: from.folder.current.get(from.name)!, from, to });
   }
 
-  /** The names of a folder reach stable storage, with what they depend on. */
+  /** Syncs a folder: makes its pending entry changes durable, with the earlier changes that they depend on. */
   settle(folder: FolderNode): void {
     this.#keep(this.#waiting.map(({ from, to }) => from?.folder === folder || to?.folder === folder));
   }
 
-  /** The volume after a crash: any part of what waits has reached it, nothing else. */
+  /** Returns the volume after a crash: the durable state, plus a random part of the pending changes. */
   afterCrash(random: SeededRandom): Volume {
     const way = random.pick(["none", "all", "prefix", "any"] as const);
     const whole = random.below(this.#waiting.length + 1);
@@ -252,7 +252,7 @@ export class Volume {
     return new Volume(copyOf(this.root, random) as FolderNode);
   }
 
-  /** Bytes of all files that have a name. */
+  /** The total size of all files that are not unlinked. */
   usedBytes(): number {
     return bytesBelow(this.root);
   }
@@ -265,7 +265,7 @@ export class Volume {
     this.#waiting.push(change);
   }
 
-  /** Takes the marked changes, and earlier ones of the same names, to stable storage. */
+  /** Makes the marked pending changes durable, along with earlier changes of the same names. */
   #keep(marked: boolean[]): void {
     const waiting = this.#waiting;
     for (let i = waiting.length - 1; i > 0; i--) {

@@ -124,7 +124,7 @@ function settingsTable(settings: readonly Setting[]): string {
   return `| Setting | Default | Description |\n|---|---|---|\n${rows.join("")}`;
 }
 
-/** One row for each reason, with all settings that it holds for. */
+/** Lists the settings that have no effect, with one row per reason. */
 function withoutEffectTable(): string {
   const names = new Map<string, string[]>();
   for (const [of, table] of [["topics", topicSettings], ["brokers", brokerSettings]] as const) {

@@ -1,6 +1,4 @@
-/**
- * The repository's own source text, for tests that hold rules over it.
- */
+/** Reads the repository's source files, for the tests that enforce coding rules. */
 
 import { fileURLToPath } from "node:url";
 
@@ -21,7 +19,7 @@ export function readSource(path: string): string {
   return Deno.readTextFileSync(`${repositoryFolder}${path}`);
 }
 
-/** One import of a file: what it names, as a path from the repository for files, and whether only types come from it. */
+/** One import statement. If `isFile`, `target` is a path relative to the repository. */
 export interface Import {
   readonly target: string;
   readonly isFile: boolean;

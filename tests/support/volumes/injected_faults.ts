@@ -9,7 +9,7 @@ const LETTERS = {
   "hang writes": "w",
   /** Only on a network volume can a close hang. */
   "hang closes": "c",
-  /** Also the resolution of paths, as for a name that is not in the kernel's cache. */
+  /** Also hangs path resolution, as for a name that is not in the kernel's cache. */
   "hang lookups": "n",
   "slow syncs": "s",
   "read-only": "r",

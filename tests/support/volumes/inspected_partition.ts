@@ -5,7 +5,7 @@ import { buildBatch } from "../../../lib/protocol/records/record.ts";
 import { repositoryFolder } from "../source/source_files.ts";
 import { temporaryFolder } from "./temporary_folder.ts";
 
-/** Long enough that whoever reads it is seen doing so. The file is sparse: it takes no room. */
+/** Large enough for a test to catch a process reading the segment. The file is sparse, so it uses no space. */
 export const LONG_BYTES = 192 * 1024 * 1024;
 
 export const batch = (offset: number) => buildBatch({ baseOffset: offset, records: [{ value: "a" }, { value: "b" }] });

@@ -1,4 +1,4 @@
-/** Reads and writes the JSON files of a volume behind the back of their owners. */
+/** Reads and writes the JSON files of a volume directly, bypassing locks and fencing. */
 
 import type { Disk } from "../../../lib/volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../../lib/volume/disk/json_file.ts";

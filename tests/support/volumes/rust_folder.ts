@@ -1,6 +1,6 @@
 /**
- * A data folder as a single broker of the Rust implementation leaves it after a clean shutdown. Topic `t1` has the values "1" to
- * "500" from an idempotent producer in partition 0, and nothing in partition 1.
+ * A data folder as a single broker of the Rust implementation leaves it after a clean shutdown. Topic `t1` has
+ * the values "1" to "500" from an idempotent producer in partition 0, and nothing in partition 1.
  *
  * No code of kaas writes these bytes, so a change of kaas's formats cannot change the sample.
  */
@@ -63,8 +63,8 @@ async function batch(): Promise<Uint8Array> {
   bytes.writeInt32BE(-1, 12); // The Rust implementation does not fill in the leader epoch.
   bytes.writeInt8(2, 16); // magic
   bytes.writeInt32BE(RECORDS - 1, 23); // last offset delta
-  bytes.writeBigInt64BE(timestamp, 27); // first
-  bytes.writeBigInt64BE(timestamp, 35); // largest
+  bytes.writeBigInt64BE(timestamp, 27); // base timestamp
+  bytes.writeBigInt64BE(timestamp, 35); // max timestamp
   bytes.writeBigInt64BE(BigInt(RUST_PRODUCER_ID), 43);
   bytes.writeInt32BE(RECORDS, 57);
   bytes.set((await createCRC32(CASTAGNOLI)).update(bytes.subarray(21)).digest("binary"), 17);

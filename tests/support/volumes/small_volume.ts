@@ -1,8 +1,8 @@
-/** A volume of its own with room for few bytes, so that it can really be full. */
+/** Mounts small file systems, so that tests can really fill a volume. */
 import { isAvailable, succeeds } from "../processes/programs.ts";
 import { temporaryFolder } from "./temporary_folder.ts";
 
-/** Mounts one at `folder`, which is made; false where this process may not mount. */
+/** Creates `folder`, and mounts a tmpfs there. Returns false if this process may not mount. */
 export async function mountSmallVolume(folder: string, bytes: number, inodes = 1 << 20): Promise<boolean> {
   await Deno.mkdir(folder, { recursive: true });
   return succeeds("mount", "-t", "tmpfs", "-o", `size=${bytes},nr_inodes=${inodes}`, "tmpfs", folder);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { contentOf, versionOf } from "../../../../lib/admin/check_volume/content.ts";
 
-Deno.test("A content knows its version, and any part or mixture of two is none", () => {
+Deno.test("versionOf() returns the version of a check-volume test file, or null if it is truncated or mixed", () => {
   for (const version of [0, 1, 6, 7, 4_000_000_000]) assert.equal(versionOf(contentOf(version)), version);
   const a = contentOf(3);
   const b = contentOf(4);

@@ -4,14 +4,14 @@ import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
-folderTest("On a real folder each name has exactly one winner", async (folder) => {
+folderTest("The exclusive-create check passes on a local folder", async (folder) => {
   const { verdict, finding, counts } = await runOne(exclusiveCheck, folder, realDisk);
   assert.equal(verdict, "pass", finding);
   assert.equal(counts.rounds, 50);
   assert.match(finding, /^50 names, 4 contenders for each: always exactly one winner/);
 });
 
-folderTest("A creation that lets several in is caught", async (folder) => {
+folderTest("The exclusive-create check fails if several contenders create the same file", async (folder) => {
   const disk = faultyDisk({
     async open(path, mode) {
       if (mode === "create") await Deno.writeFile(path, new Uint8Array());
@@ -23,7 +23,7 @@ folderTest("A creation that lets several in is caught", async (folder) => {
   assert.match(meaning, /^Two brokers could both take the same name/);
 });
 
-folderTest("A creation that nobody wins, or whose losers hear something else, is caught", async (folder) => {
+folderTest("The exclusive-create check fails if no contender succeeds, or an error is not EEXIST", async (folder) => {
   const refusing = (kind: "exists" | "permission") =>
     faultyDisk({ open: (path) => Promise.reject(new DiskError(kind, "open", path)) });
   const none = await runOne(exclusiveCheck, folder, refusing("exists"));
@@ -33,7 +33,7 @@ folderTest("A creation that nobody wins, or whose losers hear something else, is
   assert.match(other.finding, /got an error other than EEXIST: open failed: permission$/);
 });
 
-folderTest("A file that holds another's bytes is caught", async (folder) => {
+folderTest("The exclusive-create check fails if a file does not contain its creator's data", async (folder) => {
   const disk = faultyDisk({ readFile: () => Promise.resolve(new Uint8Array([9])) });
   const { verdict, finding } = await runOne(exclusiveCheck, folder, disk);
   assert.deepEqual([verdict, finding], ["fail", "a created file does not contain its creator's data"]);

@@ -4,7 +4,7 @@ import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { diskWithHandles, faultyDisk, folderTest, runOne } from "./support.ts";
 
-folderTest("On a real folder syncs report, appends are where they belong, and names are kept", async (folder) => {
+folderTest("The fsync, append and file-names checks pass on a local folder", async (folder) => {
   for (const check of [syncCheck, appendCheck, namesCheck]) {
     await Deno.mkdir(`${folder}/${check.name}`);
     const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
@@ -12,7 +12,7 @@ folderTest("On a real folder syncs report, appends are where they belong, and na
   }
 });
 
-folderTest("A sync that fails is a failure, of files and of folders", async (folder) => {
+folderTest("The fsync check fails if syncing a file or a folder fails", async (folder) => {
   const cause = new Error("Input/output error (os error 5)");
   const file = diskWithHandles((handle) => ({
     sync: () => Promise.reject(new DiskError("io", "sync", handle.path, { cause })),
@@ -28,7 +28,7 @@ folderTest("A sync that fails is a failure, of files and of folders", async (fol
   assert.match(ofFolder.finding, /^fsync of a folder failed: Input\/output error/);
 });
 
-folderTest("A size that is not what was written is caught, and so are other bytes", async (folder) => {
+folderTest("The append check fails if a file's size or content differs from what was written", async (folder) => {
   const long = diskWithHandles((handle) => ({
     async size() {
       const size = await handle.size();
@@ -50,7 +50,7 @@ folderTest("A size that is not what was written is caught, and so are other byte
   assert.match(bytes.meaning, /^Records would be written over others/);
 });
 
-folderTest("Short names, one case only and lost dots are warnings that say what is affected", async (folder) => {
+folderTest("The file-names check warns of a length limit, case insensitivity and dropped dots", async (folder) => {
   const known = new Map<string, string>();
   const disk = faultyDisk({
     open(path, mode) {

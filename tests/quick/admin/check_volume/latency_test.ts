@@ -11,13 +11,13 @@ function trialOn(folder: string, disk = realDisk, clock = new HastyClock()) {
   return { own: view, other: view, areTwoMounts: false, clock, signal, boundMs: 5000, hasRound };
 }
 
-Deno.test("A percentile is the smallest value that the given part does not exceed", () => {
+Deno.test("percentile() returns the nearest-rank value, rounded to three decimals", () => {
   const values = Array.from({ length: 200 }, (_, i) => i + 1);
   assert.deepEqual([percentile(values, 0.5), percentile(values, 0.99), percentile(values, 1)], [100, 198, 200]);
   assert.deepEqual([percentile([1.23456], 0.5), percentile([1.23456], 0.99)], [1.235, 1.235]);
 });
 
-folderTest("Each measurement takes its samples on a real folder", async (folder) => {
+folderTest("Each latency measurement takes 20 samples and passes on a local folder", async (folder) => {
   for (const measurement of measurements) {
     await Deno.mkdir(`${folder}/${measurement.name}`);
     const latency = await measure(measurement, trialOn(`${folder}/${measurement.name}`));
@@ -26,7 +26,7 @@ folderTest("Each measurement takes its samples on a real folder", async (folder)
   assert.equal([...Deno.readDirSync(`${folder}/list`)].length, 1000);
 });
 
-folderTest("A slow sync is a warning with a word on what it means, a failed one a failure", async (folder) => {
+folderTest("A latency measurement warns of slow syncs, and fails on an I/O error", async (folder) => {
   const clock = new HastyClock();
   const slow = diskWithHandles((handle) => ({
     async sync() {

@@ -10,7 +10,7 @@ import { probeLocks } from "../../../../lib/volume/disk/machine.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { faultyDisk, folderTest, runOne } from "./support.ts";
 
-folderTest("On a real folder a removed file leaves nothing, and locks keep others out", async (folder) => {
+folderTest("The open-file and lock checks pass on a local folder, and free space is reported", async (folder) => {
   for (const check of [deletionCheck, replacementCheck, lockCheck(probeLocks), freeSpaceCheck]) {
     await Deno.mkdir(`${folder}/${check.name}`);
     const { verdict, finding } = await runOne(check, `${folder}/${check.name}`, realDisk);
@@ -19,7 +19,7 @@ folderTest("On a real folder a removed file leaves nothing, and locks keep other
   }
 });
 
-folderTest("A file that cannot be removed while it is open is a warning", async (folder) => {
+folderTest("The delete-while-open check warns if an open file cannot be removed", async (folder) => {
   const open = new Set<string>();
   const disk = faultyDisk({
     async open(path, mode) {
@@ -37,7 +37,7 @@ folderTest("A file that cannot be removed while it is open is a warning", async 
   assert.match(finding, /^an open file cannot be removed \(remove failed: io\); kaas closes/);
 });
 
-folderTest("Folders that can never be removed are a failure", async (folder) => {
+folderTest("The delete-while-open check fails if an emptied folder cannot be removed", async (folder) => {
   const disk = faultyDisk({
     remove(path, options) {
       if (!path.endsWith("/file")) throw new DiskError("not-empty", "remove", path);
@@ -51,7 +51,7 @@ folderTest("Folders that can never be removed are a failure", async (folder) => 
   ]);
 });
 
-folderTest("A name that leads to the old file after a rename is a failure", async (folder) => {
+folderTest("The replace-while-open check fails if a rename leaves the old file in place", async (folder) => {
   const disk = faultyDisk({ rename: (from) => realDisk.remove(from) });
   const { verdict, finding } = await runOne(replacementCheck, folder, disk);
   assert.deepEqual([verdict, finding], [
@@ -60,7 +60,7 @@ folderTest("A name that leads to the old file after a rename is a failure", asyn
   ]);
 });
 
-folderTest("Locks are information: none of their findings is a failure", async (folder) => {
+folderTest("The lock check only warns if locks are unsupported or not exclusive", async (folder) => {
   for (const found of ["shared", "unsupported"] as const) {
     const { verdict, finding } = await runOne(lockCheck(() => Promise.resolve(found)), folder, realDisk);
     assert.equal(verdict, "warn");
@@ -68,13 +68,13 @@ folderTest("Locks are information: none of their findings is a failure", async (
   }
 });
 
-folderTest("Two different files do not share a lock, which the probe calls by its name", async (folder) => {
+folderTest("probeLocks() returns 'shared' if it gets both locks, and throws for a missing file", async (folder) => {
   await Deno.writeFile(`${folder}/b`, new Uint8Array());
   assert.equal(await probeLocks(`${folder}/a`, `${folder}/b`), "shared");
   await assert.rejects(probeLocks(`${folder}/a`, `${folder}/none`), DiskError);
 });
 
-folderTest("Room for less than a segment is a warning, and no word on it is not tested", async (folder) => {
+folderTest("The free-space check warns below one segment, and is skipped if space is unknown", async (folder) => {
   const space = (freeBytes: number, totalBytes: number) =>
     faultyDisk({ space: () => Promise.resolve({ freeBytes, totalBytes }) });
   const little = await runOne(freeSpaceCheck, folder, space(500 * 2 ** 20, 20 * 2 ** 30));

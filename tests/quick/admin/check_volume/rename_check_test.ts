@@ -4,7 +4,7 @@ import { DiskError } from "../../../../lib/volume/disk/disk.ts";
 import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { diskWithHandles, faultyDisk, folderTest, runOne } from "./support.ts";
 
-folderTest("On a real folder every read during renames finds a whole file", async (folder) => {
+folderTest("The atomic-rename check passes on a local folder", async (folder) => {
   const { verdict, finding, counts } = await runOne(renameCheck, folder, realDisk);
   assert.equal(verdict, "pass", finding);
   assert.ok(counts.renames >= 100 && counts.reads >= 200, finding);
@@ -22,7 +22,7 @@ function renamingInTwoSteps(firstStep: (to: string, from: string) => Promise<voi
   });
 }
 
-folderTest("A rename that removes its target first is caught", async (folder) => {
+folderTest("The atomic-rename check fails if a rename removes its target first", async (folder) => {
   const disk = renamingInTwoSteps((to) => realDisk.remove(to));
   const { verdict, finding, meaning } = await runOne(renameCheck, folder, disk);
   assert.equal(verdict, "fail");
@@ -30,7 +30,7 @@ folderTest("A rename that removes its target first is caught", async (folder) =>
   assert.match(meaning, /could read half a state file, or find none/);
 });
 
-folderTest("A rename that copies is caught", async (folder) => {
+folderTest("The atomic-rename check fails if a rename exposes a partial copy", async (folder) => {
   const disk = renamingInTwoSteps(async (to, from) => {
     // The first 1,000 bytes appear at once: a copy that begins with an empty file could be caught there, too.
     const bytes = await realDisk.readFile(from);
@@ -42,7 +42,7 @@ folderTest("A rename that copies is caught", async (folder) => {
   assert.match(finding, /^a reader got part of a file, or a mixture of two, .*\(1,000 bytes, read \d+\)$/);
 });
 
-folderTest("A stale handle is no fault, another failed read is", async (folder) => {
+folderTest("The atomic-rename check tolerates ESTALE, but fails on another read error", async (folder) => {
   let reads = 0;
   const failing = (kind: "stale" | "io") =>
     faultyDisk({
@@ -59,7 +59,7 @@ folderTest("A stale handle is no fault, another failed read is", async (folder) 
   assert.deepEqual([io.verdict, io.finding], ["fail", "read failed: io"]);
 });
 
-folderTest("A writer that fails ends the check, and its readers", async (folder) => {
+folderTest("The atomic-rename check stops and fails on a write error", async (folder) => {
   const disk = diskWithHandles((handle) => ({
     async write(position, bytes) {
       if (handle.path.endsWith("next-7")) throw new DiskError("io", "write", handle.path);

@@ -6,7 +6,7 @@ import { checkAll, diskWithHandles, faultyDisk, folderTest, HastyClock } from ".
 
 const namesIn = (folder: string) => [...Deno.readDirSync(folder)].map((entry) => entry.name);
 
-folderTest("A real folder passes all checks and is left as it was", async (folder) => {
+folderTest("check-volume passes a local folder, and leaves its contents unchanged", async (folder) => {
   await Deno.writeTextFile(`${folder}/mine`, "x");
   const begun: string[] = [];
   const report = await checkAll(folder, { onBegin: (name) => begun.push(name) });
@@ -18,7 +18,7 @@ folderTest("A real folder passes all checks and is left as it was", async (folde
   assert.deepEqual(namesIn(folder), ["mine"]);
 });
 
-folderTest("Two mounts are named as such, and count as one when they share a cache", async (folder) => {
+folderTest("check-volume reports two mounts only if they do not share a cache", async (folder) => {
   const second = { disk: faultyDisk({}), folder: `${folder}/.` };
   const apart = await checkAll(folder, { second: { ...second, sharesCache: false } });
   assert.deepEqual([apart.twoMounts, apart.secondMount], [true, `${folder}/.`]);
@@ -30,7 +30,7 @@ folderTest("Two mounts are named as such, and count as one when they share a cac
   assert.match(shared.verdict, /--second-mount/);
 });
 
-folderTest("A second folder that shows nothing of the first is another volume", async (folder) => {
+folderTest("check-volume throws OtherVolumeError if the second mount shows a different folder", async (folder) => {
   await Deno.mkdir(`${folder}/a`);
   await Deno.mkdir(`${folder}/b`);
   const second = { disk: realDisk, folder: `${folder}/b`, sharesCache: false };
@@ -38,7 +38,7 @@ folderTest("A second folder that shows nothing of the first is another volume", 
   assert.deepEqual([namesIn(`${folder}/a`), namesIn(`${folder}/b`)], [[], []]);
 });
 
-folderTest("A volume that cannot be written to must not be used, and nothing else is tested", async (folder) => {
+folderTest("check-volume reports a read-only volume as unusable, and skips the other checks", async (folder) => {
   const cause = new Error("Read-only file system (os error 30): mkdir '/x/y'");
   const disk = faultyDisk({
     makeFolder: (path) => Promise.reject(new DiskError("permission", "make folder", path, { cause })),
@@ -50,7 +50,7 @@ folderTest("A volume that cannot be written to must not be used, and nothing els
   assert.ok(report.checks.length > 10);
 });
 
-folderTest("A full volume gets warnings, so that brokers can start and make room", async (folder) => {
+folderTest("check-volume only warns of a full volume, so that brokers can start and free space", async (folder) => {
   const full = (path: string) => Promise.reject(new DiskError("no-space", "write", path));
   const disks = [
     faultyDisk({ makeFolder: full }),
@@ -65,7 +65,7 @@ folderTest("A full volume gets warnings, so that brokers can start and make room
   }
 });
 
-folderTest("A volume whose syncs fail is named with every check that failed, and cleaned up", async (folder) => {
+folderTest("check-volume lists the failed checks and removes its files if syncs fail", async (folder) => {
   const disk = diskWithHandles((handle) => ({
     sync: () => Promise.reject(new DiskError("io", "sync", handle.path)),
   }));
@@ -75,7 +75,7 @@ folderTest("A volume whose syncs fail is named with every check that failed, and
   assert.deepEqual(namesIn(folder), []);
 });
 
-folderTest("An abort ends the checks at any point, with nothing left", async (folder) => {
+folderTest("check-volume removes its files when it is aborted during a check", async (folder) => {
   for (const moment of ["atomic-rename", "exclusive-create", "close-to-open", "append", "list"]) {
     const stop = new AbortController();
     const onBegin = (name: string) => void (name === moment && stop.abort(new Error("enough")));
@@ -84,7 +84,7 @@ folderTest("An abort ends the checks at any point, with nothing left", async (fo
   }
 });
 
-folderTest("What cannot be removed is named", async (folder) => {
+folderTest("check-volume reports a test folder that it could not remove", async (folder) => {
   const disk = faultyDisk({
     remove(path, options) {
       if (/~\w+$/.test(path)) throw new DiskError("io", "remove", path);
@@ -96,7 +96,7 @@ folderTest("What cannot be removed is named", async (folder) => {
 });
 
 folderTest(
-  "Clients that wait for each other fail within a minute, with advice for their file system",
+  "check-volume fails within a minute, with advice for CephFS, if one mount blocks the other",
   async (folder) => {
     const clock = new HastyClock();
     const disk = faultyDisk({ list: (path) => (clock.schedule(5000, () => {}), realDisk.list(path)) });

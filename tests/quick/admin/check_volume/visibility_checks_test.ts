@@ -12,7 +12,7 @@ import { faultyDisk, folderTest, runOne } from "./support.ts";
 
 const checks = [closeToOpenCheck, renamedCheck, listingCheck, renamedFolderCheck, removedFolderCheck];
 
-folderTest("On a real folder everything is seen at once", async (folder) => {
+folderTest("The visibility checks pass on a local folder", async (folder) => {
   for (const check of checks) {
     await Deno.mkdir(`${folder}/${check.name}`);
     const { verdict, finding, counts } = await runOne(check, `${folder}/${check.name}`, realDisk);
@@ -41,7 +41,7 @@ function forgetful(times: number): Disk {
   });
 }
 
-folderTest("Old content at the next open is a failure, however short it lasts", async (folder) => {
+folderTest("The close-to-open check fails if an open sees stale content, however briefly", async (folder) => {
   const late = await runOne(closeToOpenCheck, folder, realDisk, forgetful(3));
   assert.equal(late.verdict, "fail");
   assert.match(
@@ -54,7 +54,7 @@ folderTest("Old content at the next open is a failure, however short it lasts", 
   assert.match(never.meaning, /could miss the last acknowledged records/);
 });
 
-folderTest("Names that come late are a failure", async (folder) => {
+folderTest("The rename and listing checks fail if the other mount sees a name late or never", async (folder) => {
   for (const check of [renamedCheck, listingCheck, renamedFolderCheck]) {
     const own = `${folder}/${check.name}`;
     await Deno.mkdir(own);
@@ -69,7 +69,7 @@ folderTest("Names that come late are a failure", async (folder) => {
   }
 });
 
-folderTest("A stale handle counts as not seen yet", async (folder) => {
+folderTest("The rename-visible check fails if the first read returns ESTALE", async (folder) => {
   let isStale = true;
   const other = faultyDisk({
     readFile(path) {
@@ -81,7 +81,7 @@ folderTest("A stale handle counts as not seen yet", async (folder) => {
   assert.equal((await runOne(renamedCheck, folder, realDisk, other)).verdict, "fail");
 });
 
-folderTest("A removed name that stays in listings is caught", async (folder) => {
+folderTest("The listing-visible check fails if a removed file stays in listings", async (folder) => {
   const seen = new Map<string, Entry>();
   const other = faultyDisk({
     async list(path) {
@@ -92,7 +92,7 @@ folderTest("A removed name that stays in listings is caught", async (folder) => 
   assert.equal((await runOne(listingCheck, folder, realDisk, other)).verdict, "fail");
 });
 
-folderTest("A removed folder that can still be opened, listed or renamed into, is caught", async (folder) => {
+folderTest("The folder-removed check fails if the removed folder is still usable", async (folder) => {
   const disks = {
     "opened": faultyDisk({ refresh: () => Promise.resolve() }),
     "listed": forgetful(1),

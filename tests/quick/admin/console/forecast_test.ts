@@ -15,7 +15,7 @@ function topic(retention: Partial<Retention>): TopicSummary {
   };
 }
 
-Deno.test("The volume's forecast lets each topic grow until retention sets in", () => {
+Deno.test("msUntilFull() assumes that each topic grows until it reaches its retention limit", () => {
   const cases: [Partial<Retention>[], number][] = [
     [[], Infinity],
     [[{}, {}], 500],

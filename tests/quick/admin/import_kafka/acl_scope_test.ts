@@ -17,7 +17,7 @@ function allowed(acls: readonly Acl[], name: string, allowsWithoutAcl = false): 
   return new AclTable(acls, { superUsers: [], allowsWithoutAcl }).operations(subject, "topic", name);
 }
 
-Deno.test("Imported topics keep their rights, present ones get no ACL, and no other opens further than at the source", () => {
+Deno.test("scopedAcls() keeps access to imported topics, leaves existing topics alone, and grants no more than the source", () => {
   const pairs = PATTERNS.flatMap((one) =>
     PATTERNS.map((other) => [aclOf(one), aclOf({ ...other, permission: "Deny" })])
   );

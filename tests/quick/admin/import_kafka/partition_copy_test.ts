@@ -41,7 +41,7 @@ function newCopy({ compacts }: { readonly compacts: boolean }) {
   return { copy, clock, take, pass };
 }
 
-Deno.test("A compacted log is copied once if no tombstone can have expired meanwhile", () => {
+Deno.test("An import copies a compacted partition once if no tombstone can have expired meanwhile", () => {
   for (const [pauseMs, offsets] of [[DELETE_RETENTION_MS, [0, 9]], [1e6, [7, 8, 9]]] as const) {
     const { copy, pass } = newCopy({ compacts: true });
     pass(pauseMs, [...offsets]);
@@ -49,7 +49,7 @@ Deno.test("A compacted log is copied once if no tombstone can have expired meanw
   }
 });
 
-Deno.test("A slow pass over a gap is repeated until two passes agree, or is an error", () => {
+Deno.test("A compacted copy slower than delete.retention.ms is repeated until two passes agree, or fails", () => {
   const slowMs = DELETE_RETENTION_MS + 1;
   const settling = newCopy({ compacts: true });
   for (const offsets of [[0, 4, 9], [4, 9]]) {
@@ -65,7 +65,7 @@ Deno.test("A slow pass over a gap is repeated until two passes agree, or is an e
   assert.match(changing.copy.problem!.text, /raise delete\.retention\.ms/);
 });
 
-Deno.test("A follower that keeps up is not in doubt, however long it runs", () => {
+Deno.test("An import that keeps up with a compacted partition does not restart its copy", () => {
   const { copy, clock, take } = newCopy({ compacts: true });
   for (let offset = 0; offset < 20; offset += 2) {
     take(offset + 1, batch(offset));
@@ -74,7 +74,7 @@ Deno.test("A follower that keeps up is not in doubt, however long it runs", () =
   assert.equal(copy.log.endOffset, 19);
 });
 
-Deno.test("The copy of a compacted log begins again at three times the source's size, or else that of its last pass", () => {
+Deno.test("An import restarts a compacted partition's copy at three times the size of the source or last pass", () => {
   const records = [{ key: "k", value: new Uint8Array(400_000) }];
   const cases = [[true, undefined, 0], [true, 500_000, 0], [true, 600_000, 4], [false, 1, 4]] as const;
   for (const [compacts, sourceBytes, endOffset] of cases) {
@@ -88,7 +88,7 @@ Deno.test("The copy of a compacted log begins again at three times the source's 
   }
 });
 
-Deno.test("A truncation goes back to the epoch that both sides have, and opens the transactions of that time again", () => {
+Deno.test("A diverged copy is truncated to the last common leader epoch, which reopens transactions", () => {
   const { copy, take } = newCopy({ compacts: false });
   const producer = { producerId: 7, producerEpoch: 0 };
   const marker = buildEndTransactionMarker({ ...producer, result: "commit", coordinatorEpoch: 0 }, 1);
@@ -101,7 +101,7 @@ Deno.test("A truncation goes back to the epoch that both sides have, and opens t
   assert.deepEqual([copy.log.endOffset, copy.log.openProducerIds, copy.phase], [1, [7], "locating"]);
 });
 
-Deno.test("A batch with a wrong CRC, offset or format is refused, and the batches before it are kept", () => {
+Deno.test("An import rejects a batch with a wrong CRC, offset or format, and keeps the earlier batches", () => {
   const wrong = [
     [batch(1).with(66, 0xff), /damaged batch at offset 1/],
     [batch(0), /damaged batch at offset 1/],
@@ -116,7 +116,7 @@ Deno.test("A batch with a wrong CRC, offset or format is refused, and the batche
   }
 });
 
-Deno.test("Kafka's producer IDs stay, and those of another kaas move below this cluster's", () => {
+Deno.test("ProducerIdMap keeps Kafka's producer IDs, and maps those of another kaas reversibly below 2^39", () => {
   const ids = new ProducerIdMap([]);
   const sourceIds = [-1, 0, 2 ** 38 - 1, 2 ** 38 + 5, 2 ** 40 + 5, 2 ** 41 + 5, 2 ** 53 - 1];
   const imported = sourceIds.map((id) => ids.imported(id));

@@ -50,7 +50,7 @@ function kafkaCluster(name: string, ...addresses: string[]): KubeObject {
 
 const inside = { host: "kaas-bootstrap.data.svc", port: 9092 };
 
-Deno.test("A cluster is found by its bootstrap Service where the API server knows no KafkaCluster", async () => {
+Deno.test("findKubeCluster() uses the bootstrap Service if the KafkaCluster CRD is not installed", async () => {
   const api = listing({ services: [bootstrap("kaas")], endpointslices: [slice("kaas", true, false, true)] });
   const expected: KubeCluster = {
     name: "kaas",
@@ -63,7 +63,7 @@ Deno.test("A cluster is found by its bootstrap Service where the API server know
   assert.deepEqual(await findKubeCluster(api, "kaas"), expected);
 });
 
-Deno.test("Listeners for the outside come from the status of the KafkaCluster and from load balancers", async () => {
+Deno.test("findKubeCluster() reads external addresses from the KafkaCluster status and load balancers", async () => {
   const balancer = bootstrap("kaas", {
     spec: { type: "LoadBalancer", ports: [{ name: "kafka", port: 9094 }] },
     status: { loadBalancer: { ingress: [{ ip: "192.0.2.7" }, { hostname: "lb.example.org" }] } },
@@ -79,7 +79,7 @@ Deno.test("Listeners for the outside come from the status of the KafkaCluster an
   assert.deepEqual(found.internal, [{ host: "kaas-bootstrap.data.svc", port: 9094 }, inside]);
 });
 
-Deno.test("With several clusters in a namespace one has to be named", async () => {
+Deno.test("findKubeCluster() requires a name if the namespace has several clusters", async () => {
   const api = listing({ services: [bootstrap("b")], kafkaclusters: [kafkaCluster("a")] });
   await assert.rejects(
     findKubeCluster(api, undefined),
@@ -88,7 +88,7 @@ Deno.test("With several clusters in a namespace one has to be named", async () =
   assert.equal((await findKubeCluster(api, "b")).name, "b");
 });
 
-Deno.test("A cluster that is not there is said to be missing, with those that are", async () => {
+Deno.test("findKubeCluster() fails for an unknown cluster, and lists the existing ones", async () => {
   const failsWith = (api: KubeApi, name: string | undefined, message: RegExp) =>
     assert.rejects(
       findKubeCluster(api, name),
@@ -98,14 +98,14 @@ Deno.test("A cluster that is not there is said to be missing, with those that ar
   await failsWith(listing({ services: [bootstrap("kaas")] }), "other", /no Kafka cluster other; there is kaas$/);
 });
 
-Deno.test("Who may not see KafkaClusters finds the Service, who may not see Services is told so", async () => {
+Deno.test("findKubeCluster() tolerates a 403 for KafkaClusters, but not for Services", async () => {
   const forbidden = new KubeError(403, "Forbidden", "no");
   const found = await findKubeCluster(listing({ services: [bootstrap("kaas")], kafkaclusters: forbidden }), "kaas");
   assert.deepEqual(found.internal, [inside]);
   await assert.rejects(findKubeCluster(listing({ services: forbidden }), "kaas"), (error) => error === forbidden);
 });
 
-Deno.test("The first address that answers is taken, those for the outside before the others", async () => {
+Deno.test("reachableAddress() prefers an external address, and falls back to an internal one", async () => {
   const outside = { host: "a.example.org", port: 9095 };
   const found = {
     name: "kaas",
@@ -120,7 +120,7 @@ Deno.test("The first address that answers is taken, those for the outside before
   assert.equal(describeKubeCluster(found, inside), said);
 });
 
-Deno.test("What cannot be reached is named with the reason and the remedy", async () => {
+Deno.test("reachableAddress() fails with the reason if no address is reachable", async () => {
   const never = () => Promise.resolve(false);
   const cluster = { name: "kaas", namespace: "data", internal: [inside], external: [], brokers: { ready: 2, all: 3 } };
   const says = (found: KubeCluster, message: RegExp) =>
@@ -137,7 +137,7 @@ Deno.test("What cannot be reached is named with the reason and the remedy", asyn
   await says({ ...cluster, internal: [], brokers: null }, /has no address yet$/);
 });
 
-Deno.test("An address and a cluster's name together are too much", async () => {
+Deno.test("--bootstrap combined with --cluster exits with 2", async () => {
   const { code, err } = await run(["admin", "topics", "list", "--bootstrap", "a:1", "--cluster", "kaas"]);
   assert.equal(code, 2);
   assert.match(err, /--bootstrap: cannot be combined with --cluster/);

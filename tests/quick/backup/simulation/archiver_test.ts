@@ -51,7 +51,7 @@ Deno.test("An incremental backup keeps journal entries that fill several batches
   assert.deepEqual(Array.from(copy.entries(), ({ key }) => key[0]), [1, 2, 3, 4, 5]);
 });
 
-Deno.test("A base backup brings a partition back into the chain, also while incremental backups go on", async () => {
+Deno.test("A base backup closes the gap that an unreadable partition left in incremental backups", async () => {
   const { world } = await archivedWorld();
   const log = await world.log();
   await world.append();
@@ -67,7 +67,7 @@ Deno.test("A base backup brings a partition back into the chain, also while incr
   await world.assertRestores(0, end);
 });
 
-Deno.test("A cluster keeps its repository if a long outage of the object store begins with a lost answer", async () => {
+Deno.test("A cluster keeps its repository after an object store outage that begins with a lost response", async () => {
   const { world, world: { stores, archiver, backupLeader }, backup: { url } } = await archivedWorld();
   const append = stores.append.bind(stores);
   const fail = () => Promise.reject(new StoreError("unavailable", url));
@@ -82,7 +82,7 @@ Deno.test("A cluster keeps its repository if a long outage of the object store b
   await world.assertRestores(0, end);
 });
 
-Deno.test("A partition that is hung only at the moment of the cut keeps its records", async () => {
+Deno.test("An incremental backup includes a partition that was hung only when the backup began", async () => {
   const { world } = await archivedWorld();
   const end = await world.append();
   let looks = 0;
@@ -91,7 +91,7 @@ Deno.test("A partition that is hung only at the moment of the cut keeps its reco
   await world.assertRestores(0, end);
 });
 
-Deno.test("Incremental backups go on at once after a change of controller that has failed the first load", async () => {
+Deno.test("Incremental backups resume at once after a controller change interrupted their initialization", async () => {
   const { world, world: { options }, disk } = await archivedWorld();
   const cluster = Object.defineProperty(options.cluster, "controllerId", { value: 0, writable: true });
   const backups = new Backups(options);
@@ -107,7 +107,7 @@ Deno.test("Incremental backups go on at once after a change of controller that h
   await world.assertRestores(0, end);
 });
 
-Deno.test("An incremental backup has the time at which the other brokers have cut, also if the controller is paused", async () => {
+Deno.test("An incremental backup's timestamp is when brokers captured their offsets, despite a controller pause", async () => {
   const { world, clock, disk, backup } = await archivedWorld();
   Object.assign(world.options.cluster, { nodeIds: () => [0, 1], isListed: () => true });
   const call = () => Promise.resolve({ ...EMPTY_INCREMENT_REPLY, monotonicMs: clock.monotonicMs() });
@@ -122,7 +122,7 @@ Deno.test("An incremental backup has the time at which the other brokers have cu
   assert.equal(requirePoint(found, false).takenMs - startMs, 50);
 });
 
-Deno.test("While backup.url is being changed, no incremental backup names a part in another store", async () => {
+Deno.test("An incremental backup does not refer to another object store while brokers differ in backup.url", async () => {
   const { world, world: { options, backupLeader }, disk } = await archivedWorld();
   await disk.makeFolder(`other/${backupLeader.state!.name}`);
   const participant = new IncrementParticipant({
@@ -146,7 +146,7 @@ Deno.test("While backup.url is being changed, no incremental backup names a part
   await world.assertRestores(0, end);
 });
 
-Deno.test("A frozen broker hands a shard over, and does not acknowledge the entry that waits there", async () => {
+Deno.test("A broker with a frozen commit barrier hands a shard over without acknowledging a pending entry", async () => {
   const { world: { storage }, clock, disk } = await archivedWorld();
   const absent = { loaded: Promise.resolve(), availability: ErrorCode.NONE, list: () => [], stop: async () => {} };
   let opening!: Promise<Journal>;

@@ -13,7 +13,7 @@ import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 const BROKERS = [0, 1, 2];
 const STEP_MS = 0.25;
 
-Deno.test("No cut has an effect without its cause, and a broker in trouble holds no other", () =>
+Deno.test("CutPlanner captures a causally consistent state, and a slow broker does not block the others", () =>
   forEachSeed(10, async (seed) => {
     const random = new SeededRandom(seed);
     const time = new SimulatedClock();

@@ -184,7 +184,7 @@ Deno.test("A silent broker's partitions are reassigned after its session timeout
   assert.deepEqual(await world.assignment(), before, "without any broker nothing changes");
 });
 
-Deno.test("The time in which a candidate yields to a dead controller counts towards the expiry of its lease", async () => {
+Deno.test("A dead dedicated controller's lease keeps expiring while a broker still defers to it", async () => {
   const world = await World.make([0]);
   const { disk, clock } = world;
   const gate = new ProcessGate(clock, disk, 0);

@@ -133,7 +133,7 @@ Deno.test("A broker counts as permanently lost 15 minutes after its last session
   assert.deepEqual([after(1, 2, false), after(20, 3, true), after(20, 3, false)], [false, false, false]);
 });
 
-Deno.test("A move counts towards the pace once it has finished, and only for a moment", async () => {
+Deno.test("recentMoves counts a partition move only briefly after it has finished", async () => {
   const { clock, inputs } = await world();
   const recentAfter = (ms: number, assignment: Assignment | null) => {
     clock.advance(ms);

@@ -214,7 +214,7 @@ Deno.test("A damaged lease is rewritten by its holder, and not taken from it", a
 });
 
 for (const [claimed, recorded] of [[7, 3], [3, 7]]) {
-  Deno.test(`A damaged lease without holder is taken above claim ${claimed} and recorded epoch ${recorded}`, async () => {
+  Deno.test(`An abandoned damaged lease gets an epoch above claim ${claimed} and recorded epoch ${recorded}`, async () => {
     const world = await World.make();
     for (const path of [PATH, `${PATH}.${claimed}`]) await createMarker(world.simulated, path);
     const outcome = outcomeOf(world.acquire("b", { recordedEpoch: () => Promise.resolve(recorded) }));
@@ -373,7 +373,7 @@ Deno.test("A lease that took long to acquire is renewed in time", async () => {
   await lease.release();
 });
 
-Deno.test("Many claims of failed attempts cost one wait", async () => {
+Deno.test("A candidate skips many abandoned epoch claims within one lease duration", async () => {
   const world = await World.make();
   await (await world.acquire("a")).release();
   for (let epoch = 2; epoch < 10; epoch++) await createMarker(world.simulated, `${PATH}.${epoch}`);
@@ -382,7 +382,7 @@ Deno.test("Many claims of failed attempts cost one wait", async () => {
   assert.equal((await world.content()).epoch, 10);
 });
 
-Deno.test("A damaged lease lasts as long as its holder's duration, however short that of others is", async () => {
+Deno.test("A damaged lease expires by its holder's duration, not by an observer's shorter one", async () => {
   const world = await World.make();
   const { simulated: disk, clock } = world;
   const path = "/data/a.json";

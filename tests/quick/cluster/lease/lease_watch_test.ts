@@ -135,7 +135,7 @@ Deno.test("The view is incomplete until a lease that was never readable has expi
   assert.equal(world.watch.isComplete, true);
 });
 
-Deno.test("A slow poll does not bring back the end of a session that has a successor", async () => {
+Deno.test("LeaseWatch ignores a slow poll's released lease once it has seen a newer session", async () => {
   const world = await World.make();
   await world.renew("a", 9, { released: true });
   await world.renew("b", 1);

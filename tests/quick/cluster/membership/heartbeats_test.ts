@@ -34,7 +34,7 @@ Deno.test("Updates during a pending heartbeat are coalesced into one further hea
   assert.deepEqual(told, [[2, 8, undefined], [2, 10, true]]);
 });
 
-Deno.test("A record is sent neither to a dedicated controller nor to the broker itself", () => {
+Deno.test("announceRecord() sends a heartbeat only if the controller is another broker", () => {
   const { heartbeats, sent } = heartbeatsOfBroker();
   for (const controllerId of [-1, 1, 2]) heartbeats.announceRecord(controllerId);
   assert.deepEqual(sent.map(({ to }) => to), [2]);

@@ -58,7 +58,7 @@ Deno.test("A released epoch is not led again after a failed deletion of its topi
   world.kill(process);
 });
 
-Deno.test("No choice of a leader is lost among more than ten thousand", async () => {
+Deno.test("chooseLeaders() applies all of 10,100 reassignments, at most 5,000 at a time", async () => {
   const world = await worldOf([0]);
   const process = world.processes.get(0)!;
   const { cluster, membership } = process.node!;
@@ -94,7 +94,7 @@ async function worldOf(nodeIds: readonly number[]): Promise<ClusterWorld> {
 }
 
 for (const fate of ["dead", "paused"]) {
-  Deno.test(`The choice of a leader that a ${fate} broker could not withdraw does not overrule later ones`, async () => {
+  Deno.test(`A stale reassignment request of a ${fate} broker does not override a later one`, async () => {
     const world = await worldOf([0, 1, 2]);
     const asked = world.processes.get(2)!;
     const choose = (through: number, leader: number) => {

@@ -94,7 +94,7 @@ Deno.test("An idle broker reads only its own lease, and does no more I/O with ni
 
 for (const [who, nodeId] of [["the controller", 0], ["a leader", 1]] as const) {
   for (const fate of ["its power", "its volume"]) {
-    Deno.test(`When ${who} loses ${fate}, the others lead all within a session and two seconds`, async () => {
+    Deno.test(`When ${who} loses ${fate}, its partitions fail over within a session and two seconds`, async () => {
       using world = await World.of(3);
       if (fate === "its power") world.kill(world.at(nodeId));
       else world.at(nodeId).gate.stallDisk(100 * SESSION_MS);
@@ -137,7 +137,7 @@ Deno.test("Nothing moves to a broker before it has started", async () => {
   assert.equal(perWorker(), 2);
 });
 
-Deno.test("A recall that blocks the controller ends no session, and stops no partition", async () => {
+Deno.test("An NFS delegation recall that blocks the controller ends no session, and stops no partition", async () => {
   using world = await World.of(3);
   const expire = delegateToDeadMachine(world.disk, "/data/__cluster/assignment.json");
   world.createTopic(world.at(1), "more", 1);

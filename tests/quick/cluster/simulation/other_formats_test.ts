@@ -20,7 +20,7 @@ async function startedWorld(nodeIds: readonly number[]): Promise<ClusterWorld> {
   return world;
 }
 
-Deno.test("A broker that wakes up in a later format does not become controller", async () => {
+Deno.test("A broker that resumes after an upgrade to an unknown data format does not become controller", async () => {
   const world = await startedWorld([0, 1]);
   const { gate, node } = world.processes.get(1)!;
   gate.pause();
@@ -37,7 +37,7 @@ Deno.test("A broker that wakes up in a later format does not become controller",
   assert.deepEqual(await assignment(), before);
 });
 
-Deno.test("A session that cannot read the volume's format gets nothing to lead", async () => {
+Deno.test("The controller treats a broker with an older data format as dead, despite a valid session", async () => {
   const world = await startedWorld([0]);
   const joining = Membership.join({
     disk: world.disk,

@@ -176,7 +176,7 @@ Deno.test("An emptied list of folders and emptied identity files are restored", 
   });
 });
 
-Deno.test("Damage makes no unmounted, unconfigured or foreign folder look new", async () => {
+Deno.test("With folders.json damaged, an unmounted or unidentified data folder is not taken for a new one", async () => {
   await world(async ({ root, open }) => {
     await open(["base", "x"]);
     await Deno.rename(`${root}/x`, `${root}/y`);

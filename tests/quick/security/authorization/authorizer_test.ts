@@ -40,7 +40,7 @@ Deno.test("Deny wins over Allow, only Allow implies Describe, and patterns and p
   assert.equal(decided({ name: "top", type: "group" }, { name: "top", principal: "User:Alice" }), "");
 });
 
-Deno.test("A host is an address in any spelling, or a range of one address family", () => {
+Deno.test("An ACL's host matches an IP address in any notation, or a CIDR range of the same address family", () => {
   const clients = ["10.1.2.3", "::ffff:10.1.2.3", "10.1.4.0", "::1", "fe80::1%eth0"];
   const matches = {
     "10.1.2.3": [0, 1],
@@ -68,7 +68,7 @@ Deno.test("allow.everyone.if.no.acl.found opens only resources without any ACL, 
   assert.equal(accessOf(authorizerOf(null, lenient)).allows("Write", "topic", "u"), false);
 });
 
-Deno.test("No Deny binds super users and brokers, and no user's name makes a broker", () => {
+Deno.test("Deny ACLs do not apply to super users and brokers, but do to a user named like the broker principal", () => {
   const authorizer = authorizerOf([{ principal: "User:*", permission: "Deny" }]);
   const principals = [
     BROKER_PRINCIPAL,
@@ -80,7 +80,7 @@ Deno.test("No Deny binds super users and brokers, and no user's name makes a bro
   assert.deepEqual(allowed, [true, true, false, false]);
 });
 
-Deno.test("A right on any topic needs an Allow that no Deny covers entirely", () => {
+Deno.test("holdsOnAnyTopic() requires an Allow ACL that no Deny ACL covers entirely", () => {
   const holds = (...acls: Partial<Acl>[]) => accessOf(authorizerOf(acls)).holdsOnAnyTopic("Read");
   assert.deepEqual([holds(), holds({}), holds({}, { permission: "Deny", patternType: "prefix" })], [
     false,
@@ -90,7 +90,7 @@ Deno.test("A right on any topic needs an Allow that no Deny covers entirely", ()
   assert.ok(holds({ patternType: "prefix" }, { permission: "Deny" }));
 });
 
-Deno.test("A decision is made once until the ACLs change, or the cache is full", () => {
+Deno.test("The authorizer caches a decision until the ACLs change or the cache is full", () => {
   const authorizer = authorizerOf([{}]);
   const { table } = authorizer;
   const operations = table.operations.bind(table);
@@ -104,7 +104,7 @@ Deno.test("A decision is made once until the ACLs change, or the cache is full",
   assert.equal(reads(), false);
 });
 
-Deno.test("Settings that protect less than they seem to are named at the start", () => {
+Deno.test("Unsafe or mistyped authorizer and super.users settings cause a warning or an error", () => {
   const warned = (settings: object) => authorizationWarnings(authorizerOf([{}], settings)).join("\n");
   assert.equal(warned({ "super.users": "User:a; User:CN=b,O=Acme\\, Inc." }), "");
   assert.match(warned({ "authorizer.class.name": "", "super.users": "" }), /not enforced/);

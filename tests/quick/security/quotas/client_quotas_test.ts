@@ -22,7 +22,7 @@ function quotas(kind: QuotaKind, rate: number, entity: QuotaEntity = { clientId:
 const principal = userPrincipal("alice");
 const client = { principal, clientId: "c" };
 
-Deno.test("A producer is silenced for as long as it is beyond its rate", () => {
+Deno.test("producer_byte_rate throttles a client while it exceeds its rate", () => {
   const { clock, quotas: held } = quotas("producer_byte_rate", 100);
   assert.equal(held.produced(client, 200), 0);
   assert.equal(held.produced(client, 50), 500);
@@ -40,7 +40,7 @@ Deno.test("Clients without an id share the default client id's quota, and a user
   assert.equal(byUser.produced({ principal, clientId: "b" }, 100), 1000);
 });
 
-Deno.test("What a consumer may not have yet is not counted, and comes after the wait", () => {
+Deno.test("consumer_byte_rate does not charge a throttled fetch, and allows it after the throttle time", () => {
   const { clock, quotas: held } = quotas("consumer_byte_rate", 100);
   assert.equal(held.maxFetchBytes(client), 200);
   assert.equal(held.fetching(client, 150), 0);
@@ -50,7 +50,7 @@ Deno.test("What a consumer may not have yet is not counted, and comes after the 
   assert.equal(held.fetching(client, 150), 0);
 });
 
-Deno.test("A reply larger than the quota ever allows at once waits for a full bucket, and its debt is paid off", () => {
+Deno.test("consumer_byte_rate allows one response above the burst size, and throttles the next fetch for it", () => {
   const { clock, quotas: held } = quotas("consumer_byte_rate", 100);
   assert.equal(held.fetching(client, 1000), 0);
   assert.equal(held.fetching(client, 1), 8010);
@@ -58,14 +58,14 @@ Deno.test("A reply larger than the quota ever allows at once waits for a full bu
   assert.equal(held.fetching(client, 1000), 0);
 });
 
-Deno.test("Time is counted in percent of a second, and silences for one window at most", () => {
+Deno.test("request_percentage throttles by request time, for at most one quota window", () => {
   const { quotas: held } = quotas("request_percentage", 10);
   assert.equal(held.spent(client, 200), 0);
   assert.equal(held.spent(client, 50), 500);
   assert.equal(held.spent(client, 5000), 1000);
 });
 
-Deno.test("A client that knows quota errors is refused while in debt; it may go into debt once", () => {
+Deno.test("A strict controller_mutation_rate can be exceeded once, then returns THROTTLING_QUOTA_EXCEEDED", () => {
   const { clock, quotas: held } = quotas("controller_mutation_rate", 2);
   const quota = held.mutations(client, "strict");
   assert.equal(quota.take(19), null);
@@ -79,7 +79,7 @@ Deno.test("A client that knows quota errors is refused while in debt; it may go 
   assert.equal(later.throttleMs, 0);
 });
 
-Deno.test("Any other client is served, and silenced until its debt is paid", () => {
+Deno.test("A permissive controller_mutation_rate accepts excess mutations, and throttles the client", () => {
   const { quotas: held } = quotas("controller_mutation_rate", 2);
   const quota = held.mutations(client, "permissive");
   assert.equal(quota.take(20), null);
@@ -88,7 +88,7 @@ Deno.test("Any other client is served, and silenced until its debt is paid", () 
   assert.equal(quota.throttleMs, 3000);
 });
 
-Deno.test("Where nobody has a quota nothing is held back", () => {
+Deno.test("ClientQuotas throttles nothing if no quota is set", () => {
   const config = BrokerConfig.of();
   const held = new ClientQuotas({ clock: new SimulatedClock(), config, table: () => QuotaTable.empty });
   assert.equal(held.has("producer_byte_rate"), false);
@@ -98,7 +98,7 @@ Deno.test("Where nobody has a quota nothing is held back", () => {
   assert.equal(held.mutations(client, "strict").take(1e9), null);
 });
 
-Deno.test("Client ids without end do not fill the memory", () => {
+Deno.test("ClientQuotas keeps at most 1,000 token buckets while 10,000 client IDs come and go", () => {
   const { clock, quotas: held } = quotas("producer_byte_rate", 100);
   const before = held.bucketCount;
   for (let id = 0; id < 10_000; id++) {
@@ -116,7 +116,7 @@ Deno.test("Each user has its own share of a default quota, and brokers have no q
   assert.deepEqual(users.map(produced), [0, 0, 2000, 0, 0]);
 });
 
-Deno.test("An address has its connection rate in every spelling, and is not charged for refused connections", () => {
+Deno.test("connection_creation_rate matches an IP in any notation, and does not count refused connections", () => {
   const { clock, quotas: held } = quotas("connection_creation_rate", 1, { ip: "0:0:0:0:0:0:0:1" });
   assert.deepEqual(["::1", "::1", "::1", "::1", "::2"].map((ip) => held.connecting(ip)), [null, null, 1, 1, null]);
   clock.advance(1000);

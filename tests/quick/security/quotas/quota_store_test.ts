@@ -36,7 +36,7 @@ const set = (user: string | null, value: number) => (present: QuotaTable) => {
 };
 const rateOf = ({ table }: QuotaStore, user: string) => table.find("producer_byte_rate", user, "")?.rate;
 
-Deno.test("What alter() answers null to is in effect, and still is after a restart", async () => {
+Deno.test("A successful QuotaStore.alter() takes effect and survives a restart", async () => {
   await withQuotaStores(async (open) => {
     const store = await open();
     assert.equal(await store.alter(set("u", 10)), null);
@@ -48,7 +48,7 @@ Deno.test("What alter() answers null to is in effect, and still is after a resta
   });
 });
 
-Deno.test("Alterations of two brokers, one after the other, both hold", async () => {
+Deno.test("QuotaStore.alter() preserves an earlier change by another broker", async () => {
   await withQuotaStores(async (open) => {
     const here = await open();
     const there = await open();
@@ -58,7 +58,7 @@ Deno.test("Alterations of two brokers, one after the other, both hold", async ()
   });
 });
 
-Deno.test("A broker that follows learns of another one's alterations", async () => {
+Deno.test("QuotaStore picks up quotas that another broker sets or removes", async () => {
   await withQuotaStores(async (open) => {
     const here = await open();
     const there = await open();
@@ -80,7 +80,7 @@ Deno.test("A broker that follows learns of another one's alterations", async () 
   });
 });
 
-Deno.test("Quotas that this version does not know are kept and have no effect", async () => {
+Deno.test("QuotaStore ignores unknown quota keys and entity types, and keeps them in its file", async () => {
   await withQuotaStores(async (open, folder) => {
     const path = `${folder}/__cluster/configs/quotas.json`;
     await realDisk.makeFolder(`${folder}/__cluster/configs`);
@@ -103,7 +103,7 @@ Deno.test("Quotas that this version does not know are kept and have no effect", 
   });
 });
 
-Deno.test("A volume that refuses is told, and nothing is altered", async () => {
+Deno.test("QuotaStore.alter() returns KAFKA_STORAGE_ERROR and changes nothing if the write fails", async () => {
   await withQuotaStores(async (open, folder) => {
     const store = await open();
     await Deno.writeTextFile(`${folder}/__cluster/configs`, "a file where the folder should be");

@@ -26,7 +26,7 @@ const precedence: QuotaEntity[] = [
   { user: "u", clientId: "c" },
 ];
 
-Deno.test("Of all quotas that hold for a client the one of the most particular entity counts", () => {
+Deno.test("QuotaTable.find() returns the quota of the most specific matching entity", () => {
   const others: [QuotaEntity, number][] = [[{ user: "v" }, 100], [{ clientId: "d" }, 101], [{
     user: "u",
     clientId: "d",
@@ -41,7 +41,7 @@ Deno.test("Of all quotas that hold for a client the one of the most particular e
   });
 });
 
-Deno.test("A user's connections share one rate, a client id's share one, and with both in the entity those of both", () => {
+Deno.test("A quota is shared per user, per client ID or per pair of both, according to its entity", () => {
   const scope = (entity: QuotaEntity, user: string, clientId: string) =>
     table([entity, 1]).find("producer_byte_rate", user, clientId)?.scope;
   assert.equal(scope({ user: null }, "u", "c"), scope({ user: "u" }, "u", "d"));
@@ -52,7 +52,7 @@ Deno.test("A user's connections share one rate, a client id's share one, and wit
   assert.notEqual(scope({ user: null, clientId: null }, "u", "c"), scope({ user: null, clientId: null }, "v", "c"));
 });
 
-Deno.test("Each kind of quota is looked up by itself", () => {
+Deno.test("QuotaTable.find() resolves each quota key independently", () => {
   const quotas = QuotaTable.of([
     { entity: { user: "u" }, values: new Map([["request_percentage", 50]]) },
     { entity: { clientId: "c" }, values: new Map([["consumer_byte_rate", 7]]) },
@@ -63,12 +63,12 @@ Deno.test("Each kind of quota is looked up by itself", () => {
   assert.deepEqual([quotas.has("consumer_byte_rate"), quotas.has("controller_mutation_rate")], [true, false]);
 });
 
-Deno.test("Names are not taken for the default or for one another", () => {
+Deno.test("QuotaTable treats * and = in entity names literally", () => {
   assert.equal(table([{ user: "*" }, 1]).find("producer_byte_rate", "u", "c"), null);
   assert.equal(table([{ user: "a", clientId: "b" }, 1]).find("producer_byte_rate", "a=b", ""), null);
 });
 
-Deno.test("Altering sets and removes what it names, or nothing at all", () => {
+Deno.test("QuotaTable.altered() sets and removes quotas, and returns INVALID_REQUEST for invalid changes", () => {
   const set = (key: string, value: number) => ({ key, value, remove: false });
   const remove = (key: string) => ({ key, value: 0, remove: true });
   const alter = (present: QuotaTable, ...changes: ReturnType<typeof set>[]) => {
@@ -100,7 +100,7 @@ Deno.test("Altering sets and removes what it names, or nothing at all", () => {
   }
 });
 
-Deno.test("Values are positive, those in bytes whole", () => {
+Deno.test("Quota values must be positive and finite, and byte rates must be integers", () => {
   assert.equal(valueProblem("controller_mutation_rate", 0.01), null);
   assert.equal(valueProblem("consumer_byte_rate", 1e15), null);
   assert.match(valueProblem("consumer_byte_rate", 0.0000001)!, /whole/);
@@ -108,7 +108,7 @@ Deno.test("Values are positive, those in bytes whole", () => {
   assert.match(valueProblem("request_percentage", Infinity)!, /greater than 0/);
 });
 
-Deno.test("An entity is a user, a client id or both", () => {
+Deno.test("entityOf() parses a user and client ID, and rejects empty, malformed and unknown quota entities", () => {
   const part = (entityType: string, entityName: string | null) => ({ entityType, entityName });
   assert.deepEqual(entityOf([part("client-id", "c"), part("user", null)]), { user: null, clientId: "c" });
   assert.deepEqual(partsOf({ user: null, clientId: "c" }), [part("user", null), part("client-id", "c")]);
@@ -121,7 +121,7 @@ Deno.test("An entity is a user, a client id or both", () => {
   }
 });
 
-Deno.test("A rate is refused if it would be rounded out of its range", () => {
+Deno.test("A connection_creation_rate that rounds to more than 2^31 - 1 is rejected", () => {
   assert.equal(valueProblem("connection_creation_rate", 2 ** 31 - 1), null);
   assert.notEqual(valueProblem("connection_creation_rate", 2 ** 31 - 5e-7), null);
 });

@@ -34,7 +34,7 @@ storageTest(
   },
 );
 
-storageTest("A log is due once more than min.cleanable.dirty.ratio of it is dirty", async (bench) => {
+storageTest("A log is due for compaction once it exceeds min.cleanable.dirty.ratio", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, minCleanableDirtyRatio: 0.5 });
   await put(log, "a", "b", "c", "d", "e");
   assert.deepEqual([(await log.cleanable()).isDue, (await log.cleanable()).ratio], [true, 1]);
@@ -289,7 +289,7 @@ storageTest("A log that is closed during a pass leaves nothing open and no unfin
   }
 });
 
-storageTest("A leader whose session is over changes nothing", async (bench) => {
+storageTest("Compaction changes no file after the leader's session has ended", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "b", "a");
   const before = bench.names();
@@ -505,7 +505,7 @@ storageTest("A record in a malformed batch does not replace an older value", asy
   await log.relinquish();
 });
 
-storageTest("min.compaction.lag.ms holds for stored batches whose headers are too old", async (bench) => {
+storageTest("min.compaction.lag.ms uses record timestamps if a batch's maxTimestamp is too low", async (bench) => {
   const old = await bench.takeOver(1, compacting);
   for (const timestamp of [4_000, 4_001]) {
     await produce(old, buildBatch({ records: [{ key: "a", value, timestamp }], maxTimestamp: 1 }));
@@ -590,7 +590,7 @@ storageTest("A coordinator stays fenced after its successor's marker is compacte
   await next.relinquish();
 });
 
-storageTest("Sizes that a leader listed before an unfinished first pass are not used", async (bench) => {
+storageTest("A takeover ignores checkpointed segment sizes after an interrupted compaction", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "c", "d");
   await log.prepareHandover();
@@ -615,7 +615,7 @@ storageTest("No segment is cleaned before a producer snapshot covers it", async 
   await log.relinquish();
 });
 
-storageTest("A pass that was due ends when the topic is no longer compacted", async (bench) => {
+storageTest("A compaction pass is interrupted if cleanup.policy no longer has compact", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "a", "a");
   assert.equal((await log.cleanable()).isDue, true);

@@ -152,7 +152,7 @@ storageTest("A crash of the cleaner thread fails the pass, not the process", asy
   }, { module });
 });
 
-storageTest("A pass that wakes up from a hang does not compact with the keys of a later one", async (bench) => {
+storageTest("A compaction pass that resumes after a hang does not use a later pass's offset map", async (bench) => {
   Deno.mkdirSync(bench.path("other"));
   await withThread(async (clean) => {
     const log = await bench.takeOver(1, compacting);

@@ -89,7 +89,7 @@ async function transactionsIn(log: PartitionLog): Promise<[number, number[]][]> 
   return found;
 }
 
-storageTest("An aborted record that its index has lost does not replace the committed one", async (bench) => {
+storageTest("Compaction keeps a committed value if a later abort is missing from the .txnindex", async (bench) => {
   const first = await bench.takeOver(1, compacting);
   const producer = { producerId: 7, producerEpoch: 0 };
   await put(first, "k");

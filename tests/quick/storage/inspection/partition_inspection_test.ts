@@ -99,7 +99,7 @@ Deno.test("An inspection reports inconsistencies", async () => {
   assert.match(takeover[1], /^seal .* and start a segment of epoch 2 or higher at the log's end$/);
 });
 
-Deno.test("An empty folder is a fault only if it has had a segment", async () => {
+Deno.test("An inspection reports an empty partition folder only if it once had a segment", async () => {
   const inspection = await inspectPartition(folderDisk({}).disk, "/data/t/0");
   assert.equal(inspection.epoch, null);
   assert.deepEqual(inspection.findings, []);
@@ -146,7 +146,7 @@ Deno.test("A verification skips a segment that was removed meanwhile, and record
   assert.deepEqual(verification.gaps, []);
 });
 
-Deno.test("A sealed segment that is missing, shortened or known as damaged is a finding", async () => {
+Deno.test("An inspection reports a sealed segment that is missing, truncated or marked as damaged", async () => {
   const size = batch(0).length;
   const sealedSizes = Object.fromEntries([0, 2, 4, 6, 8].map((offset) => [log(1, offset), size]));
   const { disk } = folderDisk({

@@ -61,7 +61,7 @@ Deno.test("Old and new readers converge on the live entries across snapshots and
   }
 });
 
-Deno.test("The feed takes bounded memory, and a dropped tombstone brings no value back", () => {
+Deno.test("A journal's change feed is bounded, and never keeps a value without its tombstone", () => {
   const state = new JournalState(() => true);
   for (let offset = 0; offset < 200_000; offset++) {
     const key = new TextEncoder().encode(`${offset >> 1}`);
@@ -74,7 +74,7 @@ Deno.test("The feed takes bounded memory, and a dropped tombstone brings no valu
   assert.ok(records.every(({ value, offset }, at) => value === null || records[at + 1].offset === offset + 1));
 });
 
-Deno.test("The state finds each key through compactions, and a snapshot ignores later changes", () => {
+Deno.test("JournalState finds each key after random changes, and its snapshot ignores later ones", () => {
   const random = new SeededRandom(1);
   const keyOf = (number: number) => Uint8Array.of(number % 256, number >> 8);
   const contentOf = (state: JournalState) =>

@@ -47,7 +47,7 @@ Deno.test("Appends that queue while a sync runs share the next one", async () =>
   await journal.close();
 });
 
-Deno.test("The files stay small however often a key is changed", async () => {
+Deno.test("A journal's files stay small however often a key is changed", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1, 2000);
   for (let round = 0; round < 200; round++) await journal.append([entry("key", `value ${round}`)]);
@@ -156,14 +156,14 @@ async function emptied(kinds: readonly string[]) {
 }
 
 for (const kind of ["snapshot", "copy"]) {
-  Deno.test(`An emptied ${kind} loses nothing`, async () => {
+  Deno.test(`A journal with an emptied ${kind} loses no entry`, async () => {
     const { disk } = await emptied([kind]);
     assert.deepEqual(stateOf(await open(disk, 2)), { a: "1", b: "1" });
   });
 }
 
 for (const [kinds, rest] of [[["snapshot", "copy"], { b: "1" }], [["log"], { a: "1" }]] as const) {
-  Deno.test(`With an emptied ${kinds.join(" and ")}, the rest is loaded only by consent`, async () => {
+  Deno.test(`A journal with an emptied ${kinds.join(" and ")} opens only after a repair`, async () => {
     const { disk, stem } = await emptied(kinds);
     await assert.rejects(open(disk, 2), /is damaged: run kaas repair/);
     await createMarker(disk, `${stem}.salvage`);
@@ -172,7 +172,7 @@ for (const [kinds, rest] of [[["snapshot", "copy"], { b: "1" }], [["log"], { a: 
   });
 }
 
-Deno.test("Without its log, a snapshot is loaded only by consent", async () => {
+Deno.test("A journal whose log is missing loads its snapshot only after a repair", async () => {
   const { disk, stem } = await emptied([]);
   await disk.remove(`${stem}.log`);
   await assert.rejects(open(disk, 2), /is damaged: run kaas repair/);
@@ -194,7 +194,7 @@ async function logOf(values: readonly Uint8Array[]) {
   return { disk, path, ends, bytes: await disk.readFile(path) };
 }
 
-Deno.test("Damage anywhere in a write that was synced needs consent, and the later writes are kept", async () => {
+Deno.test("A journal with a damaged synced write opens only after a repair, which keeps later writes", async () => {
   const values = ["a", "b", "c"].map((value) => utf8.encode(value));
   const { ends } = await logOf(values);
   for (let at = ends[0]; at < ends[1]; at++) {
@@ -212,7 +212,7 @@ Deno.test("Damage anywhere in a write that was synced needs consent, and the lat
   }
 });
 
-Deno.test("A repair keeps all writes behind a damaged first batch", async () => {
+Deno.test("A journal repair keeps all writes after a damaged first batch", async () => {
   const { disk, path, bytes } = await logOf(["a", "b"].map((value) => utf8.encode(value)));
   await replaceFile(disk, path, bytes.with(50, bytes[50] ^ 0x10));
   await assert.rejects(open(disk, 2), /\.log is damaged/);

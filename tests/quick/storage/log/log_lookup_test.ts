@@ -82,7 +82,7 @@ storageTest("With LogAppendTime, lookups use the append time", async (bench) => 
   await log.relinquish();
 });
 
-storageTest("A wrong time index of a small segment does not return after an eviction", async (bench) => {
+storageTest("A lookup by time ignores a small segment's wrong time index, also after eviction", async (bench) => {
   const config = { indexIntervalBytes: 1 };
   const former = await bench.takeOver(1, config);
   for (let second = 0; second < 10; second++) await produce(former, timed([second * 1000]));

@@ -306,7 +306,7 @@ storageTest("Unused read-ahead is bounded and expires", async (bench) => {
   await log.relinquish();
 });
 
-storageTest("A response that outlives its log opens no file", async (bench) => {
+storageTest("Releasing a read after its log was closed starts no read-ahead", async (bench) => {
   const { log, buffers, consume } = await backlog(bench);
   await consume(0);
   const { release } = await read(log, { offset: 1, maxBytes: 120_000 });
@@ -383,7 +383,7 @@ storageTest("A resumed segment takes appends after its index was rebuilt and its
   await log.relinquish();
 });
 
-storageTest("Only a consumer opens a segment for the page cache, and only a sealed one", async (bench) => {
+storageTest("Only a consumer's read of a sealed segment opens it with the isSealed cache hint", async (bench) => {
   const takeOver = (epoch: number) => bench.takeOver(epoch, {}, { resources: createResources({ tailBytes: 0 }) });
   const cached: boolean[] = [];
   const open = bench.hooked.open.bind(bench.hooked);

@@ -124,7 +124,7 @@ storageTest("Segments are kept until a producer snapshot covers their records", 
 });
 
 storageTest(
-  "An open transaction that lost its first records does not hold offsets below the log start offset",
+  "The last stable offset rises to the log start offset when DeleteRecords cuts an open transaction",
   async (bench) => {
     const log = await bench.takeOver(1);
     await produce(log, batchOfBytes(10, { producerId: 7, producerEpoch: 0, baseSequence: 0, isTransactional: true }));

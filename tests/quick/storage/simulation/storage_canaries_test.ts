@@ -21,7 +21,7 @@ const flawed: Readonly<Record<string, Flaws>> = {
 };
 
 for (const [flaw, flaws] of Object.entries(flawed)) {
-  Deno.test(`A broker ${flaw} is caught`, async () => {
+  Deno.test(`The storage simulation detects a broker ${flaw}`, async () => {
     let violations = 0;
     for (let seed = 0; seed < CANARY_SEEDS && violations === 0; seed++) {
       await runSchedule(seed, { flaws }).catch((error) => {

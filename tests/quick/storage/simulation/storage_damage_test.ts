@@ -162,7 +162,7 @@ seeded("A flipped bit anywhere in a segment costs at most its batch, and never s
 });
 
 seeded(
-  "Retention removes only what is due, whatever headers and indexes say, and everything in the end",
+  "Retention deletes no record early and all records eventually, despite wrong headers and indexes",
   async (world) => {
     const { random, clock, model } = world;
     await world.fill({ wrongHeaders: random.pick([0, 0.3, 1]), untimed: random.pick([0, 0.2]) });

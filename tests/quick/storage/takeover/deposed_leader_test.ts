@@ -42,7 +42,7 @@ storageTest("A takeover that is paused at any call hides no record that its succ
   }
 });
 
-storageTest("A snapshot from before the first segment does not reopen a transaction", async (bench) => {
+storageTest("A producer snapshot older than the first segment does not reopen a transaction", async (bench) => {
   const producer = { producerId: 7, producerEpoch: 0 };
   const log = await bench.takeOver(1);
   await produce(log, batchOf(1, { ...producer, isTransactional: true, baseSequence: 0 }));
@@ -58,7 +58,7 @@ storageTest("A snapshot from before the first segment does not reopen a transact
   await next.relinquish();
 });
 
-storageTest("A listing that lacks even the owner folder is an error, not an empty log", async (bench) => {
+storageTest("A takeover fails if the partition's listing is wrongly empty, and loses no record", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(2));
   await log.relinquish();
@@ -72,7 +72,7 @@ storageTest("A listing that lacks even the owner folder is an error, not an empt
   await again.relinquish();
 });
 
-storageTest("The list of aborts that a deposed leader writes late does not replace its successor's", async (bench) => {
+storageTest("A deposed leader's late .txnindex write does not replace its successor's", async (bench) => {
   const abort = async (log: PartitionLog, producerId: number) => {
     await produce(log, batchOf(1, { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true }));
     await produce(

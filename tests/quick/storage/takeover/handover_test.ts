@@ -211,7 +211,7 @@ storageTest("A takeover opens only the segments that were not sealed at the hand
 });
 
 storageTest(
-  "A long log that nobody has written to since its last checkpoint is handed over with its sizes",
+  "After the handover of an idle log with many segments, the new leader opens only the last two",
   async (bench) => {
     const first = await bench.takeOver(0, { segmentBytes: 300 });
     for (let i = 0; i < 20; i++) await produce(first, batchOfBytes(200));
@@ -229,7 +229,7 @@ for (
     syncedOffset: 0,
   }]] as const
 ) {
-  storageTest(`Listed sizes are not used if the log was ${what}`, async (bench) => {
+  storageTest(`A takeover ignores checkpointed segment sizes if the log was ${what}`, async (bench) => {
     const first = await bench.takeOver(0, { segmentBytes: 700 });
     for (let i = 0; i < 3; i++) await produce(first, batchOfBytes(200));
     await first.prepareHandover();
@@ -263,7 +263,7 @@ storageTest("A roll during the preparation keeps its later snapshot", async (ben
   assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 2);
 });
 
-storageTest("A takeover that removes records past the snapshot writes a new one first", async (bench) => {
+storageTest("A takeover that deletes records past the producer snapshot keeps their producer state", async (bench) => {
   await (await prepared(bench)).relinquish();
   bench.writeJson("manifest.json", { epoch: 0, highWatermark: 5, logStartOffset: 5 });
   await bench.kill(await bench.takeOver(1));

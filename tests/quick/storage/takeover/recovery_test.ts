@@ -7,7 +7,7 @@ import {
   repairOf,
 } from "../../../../lib/storage/takeover/recovery.ts";
 
-Deno.test("repairOf chooses a repair forevery combination of evidence", () => {
+Deno.test("repairOf chooses a repair for every combination of evidence", () => {
   const answers: Record<Repair, number> = { cut: 0, "cut-aside": 0, leave: 0 };
   for (const durable of [true, false]) {
     for (const behind of ["batch", "zeros", "junk", "nothing"] as const) {

@@ -407,7 +407,7 @@ storageTest("A takeover rewrites all that a failed sync covered, however large t
   }
 });
 
-storageTest("A takeover fails where a deposed leader's sync has failed since the log was checked", async (bench) => {
+storageTest("A takeover scans and syncs a segment through one handle, and fails if that sync fails", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(3));
   await bench.kill(log);

@@ -165,7 +165,7 @@ Deno.test("A crash after any call of a replacement of several files leaves each 
   assert.ok(seen.has("old,new,old") && seen.has("new,old,new"), [...seen].join(" "));
 });
 
-Deno.test("No file is replaced if the concurrent step fails", async () => {
+Deno.test("replaceFiles() replaces nothing if its concurrent callback fails", async () => {
   const disk = await diskWith("old", 1);
   const fail = () => Promise.reject(new Error("no"));
   await assert.rejects(replaceFiles(disk, [{ path: "/data/state", bytes: encoder.encode("new") }], fail), /no/);

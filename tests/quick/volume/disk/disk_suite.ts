@@ -84,7 +84,7 @@ const cases: Readonly<Record<string, Case>> = {
     await handle.close();
   },
 
-  "what is asked of one handle is done in the order asked, and closing comes last": async ({ disk, folder }) => {
+  "operations on one handle, including close, run in the order of their calls": async ({ disk, folder }) => {
     const handle = await openEmpty(disk, `${folder}/a`);
     const into = new Uint8Array(8);
     const asked = [
@@ -186,7 +186,7 @@ const cases: Readonly<Record<string, Case>> = {
     await refuses("not-found", () => disk.syncFolder(`${folder}/none`));
   },
 
-  "folders are made with their parents, again without harm": async ({ disk, folder }) => {
+  "makeFolder creates parents, is idempotent, and fails on a file": async ({ disk, folder }) => {
     await disk.makeFolder(`${folder}/a/b/c`);
     await disk.makeFolder(`${folder}/a/b/c`);
     assert.deepEqual((await disk.list(`${folder}/a/b`)).map(({ name }) => name), ["c"]);
@@ -209,7 +209,7 @@ const cases: Readonly<Record<string, Case>> = {
     await refuses("not-empty", () => disk.rename(`${folder}/w`, `${folder}/z`));
   },
 
-  "a folder with something in it goes only when that is asked for": async ({ disk, folder }) => {
+  "removing a non-empty folder requires the recursive option": async ({ disk, folder }) => {
     await disk.makeFolder(`${folder}/a/b`);
     await write(disk, `${folder}/a/b/f`, "x");
     await refuses("not-empty", () => disk.remove(`${folder}/a`));
@@ -231,7 +231,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(text(await disk.readFile(`${folder}/b`)), "kept");
   },
 
-  "an open file whose name went still serves its handle": async ({ disk, folder }) => {
+  "an open handle still reads its file after a rename": async ({ disk, folder }) => {
     const handle = await openEmpty(disk, `${folder}/a`);
     await handle.write(0, bytesOf("kept"));
     await disk.rename(`${folder}/a`, `${folder}/b`);
@@ -242,17 +242,17 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(text(await disk.readFile(`${folder}/b`)), "kept");
   },
 
-  "names are made durable without error": async ({ disk, folder }) => {
+  "syncFolder succeeds on an existing folder": async ({ disk, folder }) => {
     await write(disk, `${folder}/a`, "x");
     await disk.syncFolder(folder);
   },
 
-  "there is some space": async ({ disk, folder }) => {
+  "space reports free bytes between zero and the total": async ({ disk, folder }) => {
     const { freeBytes, totalBytes } = await disk.space(folder);
     assert.ok(totalBytes > 0 && freeBytes >= 0 && freeBytes <= totalBytes, `${freeBytes} of ${totalBytes}`);
   },
 
-  "replacing leaves the new content and nothing else": async ({ disk, folder, openHandles }) => {
+  "replaceFile leaves the new content, and no temporary file or handle": async ({ disk, folder, openHandles }) => {
     const before = openHandles();
     await replaceFile(disk, `${folder}/state`, bytesOf("one"));
     await replaceFile(disk, `${folder}/state`, bytesOf("two"));
@@ -263,7 +263,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(openHandles(), before);
   },
 
-  "replacing where it cannot be done leaves nothing behind": async ({ disk, folder, openHandles }) => {
+  "a failed replaceFile leaves no temporary file or handle": async ({ disk, folder, openHandles }) => {
     const before = openHandles();
     await disk.makeFolder(`${folder}/taken/by`);
     await assert.rejects(replaceFile(disk, `${folder}/taken`, bytesOf("x")), DiskError);

@@ -46,7 +46,7 @@ Deno.test("A sync in progress succeeds although its handle is closed meanwhile",
     assert.deepEqual(openBelow(folder), []);
   }));
 
-Deno.test("Sequential and random access may alternate", () =>
+Deno.test("A file handle writes at the right positions when reads and writes alternate", () =>
   withFolder(async (folder) => {
     const handle = await openEmpty(realDisk, `${folder}/a`);
     const content = Uint8Array.from({ length: 1000 }, (_, i) => i % 256);

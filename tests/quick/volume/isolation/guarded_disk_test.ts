@@ -57,7 +57,7 @@ Deno.test("A hang is described by the oldest operation in each of the first thre
   assert.equal(disk.hang, `the volume does not respond: ${named}, and 2 more`);
 });
 
-Deno.test("When all threads of a folder hang, spare ones too, sessions and control files still have theirs", async () => {
+Deno.test("Leases and control files can be written while all other disk threads of a data folder hang", async () => {
   const { disk, pools, pass, hang } = await world();
   const hung = hang(1000);
   await pass(12_000);
@@ -155,7 +155,7 @@ const idleWriter: FolderWriter = {
   loggedBytes: () => 0,
 };
 
-Deno.test("The ballast has room for the whole replay, even if that is many times its configured size", async () => {
+Deno.test("The ballast grows by the size of the WAL, even far beyond log.dir.ballast.bytes", async () => {
   const { disk: { spaces: [space] }, volume, pass } = await world({ "log.dir.ballast.bytes": 1000 });
   let loggedBytes = 0;
   await space.start({ ...idleWriter, loggedBytes: () => loggedBytes });
@@ -177,7 +177,7 @@ for (
     [{ "log.dir.reserve.bytes": 1000, "log.dir.reserve.percent": 50 }, GIB, GIB / 2],
   ] as const
 ) {
-  Deno.test(`With ${JSON.stringify(settings)}, producers leave ${reserveBytes} of ${totalBytes} bytes`, async () => {
+  Deno.test(`With ${JSON.stringify(settings)}, the reserve is ${reserveBytes} of ${totalBytes} bytes`, async () => {
     const { disk: { spaces: [space] }, volume } = await world(settings);
     volume.capacityBytes = totalBytes;
     await space.start(idleWriter);

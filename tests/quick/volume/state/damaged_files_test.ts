@@ -73,7 +73,7 @@ Deno.test("An emptied file is read from its copy, and either is restored from th
   }
 });
 
-Deno.test("Without the copies, a running broker keeps its values, a new one keeps all records, and a change rewrites the files", async () => {
+Deno.test("If config files and their copies are damaged, a running broker can rewrite them, and a new one disables retention", async () => {
   const { write, start, maintain, running, errors } = await volume();
   await write(withCopies(FILES));
   await maintain();
@@ -89,7 +89,7 @@ Deno.test("Without the copies, a running broker keeps its values, a new one keep
   assert.deepEqual(valuesOf(await start()), [1e12, 2e12, 3]);
 });
 
-Deno.test("An invalid retention value keeps the records", async () => {
+Deno.test("An invalid stored retention.ms is treated as unlimited", async () => {
   const { write, start } = await volume();
   await write([FILES[0]], '{"retentionMs": "1x"}');
   assert.deepEqual(valuesOf(await start()), [-1, 2e12, 3]);
@@ -180,7 +180,7 @@ Deno.test("A topic that has lost its id files is not treated as deleted if its r
   assert.equal(topics.get("t")?.topicId, before.topicId);
 });
 
-Deno.test("Settings that are gone with their copies delete no records, before and after a repair", async () => {
+Deno.test("Retention is unlimited if config files and their copies are missing, also after a repair", async () => {
   const { disk, start, errors } = await volume();
   await disk.remove("data/__cluster/configs", { recursive: true });
   for (const file of withCopies([FILES[0]])) await disk.remove(`data/${file}`);

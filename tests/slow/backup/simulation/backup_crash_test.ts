@@ -63,7 +63,7 @@ async function crashIn(
   return await BackupWorld.open(disk.restart(), clock, 2);
 }
 
-Deno.test("After a crash at any step, the log and the latest backup are whole, and the work can be done again", async () => {
+Deno.test("A crash during backup or tiering leaves the log and the latest backup intact, and both resume", async () => {
   const steps = { count: 0 };
   const run = async (seed: number) => {
     const promised = { start: 0, end: 0, backedUp: 0 };
@@ -116,7 +116,7 @@ Deno.test("A restore that a crash interrupts is never served, and can be run aga
   await forEachSeed(15, run);
 });
 
-Deno.test("A healing that a crash interrupts is finished by the next leader", async () => {
+Deno.test("The next leader finishes healing a segment after a crash at any step", async () => {
   const steps = { count: 0 };
   const run = async (seed: number) => {
     let end = 0;
@@ -131,7 +131,7 @@ Deno.test("A healing that a crash interrupts is finished by the next leader", as
   await forEachSeed(30, run);
 });
 
-Deno.test("After a crash at any step, the incremental backups restore what was promised, and their chain goes on", async () => {
+Deno.test("After a crash at any step, completed incremental backups are restorable and new ones succeed", async () => {
   const steps = { count: 0 };
   const run = async (seed: number) => {
     let promised = 0;
@@ -156,7 +156,7 @@ Deno.test("After a crash at any step, the incremental backups restore what was p
   await forEachSeed(30, run);
 });
 
-Deno.test("A standby and its promotion survive a crash at any step, and no broker starts in between", async () => {
+Deno.test("standby and promote can be repeated after a crash at any step, and lose no backed-up record", async () => {
   const steps = { count: 0 };
   const run = async (seed: number) => {
     const world = await crashIn(seed, steps, async (world) => {

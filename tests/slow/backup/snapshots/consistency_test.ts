@@ -46,7 +46,7 @@ function check(cluster: TransactionCluster, { id, topics: [topic] }: Snapshot, a
   });
 }
 
-Deno.test("A snapshot has whole transactions with their offsets, and all that were acknowledged", async () => {
+Deno.test("A snapshot has every acknowledged transaction with its offsets, and no partial transaction", async () => {
   let count = 0;
   await forEachSeed(SEEDS, async (seed) => {
     const random = new SeededRandom(seed);
@@ -79,7 +79,7 @@ Deno.test("A snapshot has whole transactions with their offsets, and all that we
   assert.ok(isReplay || count > 2 * seeds(SEEDS).length, `only ${count} snapshots were taken`);
 });
 
-Deno.test("A snapshot does without a broker that is cut off and drained", async () => {
+Deno.test("A snapshot succeeds while a broker is unreachable and drained", async () => {
   const cluster = new TransactionCluster(new SeededRandom(1), clients, NODES);
   await cluster.start();
   cluster.makeUnreachable(0);

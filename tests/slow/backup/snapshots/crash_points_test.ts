@@ -99,15 +99,17 @@ async function pictureOf({ topics, partitions, groups }: Broker): Promise<string
 }
 
 for (const [name, { run, between, after }] of Object.entries(operations)) {
-  Deno.test(`The power may fail at any point of ${name}`, () =>
+  Deno.test(`After a power failure at any point of ${name}, the operation is complete or can be repeated`, () =>
     forEachSeed(1, async (seed) => {
       for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
         const world = new World(new SeededRandom(seed * 1000 + calls));
         const first = await world.restart();
         await fill(first);
         world.disk.crashAfter(world.disk.operations + calls);
-        const isAnswered = await run(first).then(() => true, (error) =>
-          world.disk.crashed ? false : Promise.reject(error));
+        const isAnswered = await run(first).then(
+          () => true,
+          (error) => world.disk.crashed ? false : Promise.reject(error),
+        );
         hasCrashed = world.disk.crashed;
         const second = await world.restart();
         const picture = await pictureOf(second);
@@ -121,7 +123,7 @@ for (const [name, { run, between, after }] of Object.entries(operations)) {
     }));
 }
 
-Deno.test("The power may fail at any point of a commit in a deleted topic", () =>
+Deno.test("After a power failure during EndTxn, a deleted topic records the commit only if the coordinator does", () =>
   forEachSeed(1, async (seed) => {
     for (let calls = 1, hasCrashed = true; hasCrashed; calls++) {
       const world = new World(new SeededRandom(seed * 1000 + calls));

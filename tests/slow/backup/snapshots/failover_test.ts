@@ -5,7 +5,7 @@ import { ClusterClient } from "../../../../lib/network/client/cluster_client.ts"
 import { clusterTest } from "../../../support/brokers/cluster_case.ts";
 import { admin } from "../../../support/processes/admin.ts";
 
-clusterTest("An undelete waits for the next controller", { brokerCount: 2 }, async (cluster) => {
+clusterTest("topics undelete succeeds right after the controller is killed", { brokerCount: 2 }, async (cluster) => {
   await cluster.createTopic("t", 2);
   const { port } = cluster.brokers[0];
   await admin("topics delete t --yes", { port });

@@ -73,7 +73,7 @@ async function moment(): Promise<number> {
 const logsIn = (folder: string) =>
   readdirSync(folder, { recursive: true, encoding: "utf8" }).filter((path) => /^(?!.*__cluster).*\.log$/.test(path));
 
-Deno.test("A deleted topic comes back with more offsets than one file or one turn of OffsetFetch takes", async () => {
+Deno.test("topics undelete restores the committed offsets of hundreds of groups on 50 partitions", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t", {}, 50);
   const client = new LooseClient(wire.client);
@@ -94,7 +94,7 @@ Deno.test("A deleted topic comes back with more offsets than one file or one tur
   );
 });
 
-Deno.test("A deleted topic comes back with its records, settings and offsets, from all data folders", async () => {
+Deno.test("topics undelete restores records, configs and committed offsets from all data folders", async () => {
   using temporary = temporaryFolder();
   const root = temporary.path;
   {
@@ -121,7 +121,7 @@ Deno.test("A deleted topic comes back with its records, settings and offsets, fr
   }
 });
 
-Deno.test("A name that was used again is given back only when asked, also without hard links", async () => {
+Deno.test("topics undelete of a reused name requires --as or --replace, and works without hard links", async () => {
   const disk = new HookedDisk();
   disk.hook = (operation, path) =>
     operation === "link" ? Promise.reject(new DiskError("permission", operation, path)) : undefined;
@@ -143,7 +143,7 @@ Deno.test("A name that was used again is given back only when asked, also withou
   await fails(wire, "snapshots create", /hard links/);
 });
 
-Deno.test("A restore to a time takes the topic that had the name then", async () => {
+Deno.test("topics restore --to-datetime picks the topic that had the name at that time", async () => {
   await using wire = await WireBroker.start();
   const append = (value: string) => wire.append("t", { timestamp: Date.now(), records: [{ value }] }).then(moment);
   await wire.createTopic("t");
@@ -159,7 +159,7 @@ Deno.test("A restore to a time takes the topic that had the name then", async ()
   }
 });
 
-Deno.test("Deleted topics go when their time is up, or at once without a retention", async () => {
+Deno.test("A deleted topic's files are removed after delete.topic.retention.ms, also if that is 0", async () => {
   await using wire = await WireBroker.start();
   for (const retentionMs of [1, 0]) {
     await ok(wire, `configs alter --all-brokers --set delete.topic.retention.ms=${retentionMs}`);
@@ -171,7 +171,7 @@ Deno.test("Deleted topics go when their time is up, or at once without a retenti
   }
 });
 
-Deno.test("The oldest deleted topic gives way before a producer is refused", async () => {
+Deno.test("Low free space purges the oldest deleted topic before Produce is rejected", async () => {
   let isShort = () => false;
   const disk = { ...realDisk, space: () => Promise.resolve({ totalBytes: 1e9, freeBytes: isShort() ? 1e8 : 9e8 }) };
   await using wire = await WireBroker.start({}, { disk });
@@ -182,7 +182,7 @@ Deno.test("The oldest deleted topic gives way before a producer is refused", asy
   await ok(wire, "topics undelete newer");
 });
 
-Deno.test("Under a quota that free space does not show, no more deleted topics give way than must", async () => {
+Deno.test("ENOSPC from a disk quota purges only as many deleted topics as necessary", async () => {
   const disk = new HookedDisk();
   await using wire = await WireBroker.start({}, { disk });
   for (const topic of ["older", "newer"]) {
@@ -200,7 +200,7 @@ Deno.test("Under a quota that free space does not show, no more deleted topics g
   await ok(wire, "topics undelete newer");
 });
 
-Deno.test("A clone shares large segments, and then goes its own way", async () => {
+Deno.test("topics clone hard-links large segments, and the clone is independent of its source", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const large = "x".repeat(600_000);
@@ -230,7 +230,7 @@ Deno.test("A clone shares large segments, and then goes its own way", async () =
   assert.deepEqual(values, ["x,x", "x,x,a,c"]);
 });
 
-Deno.test("A restore shows what it would do, cuts inside a batch, and can be taken back", async () => {
+Deno.test("topics restore --to-datetime has a dry run, truncates inside a batch, and can be undone", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t");
   const timeMs = Date.now() - 60_000;
@@ -259,7 +259,7 @@ Deno.test("A restore shows what it would do, cuts inside a batch, and can be tak
   assert.deepEqual([await valuesOf(wire, "t"), await offsetOf(wire, "g")], ["a,b,c,bad,worse", 5]);
 });
 
-Deno.test("A point in time has exactly the transactions that were committed by then, whatever their timestamps", async () => {
+Deno.test("topics clone --to-datetime has exactly the transactions committed by then, whatever their timestamps", async () => {
   await using wire = await WireBroker.start();
   await wire.createTopic("t", { "segment.bytes": "200" }, 2);
   let skewMs = 0;
@@ -305,7 +305,7 @@ Deno.test("A restore to a time whose records were deleted names the snapshot tha
   assert.equal(await valuesOf(wire, "t"), "a");
 });
 
-Deno.test("A compacted topic goes back to a time only with a snapshot that has its values", async () => {
+Deno.test("--to-datetime on a compacted topic requires a snapshot that still has the old values", async () => {
   await using wire = await WireBroker.start({ "log.cleaner.backoff.ms": 20 });
   await wire.createTopic("t", {
     "cleanup.policy": "compact",
@@ -324,7 +324,7 @@ Deno.test("A compacted topic goes back to a time only with a snapshot that has i
   await fails(wire, `topics restore t --to-datetime @${timeMs}`, /compaction may have removed/);
 });
 
-Deno.test("A schedule takes snapshots, and expires only its own", async () => {
+Deno.test("snapshots schedule takes and expires snapshots, but keeps manual ones", async () => {
   await using wire = await WireBroker.start();
   await ok(wire, "snapshots create mine");
   assert.equal(
@@ -340,7 +340,7 @@ Deno.test("A schedule takes snapshots, and expires only its own", async () => {
   assert.match(await ok(wire, "snapshots schedule --off"), /no snapshots/);
 });
 
-Deno.test("Each operation needs its rights, and is audited", async () => {
+Deno.test("The snapshot, clone and undelete APIs check ACLs, and write to the audit log", async () => {
   const { logged, logger } = loggedLines();
   const listeners = ["PLAINTEXT://127.0.0.1:0", "SASL_PLAINTEXT://127.0.0.1:0"];
   await using wire = await WireBroker.start({ ...plainUsers("alice"), listeners, "audit.log.level": "all" }, {

@@ -97,7 +97,7 @@ function codeOf(outcome: object | null): ErrorCode {
 }
 
 for (const [name, [hung, other, withHung, without]] of Object.entries(conflicts)) {
-  Deno.test(`A process that hangs at any disk call undoes no change of another: ${name}`, async () => {
+  Deno.test(`A metadata change that hangs at any disk call does not undo another broker's change: ${name}`, async () => {
     for (let point = 0;; point++) {
       const world = new World();
       const resumed = Promise.withResolvers<void>();
@@ -120,7 +120,7 @@ for (const [name, [hung, other, withHung, without]] of Object.entries(conflicts)
   });
 }
 
-Deno.test("A change that times out behind a hung process does not happen later", async () => {
+Deno.test("A topic creation that times out waiting for a hung broker is not applied later", async () => {
   const world = new World();
   let isHung = false;
   const first = await world.start(1, (operation) => (isHung ||= operation === "rename") && new Promise(() => {}));
@@ -135,7 +135,7 @@ Deno.test("A change that times out behind a hung process does not happen later",
   assert.equal(await world.picture(), "patient:1");
 });
 
-Deno.test("A change that hangs on one file does not keep its process from making others", async () => {
+Deno.test("A hung quota change returns REQUEST_TIMED_OUT, and does not block topic creation", async () => {
   const world = new World();
   const state = await world.start(
     1,
@@ -147,7 +147,7 @@ Deno.test("A change that hangs on one file does not keep its process from making
   assert.deepEqual([codeOf(await hanging), await world.picture()], [ErrorCode.REQUEST_TIMED_OUT, "t:1"]);
 });
 
-Deno.test("On a slow volume, a process that never stops changing does not starve the others", async () => {
+Deno.test("On a slow volume, one broker's continuous quota changes do not starve those of other brokers", async () => {
   const world = new World();
   const latency = () => world.clock.monotonicMs() > 0 && sleep(world.clock, world.random.below(10));
   const [busy, ...others] = await Promise.all([1, 2, 3, 4, 5, 6].map((nodeId) => world.start(nodeId, latency)));
@@ -159,7 +159,7 @@ Deno.test("On a slow volume, a process that never stops changing does not starve
   assert.deepEqual(outcomes, others.map(() => null));
 });
 
-Deno.test("A hung change of a topic does not block rereading, which catches up afterwards", async () => {
+Deno.test("A hung topic config change does not block reloading the topic, which catches up afterwards", async () => {
   const world = new World();
   const resumed = Promise.withResolvers<void>();
   const state = await world.start(
@@ -175,7 +175,7 @@ Deno.test("A hung change of a topic does not block rereading, which catches up a
   assert.equal(state.topics.get("t")?.partitionCount, 2);
 });
 
-Deno.test("A topic whose reread has hung and then failed is read until that succeeds", async () => {
+Deno.test("A topic reload that hangs and then fails is retried until it succeeds", async () => {
   const world = new World();
   const failures: DiskErrorKind[] = [];
   const state = await world.start(1, (operation, path) => {

@@ -21,7 +21,7 @@ const flawed: Readonly<Record<string, Flaws>> = {
 
 // The search may take many seeds. `failover_test.ts` catches the same flaws with a fixed schedule.
 for (const [flaw, flaws] of Object.entries(isFullSize ? flawed : {})) {
-  Deno.test(`Brokers ${flaw} are caught`, async () => {
+  Deno.test(`The cluster simulation detects brokers ${flaw}`, async () => {
     let violations = 0;
     for (let seed = 0; seed < 1000 && violations === 0; seed++) {
       const { failure } = await runSchedule(seed, flaws);

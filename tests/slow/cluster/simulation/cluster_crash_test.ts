@@ -53,7 +53,7 @@ for (const which of ["the controller", "another broker"]) {
   });
 }
 
-Deno.test("Workers notice the end of the shortest sessions, although they poll less often than brokers", async () => {
+Deno.test("Workers and brokers detect each other's death within two very short session timeouts", async () => {
   const worker = 2001000000;
   for (const [sessionMs, observer, killed] of [[800, worker, 1], [400, 0, worker]]) {
     const world = new ClusterWorld(1, sessionMs, {}, { isOneMachine: true });

@@ -73,7 +73,7 @@ class Machines implements Disposable {
 }
 
 for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
-  Deno.test(`A killed ${role} is replaced at once`, async () => {
+  Deno.test(`A killed ${role} whose port refuses connections is replaced within 1.5 s`, async () => {
     using machines = await new Machines().start();
     machines.world.refusesConnections = true;
     machines.world.kill(machines.broker(nodeId));
@@ -83,7 +83,7 @@ for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
     await machines.world.verifyAfterRestart();
   });
 
-  Deno.test(`A ${role} on a silent machine is replaced long before its session expires`, async () => {
+  Deno.test(`A ${role} on an unresponsive machine is replaced well before its session expires`, async () => {
     using machines = await new Machines().start();
     machines.world.kill(machines.broker(nodeId));
     const ms = await machines.outageMs();
@@ -93,7 +93,7 @@ for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
     assert.equal(machines.silences, 1);
   });
 
-  Deno.test(`A ${role} that stops in order is no reason to prompt clients`, async () => {
+  Deno.test(`A ${role} that shuts down cleanly does not trigger a metadata refresh in clients`, async () => {
     using machines = await new Machines().start();
     machines.world.terminate(machines.broker(nodeId));
     await machines.write(SESSION_MS, 1000);
@@ -102,7 +102,7 @@ for (const [role, nodeId] of [["broker", 2], ["controller", 0]] as const) {
 }
 
 for (const brokerCount of [2, 3]) {
-  Deno.test(`One of ${brokerCount} brokers whose own connections are rejected deposes nobody`, async () => {
+  Deno.test(`One of ${brokerCount} brokers whose outgoing connections are refused revokes no session`, async () => {
     using machines = await new Machines().start(brokerCount);
     const { world } = machines;
     for (const observer of [0, 1]) {
@@ -118,7 +118,7 @@ for (const brokerCount of [2, 3]) {
   });
 }
 
-Deno.test("Either of two brokers is replaced soon after it is killed, although there is no witness", async () => {
+Deno.test("A killed broker of two is replaced within 2.5 s, with no third broker to confirm its death", async () => {
   for (const nodeId of [0, 1]) {
     using machines = await new Machines().start(2);
     machines.world.refusesConnections = true;
@@ -128,7 +128,7 @@ Deno.test("Either of two brokers is replaced soon after it is killed, although t
   }
 });
 
-Deno.test("A broker that joins gets partitions when Kafka's settings allow it", async () => {
+Deno.test("A new broker gets partitions as auto.leader.rebalance.enable and its check interval allow", async () => {
   const cases = [
     [{}, [3, 3]],
     [{ "leader.imbalance.check.interval.seconds": 10 }, [2, 3]],
@@ -188,7 +188,7 @@ Deno.test("A broker under a CPU limit keeps its partitions, also if it is the co
   assert.deepEqual([machines.revocations, machines.leaders], [0, leaders]);
 });
 
-Deno.test("A broker that comes back after each silence is revoked only once", async () => {
+Deno.test("A broker that pauses and resumes repeatedly has its session revoked only once", async () => {
   using machines = await new Machines().start();
   for (let round = 0; round < 3; round++) {
     machines.broker(2).gate.pause(false);
@@ -211,7 +211,7 @@ async function revokeHealthyBroker(flaws: Flaws, seed: number): Promise<void> {
   await world.verifyAfterRestart();
 }
 
-Deno.test("A healthy broker that is revoked loses no record, but would without the check or the wait", async () => {
+Deno.test("Revoking a healthy broker's session loses no record, but does with any safeguard disabled", async () => {
   const seeds = [1, 2, 3, 4, 5];
   for (const seed of seeds) await revokeHealthyBroker({}, seed);
   for (const flaws of [{ skipsCheck: true }, { skipsWait: true }, { acknowledgesWithoutSession: true }]) {
@@ -251,7 +251,7 @@ Deno.test("All workers of a killed controller are replaced at once", async () =>
   assert.equal(brokers.filter(({ health }) => health === "dead").length, workers.length);
 });
 
-Deno.test("A broker that returns is not drained for the time in which it had no session", async () => {
+Deno.test("A resumed broker is not reported as unreachable for the time in which it had no session", async () => {
   using machines = await new Machines().start();
   const { world } = machines;
   world.isCut = (_, to) => to === 2;

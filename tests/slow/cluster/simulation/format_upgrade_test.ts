@@ -145,7 +145,7 @@ async function rollingUpgrade(seed: number, checksOnlyAtStart = false): Promise<
   return wasRefused;
 }
 
-Deno.test("No old broker has a session once the format is raised, whenever it was paused", async () => {
+Deno.test("No old-version broker has a session after a data format upgrade, whenever it was paused", async () => {
   let refusals = 0;
   await forEachSeed(40, async (seed) => refusals += Number(await rollingUpgrade(seed)));
   assert.ok(isReplay || refusals > 0, "no paused broker ever woke up in the new format");
@@ -158,7 +158,7 @@ Deno.test("The simulation notices a broker that checks the format only at its st
   await assert.rejects(runAll, /an old broker has a session/);
 });
 
-Deno.test("A running old broker keeps the format as it is, and can still start again", async () => {
+Deno.test("The data format is not upgraded while an old-version broker runs", async () => {
   const world = new World(1);
   await world.initialize();
   const old = world.start(0, OLD);
@@ -169,7 +169,7 @@ Deno.test("A running old broker keeps the format as it is, and can still start a
   assert.equal(await requireKnownFormat(world.disk, dataFolder, OLD), OLD);
 });
 
-Deno.test("A dedicated controller counts like a broker, and is refused when it wakes up in the new format", async () => {
+Deno.test("An old dedicated controller delays a format upgrade, and cannot regain its lease afterwards", async () => {
   const world = new World(1);
   await world.initialize();
   const gate = new ProcessGate(world.clock, world.disk, 0);

@@ -138,7 +138,7 @@ async function withOffset() {
   return { world, nodes, coordinator, topic };
 }
 
-Deno.test("A deletion is confirmed, and its name used again, only when no broker serves the topic", async () => {
+Deno.test("DeleteTopics times out, and recreation waits, while any broker still serves the topic", async () => {
   const { world, nodes, topic } = await withOffset();
   const slow = nodes.find(({ assignment, membership }) => assignment.controllerId !== membership.nodeId)!;
   const [first, second] = nodes.filter((node) => node !== slow);
@@ -169,7 +169,7 @@ Deno.test("The offsets of a topic that was deleted while their group had no coor
   assert.deepEqual(others.flatMap(({ coordinators }) => coordinators.groups.of("g").offsetCount("g") ?? []), [0]);
 });
 
-Deno.test("A group that is deleted together with its topic is gone", async () => {
+Deno.test("A group that is deleted concurrently with its topic is no longer listed", async () => {
   const { coordinator, topic } = await withOffset();
   const { groups } = coordinator.coordinators;
   await Promise.all([groups.of("g").deleteGroup("g"), groups.of("g").topicDeleted("t", topic.topicId)]);

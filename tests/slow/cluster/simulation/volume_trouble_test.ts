@@ -168,7 +168,7 @@ simulation("A partition that cannot be read does not stop the controller", {}, a
   world.trouble.end();
 });
 
-simulation("A new session is used although a journal hangs", {}, async (world) => {
+simulation("Partitions are readable under a new session although a group journal hangs", {}, async (world) => {
   world.trouble.hangs = /\/groups\//;
   await world.startAll();
   for (const { gate } of world.processes.values()) gate.pause();
@@ -188,7 +188,7 @@ simulation("An assignment that arrives before its session is durable is applied"
   world.trouble.end();
 });
 
-simulation("A slow volume ends no session", {}, async (world) => {
+simulation("No session expires while syncs take 250 ms", {}, async (world) => {
   await world.create("busy", 100);
   const epochs = world.epochs();
   world.trouble.syncMs = 250;
@@ -271,7 +271,7 @@ simulation("A data folder that rejects new partitions blocks only the topic plac
   world.trouble.end();
 });
 
-simulation("A topic that cannot be reread stays in doubt through all retries", {}, async (world) => {
+simulation("A topic stays marked as possibly stale until a reload succeeds", {}, async (world) => {
   await world.create("sick", 1);
   const { topics } = world.processes.get(0)!.node!.metadata;
   const { reload } = topics;

@@ -22,7 +22,7 @@ function empty({ dataFolder }: TestCluster, pattern: RegExp): void {
   for (const name of names) Deno.truncateSync(`${folder}/${name}`);
 }
 
-troubleTest("Emptied control files are restored, and data loss requires an operator's decision", true, async () => {
+troubleTest("Emptied control files are rebuilt at startup, or need kaas repair if data is lost", true, async () => {
   await withCluster({ brokerCount: 1, settings }, async (cluster) => {
     const [broker] = cluster.brokers;
     const repair = (...flags: string[]) => run(["admin", "repair", "--data", cluster.dataFolder, ...flags]);

@@ -52,9 +52,9 @@ function fillByOthers(file: string): void {
 }
 
 for (const isQuota of [false, true]) {
-  const name = isQuota ? "A quota that free space does not show" : "A full volume";
+  const name = isQuota ? "An exhausted disk quota" : "A full volume";
   troubleTest(
-    `${name} stops producers only, and every way to free space works`,
+    `${name} blocks Produce but not consumers, until DeleteTopics, DeleteRecords or retention frees space`,
     canMount && canInjectFaults,
     async () => {
       using volume = (await mountImage(48 * MIB))!;
@@ -136,7 +136,7 @@ troubleTest(
   },
 );
 
-troubleTest("A broker without space for its session gives advice that works", canMount, async () => {
+troubleTest("A broker that cannot start on a full volume starts after kaas free-space", canMount, async () => {
   using volume = (await mountImage(48 * MIB))!;
   const dataFolder = `${volume.folder}/data`;
   await withCluster({ brokerCount: 1, dataFolder, settings }, async (cluster) => {

@@ -115,7 +115,7 @@ troubleTest(
 );
 
 troubleTest(
-  "Other partitions leave a disk thread that a hung file blocks",
+  "Other partitions keep working while a hung close blocks their disk thread",
   canInjectFaults && hasSillyVolumes,
   async () => {
     using faults = new InjectedFaults();
@@ -140,7 +140,7 @@ troubleTest(
   },
 );
 
-troubleTest("Hung files do not block an additional worker either", canInjectFaults, async () => {
+troubleTest("Hung partitions on a second worker do not block its other partitions", canInjectFaults, async () => {
   using faults = new InjectedFaults();
   const optionsOf = () => ({ environment: faults.environment, workers: 2 });
   const own = { "node.id": "0", "broker.session.timeout.ms": "20000" };

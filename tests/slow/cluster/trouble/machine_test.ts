@@ -17,7 +17,7 @@ import { assertSessionsKept, beginTransaction, onWire, read, troubleTest, untilE
 const hasPrlimit = isAvailable("prlimit", succeeds("prlimit", "--version"));
 
 troubleTest(
-  "Without locks, brokers get node ids of their own, and one that was killed gets its id back",
+  "Without file locks, brokers get distinct node IDs, and a killed broker regains its ID",
   canInjectFaults,
   async () => {
     using faults = new InjectedFaults();
@@ -38,9 +38,9 @@ troubleTest(
 );
 
 for (const isKnownAtStart of [true, false]) {
-  const name = `With 256 descriptors, ${isKnownAtStart ? "from the start" : "found out later"}`;
+  const name = `With a limit of 256 open files ${isKnownAtStart ? "from the start" : "set at runtime"}`;
   troubleTest(
-    `${name}, more partitions than that are written, and a flood of connections does no harm`,
+    `${name}, a broker writes to 300 partitions during a flood of connections`,
     hasPrlimit,
     async () => {
       const wrapper = isKnownAtStart ? ["prlimit", "--nofile=256"] : [];
@@ -101,7 +101,7 @@ troubleTest(
 );
 
 troubleTest(
-  "A signal that arrives twice does not cut the shutdown short, but a later one does",
+  "A second signal aborts a shutdown only if it does not follow the first immediately",
   canInjectFaults,
   async () => {
     using faults = new InjectedFaults();

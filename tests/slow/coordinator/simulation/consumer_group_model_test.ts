@@ -9,5 +9,5 @@ import { runModel } from "../../../quick/coordinator/simulation/groups/model_see
 const SEEDS = 100;
 const STEPS = 100;
 
-Deno.test("Whatever members do, no partition has two readers, and all have one in the end", () =>
+Deno.test("Under random member actions, a consumer group never assigns a partition twice, and finally assigns all", () =>
   runModel(SEEDS, STEPS, ConsumerGroupModel.start));

@@ -115,8 +115,8 @@ class ExpiryModel implements Model {
 }
 
 // Not both at once: only the wall clock can carry an age across a restart.
-for (const [disturbance, title] of [["crash", "machines stop"], ["jump", "the wall clock jumps"]] as const) {
-  Deno.test(`Offsets outlast their last subscriber by the retention time, while ${title}`, () =>
+for (const [disturbance, title] of [["crash", "brokers crash"], ["jump", "the wall clock jumps"]] as const) {
+  Deno.test(`Committed offsets are kept for the retention time after their last subscriber leaves, while ${title}`, () =>
     runModel(100, 150, async (random) => {
       const world = await GroupWorld.start({
         seed: random.below(2 ** 31),

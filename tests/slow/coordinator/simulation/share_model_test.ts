@@ -171,7 +171,7 @@ async function modelOf(seed: number): Promise<Model> {
   );
 }
 
-Deno.test("A queue keeps its promises through crashes, errors, moves, retention and compaction", () =>
+Deno.test("A share group keeps its delivery guarantees under crashes, disk errors, moves, retention and compaction", () =>
   forEachSeed(20, async (seed) => {
     const model = await modelOf(seed);
     const { world, world: { random } } = model;
@@ -186,7 +186,7 @@ Deno.test("A queue keeps its promises through crashes, errors, moves, retention 
     assert.ok(model.confirmed.size > 0);
   }));
 
-Deno.test("A crash after any file operation of a takeover, an acknowledgement or a dead letter loses nothing", () =>
+Deno.test("A crash during a share acknowledgement loses no record, confirmed acknowledgement or dead letter", () =>
   forEachSeed(1, async (seed) => {
     for (let point = 1, hasCrashed = true; hasCrashed; point++) {
       const world = await new ShareWorld(1000 * seed + point).start(DEAD_LETTERS);

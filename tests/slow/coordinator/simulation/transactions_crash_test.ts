@@ -41,12 +41,12 @@ async function runSeed(seed: number): Promise<void> {
   await world.check();
 }
 
-Deno.test("Transactions are whole and ended whatever a seed does to the machine", async () => {
+Deno.test("Transactions are atomic and eventually complete under random faults", async () => {
   await forEachSeed(SEEDS, runSeed);
 });
 
 for (const protocol of [1, 2] as const) {
-  Deno.test(`Transactions of protocol ${protocol} are whole and ended wherever the machine stops`, async () => {
+  Deno.test(`Transactions v${protocol} are atomic and complete after a crash at any disk call`, async () => {
     for (let call = 1;; call++) {
       const world = new TransactionWorld(new SeededRandom(7), [{ id: "only", protocol }]);
       await world.start();

@@ -153,7 +153,7 @@ Deno.test("A crash after any disk call of a compaction pass loses no key's last 
   assert.ok(isReplay || calls > seeds(SEEDS).length * 40, `only ${calls} calls: the passes did not happen`);
 });
 
-Deno.test("Failing disk calls during compaction break nothing, and the next takeover heals what they stalled", async () => {
+Deno.test("Disk errors during compaction lose no data, and the next takeover recovers a stalled log", async () => {
   let failed = 0;
   await forEachSeed(SEEDS * 25, async (seed) => {
     const world = await CompactedWorld.create(seed);

@@ -160,7 +160,7 @@ Deno.test("After a crash at any step of a move, one location is valid and has al
   }
 });
 
-Deno.test("Records in a new place survive a power loss, though the sync of the location record had failed", async () => {
+Deno.test("A moved partition's new records survive a power loss after a failed sync of its location file", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const disk = await prepare(seed);
     const log = await takeOver(disk, 1);
@@ -266,7 +266,7 @@ for (
   });
 }
 
-Deno.test("A late location record cannot mislead a successor that has read the record but written nothing yet", async () => {
+Deno.test("A takeover removes the temporary location file of a deposed leader's unfinished move", async () => {
   await pauseEverywhere(ROUTES[0], 6, async (disk, depose) => {
     depose();
     const folders = await open(disk);
@@ -277,7 +277,7 @@ Deno.test("A late location record cannot mislead a successor that has read the r
   });
 });
 
-Deno.test("A move whose broker has not heard that its topic was created again leaves the new topic alone", async () => {
+Deno.test("A late move of a deleted topic's partition does not affect a recreated topic", async () => {
   for (const route of ROUTES) {
     await pauseEverywhere(route, 6, async (disk) => {
       await disk.rename("/base/t", "/base/deleted");

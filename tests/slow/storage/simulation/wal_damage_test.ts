@@ -198,7 +198,7 @@ async function moveFolderAway(world: WalWorld): Promise<() => Promise<void>> {
   };
 }
 
-Deno.test("Restoring a WAL folder recovers its records, even beside a WAL that is in use", async () => {
+Deno.test("Putting a lost WAL folder back recovers its records, even while a newer WAL is in use", async () => {
   const world = await crashedWorld();
   const putBack = await moveFolderAway(world);
   assert.deepEqual(await takeOverDamaged(world), BUSY);
@@ -212,7 +212,7 @@ Deno.test("Restoring a WAL folder recovers its records, even beside a WAL that i
   await assertRecovers(world);
 });
 
-Deno.test("A crash after any disk call, while a loss is noted or its records return, hides and loses nothing", async () => {
+Deno.test("A crash while a WAL loss is recorded or recovered neither hides the loss nor loses records", async () => {
   for (const step of ["loss", "return"]) {
     for (let point = 1, hasCrashed = true; hasCrashed; point++) {
       const world = await crashedWorld();
@@ -233,7 +233,7 @@ Deno.test("A crash after any disk call, while a loss is noted or its records ret
 });
 
 for (const lost of ["marker", "folder"]) {
-  Deno.test(`A lost ${lost} never changes the outcome of a transaction`, async () => {
+  Deno.test(`A lost WAL ${lost} never changes the outcome of a transaction`, async () => {
     const { world, leader } = await WalWorld.create({ partitions: 1 });
     const producer = { producerId: 7, producerEpoch: 0 };
     const append = (log: PartitionLog, batch: Uint8Array) => (log.append(batch, world.clock.wallMs()), log.sync());
@@ -270,7 +270,7 @@ for (const lost of ["marker", "folder"]) {
   });
 }
 
-Deno.test("The first commit of a set proves the last commit of the set before", async () => {
+Deno.test("A corrupt last commit in a set of WAL files gives CORRUPT_MESSAGE if the next set has a commit", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2, setBytes: 250 });
   leader.disk.hang(/^write .*(log|-1-1-0.wal)$/);
   await leader.write([0]);
@@ -283,7 +283,7 @@ Deno.test("The first commit of a set proves the last commit of the set before", 
   assert.equal(await (await world.node(1).lead([0])).read(0, 0), ErrorCode.CORRUPT_MESSAGE);
 });
 
-Deno.test("Entries of an earlier set that replace a later file are not accepted as its commits", async () => {
+Deno.test("A WAL file overwritten with an older WAL file is detected as damaged", async () => {
   const concerned = [];
   for (let lane = 0; lane < LANES; lane++) {
     const world = await crashedWorld();
@@ -302,7 +302,7 @@ async function overlappingCommits(world: WalWorld, leader: WalNode): Promise<voi
   }
 }
 
-Deno.test("Truncation is detected in each file of the last overlapping commits", async () => {
+Deno.test("Truncation is detected in each WAL file that holds one of the last concurrent commits", async () => {
   for (let lane = 0; lane < LANES; lane++) {
     const { world, leader } = await WalWorld.create();
     await leader.write([1]);
@@ -334,7 +334,7 @@ Deno.test("A WAL that is put back with a torn commit leaves no gap", () =>
     await assertRecovers(world);
   }));
 
-Deno.test("An earlier session's folder is not mistreated as the lost one, before or after the loss is recorded", async () => {
+Deno.test("An earlier session's WAL folder is not accepted in place of a lost one", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   await leader.stop();
@@ -351,7 +351,7 @@ Deno.test("An earlier session's folder is not mistreated as the lost one, before
   await assertRecovers(world);
 });
 
-Deno.test("A partition that keeps its pointer through many sessions is not taken for damaged", async () => {
+Deno.test("An idle partition that refers to a WAL from 30 sessions ago is not reported as damaged", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2 });
   // The second pointer of a log outlasts the write-back.
   for (let round = 0; round < 2; round++) {
@@ -387,7 +387,7 @@ Deno.test("Recovering lost records does not change a file that a snapshot shares
   assert.equal((await world.disk.stat(`${DATA}/shared`)).size, state.live[0].logBytes);
 });
 
-Deno.test("A loss ends when the log start passes it", async () => {
+Deno.test("A WAL loss is no longer reported once DeleteRecords has passed the lost offsets", async () => {
   const world = await crashedWorld();
   const [{ path }] = await world.walFiles();
   const intact = await world.disk.readFile(path);

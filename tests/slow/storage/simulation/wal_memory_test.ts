@@ -11,7 +11,7 @@ import { DATA, folderOfPartition, WalWorld } from "../../../quick/storage/simula
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc");
 
-Deno.test("A WAL keeps the entries of abandoned logs, but not the logs", async () => {
+Deno.test("A WAL keeps the entries of abandoned logs, but lets the log objects be garbage-collected", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 20 });
   await leader.write();
   const logs = leader.logs.map((log) => new WeakRef(log));
@@ -25,7 +25,7 @@ Deno.test("A WAL keeps the entries of abandoned logs, but not the logs", async (
   await world.survivesCrash();
 });
 
-Deno.test("A reader that is in constant use forgets the entries of removed sets", async () => {
+Deno.test("A WalReader in constant use drops its cached entries of removed WAL files", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   const [pointer] = (await readPartitionFolder(world.disk, folderOfPartition(0))).state.walPointers;

@@ -71,7 +71,7 @@ const canaries: Record<string, Flaw> = {
 };
 
 for (const [name, flaw] of Object.entries(canaries)) {
-  Deno.test(`A fence that ${name} is caught`, () => assert.rejects(raceAll(flaw), /late change of/));
+  Deno.test(`The simulation detects a fence that ${name}`, () => assert.rejects(raceAll(flaw), /late change of/));
 }
 
 Deno.test("Fences of different roles share a folder, an equal epoch deposes the owner, and a release leaves only the files", async () => {

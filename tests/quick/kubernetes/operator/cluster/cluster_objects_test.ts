@@ -28,7 +28,7 @@ function objectsOf(spec: Record<string, unknown> = {}) {
   return { objects, named };
 }
 
-Deno.test("A cluster is services, a disruption budget and a stateful set, all of which go with it; its volume stays", () => {
+Deno.test("A KafkaCluster owns its Services, PodDisruptionBudget and StatefulSet, but not its volume claim", () => {
   const { objects, named } = objectsOf();
   assert.deepEqual(objects.map(({ object }) => `${object.kind} ${object.metadata.name}`), [
     "PersistentVolumeClaim events-data",
@@ -47,7 +47,7 @@ Deno.test("A cluster is services, a disruption budget and a stateful set, all of
   assert.equal(named("Service", "events-brokers").spec.publishNotReadyAddresses, true);
 });
 
-Deno.test("Brokers are told who they are by their pod's number, and clients are told their pod's name", () => {
+Deno.test("A broker pod uses its index as node ID, advertises its DNS name, and gets spec.config as flags", () => {
   const container = objectsOf({ config: { "log.retention.ms": 5, "x": "$(HOME)" } })
     .named("StatefulSet", "events-broker").spec.template.spec.containers[0];
   assert.deepEqual(container.args, [
@@ -63,7 +63,7 @@ Deno.test("Brokers are told who they are by their pod's number, and clients are 
   assert.ok(container.env.some(({ name }: { name: string }) => name === "POD_INDEX"));
 });
 
-Deno.test("Pods fit the restricted Pod Security Standard, and have time to hand over", () => {
+Deno.test("Broker pods meet the restricted Pod Security Standard, and have probes and the configured grace period", () => {
   const pod = objectsOf({ rollout: { terminationGracePeriodSeconds: 300 } })
     .named("StatefulSet", "events-broker").spec.template.spec;
   assert.deepEqual([pod.securityContext.runAsNonRoot, pod.securityContext.seccompProfile.type], [
@@ -79,7 +79,7 @@ Deno.test("Pods fit the restricted Pod Security Standard, and have time to hand 
   );
 });
 
-Deno.test("Pods and the bootstrap service have what the template says, and the volume is checked unless that is not wanted", () => {
+Deno.test("spec.template applies to pods and the bootstrap Service, and storage.check controls the init container", () => {
   const annotations = { team: "data" };
   const pod = { metadata: { annotations }, priorityClassName: "high", securityContext: { fsGroup: 7 } };
   const template = { pod, bootstrapService: { metadata: { annotations } } };
@@ -97,7 +97,7 @@ Deno.test("Pods and the bootstrap service have what the template says, and the v
   assert.deepEqual(check.args, ["admin", "check-volume", "/data", "--seconds=5"]);
 });
 
-Deno.test("A listener for the outside gives each broker a service and an address of its own", () => {
+Deno.test("A loadbalancer listener gives each broker its own Service and advertised address", () => {
   const listeners = [
     {
       name: "external",
@@ -133,7 +133,7 @@ Deno.test("A listener for the outside gives each broker a service and an address
   ]);
 });
 
-Deno.test("Where a load balancer's address is to be found out, brokers advertise nothing for it, and nobody begins there yet", () => {
+Deno.test("A loadbalancer listener without advertisedHost gets no --advertise flag and no bootstrap address yet", () => {
   const listeners = [{ name: "plain", port: 9092 }, { name: "outside", port: 9094, type: "loadbalancer" }];
   const { args } = objectsOf({ listeners }).named("StatefulSet", "events-broker").spec.template.spec.containers[0];
   assert.ok(args.includes("--listen=OUTSIDE=0.0.0.0:9094"));
@@ -142,7 +142,7 @@ Deno.test("Where a load balancer's address is to be found out, brokers advertise
   assert.deepEqual(bootstrapAddresses("events", "ns", spec).map(({ name }) => name), ["plain"]);
 });
 
-Deno.test("A listener on the nodes' ports gives each broker a port of its own, at its node or where it is said", () => {
+Deno.test("A nodeport listener gives each broker its own port, on its node's IP or on advertisedHost", () => {
   const plain = { name: "plain", port: 9092 };
   const node = { name: "node", port: 9095, type: "nodeport", nodePort: 31_000 };
   const { named } = objectsOf({ replicas: 2, listeners: [plain, node] });
@@ -161,7 +161,7 @@ Deno.test("A listener on the nodes' ports gives each broker a port of its own, a
   assert.equal(address, "nodes.example.org:31000,nodes.example.org:31001");
 });
 
-Deno.test("Services of brokers that are no more, and only those, are surplus", () => {
+Deno.test("surplusServices() returns only the Services of brokers that were scaled down and have stopped", () => {
   const listeners = [{ name: "plain", port: 9092 }, {
     name: "ext",
     port: 9094,
@@ -181,7 +181,7 @@ Deno.test("Services of brokers that are no more, and only those, are surplus", (
   assert.deepEqual(surplus(1, [leaving]), ["events-ext-1"]);
 });
 
-Deno.test("A claim that is there is used and not made", () => {
+Deno.test("With storage.claimName, brokers mount that claim and no PersistentVolumeClaim is created", () => {
   const { objects, named } = objectsOf({ storage: { claimName: "shared" } });
   assert.ok(!objects.some(({ object }) => object.kind === "PersistentVolumeClaim"));
   assert.equal(

@@ -82,7 +82,7 @@ class World {
   }
 }
 
-Deno.test("A cluster's objects are made once, and its status says how they are", async () => {
+Deno.test("The cluster operator creates the StatefulSet, reports readiness, and then sends no requests", async () => {
   const world = new World();
   await world.make(spec);
   const set = (await world.set())!;
@@ -102,7 +102,7 @@ Deno.test("A cluster's objects are made once, and its status says how they are",
   await world.operator.stop();
 });
 
-Deno.test("What somebody changed or deleted is put right: the stateful set at once, the others after a while", async () => {
+Deno.test("The cluster operator restores a changed StatefulSet at once, and other objects periodically", async () => {
   const world = new World();
   await world.make(spec);
   const set = (await world.set())!;
@@ -120,7 +120,7 @@ Deno.test("What somebody changed or deleted is put right: the stateful set at on
   await world.operator.stop();
 });
 
-Deno.test("What the API server refuses is in the status, with an event, and is tried again", async () => {
+Deno.test("The cluster operator reports a 403 in the status and an event, and retries", async () => {
   const world = new World();
   const { apply } = world.operatorsApi;
   world.operatorsApi.apply = () => Promise.reject(new KubeError(403, "Forbidden", "cannot patch resource"));
@@ -133,7 +133,7 @@ Deno.test("What the API server refuses is in the status, with an event, and is t
   await world.operator.stop();
 });
 
-Deno.test("Without an image nothing is made, and the controller's own one will do", async () => {
+Deno.test("A KafkaCluster without an image uses the controller's image, or else reports NoImage", async () => {
   const { image: _, ...without } = spec;
   const unknown = new World();
   await unknown.make(without);
@@ -145,7 +145,7 @@ Deno.test("Without an image nothing is made, and the controller's own one will d
   await told.operator.stop();
 });
 
-Deno.test("A wrong setting stalls a cluster, unless another version of the controller is to judge it", async () => {
+Deno.test("An unknown setting marks a KafkaCluster as Stalled, unless its image is not the controller's", async () => {
   const world = new World(spec.image);
   const config = { "nonsense.setting": 1 };
   await world.make({ ...spec, config });
@@ -159,7 +159,7 @@ Deno.test("A wrong setting stalls a cluster, unless another version of the contr
   await world.operator.stop();
 });
 
-Deno.test("How topics are looked after is read from the cluster, and told when it changes, once", async () => {
+Deno.test("The topic policy follows a valid KafkaCluster spec, with one notification per change", async () => {
   const world = new World();
   assert.equal(world.operator.topicPolicy.deletionPolicy, undefined);
   await world.make({
@@ -177,7 +177,7 @@ Deno.test("How topics are looked after is read from the cluster, and told when i
   await world.operator.stop();
 });
 
-Deno.test("Another cluster of the namespace is another controller's, and who is no controller makes nothing", async () => {
+Deno.test("The cluster operator ignores other KafkaClusters, and creates nothing while it is inactive", async () => {
   const world = new World();
   await world.make(spec, "other");
   assert.deepEqual((await world.api.list(statefulSets)).items, []);
@@ -190,7 +190,7 @@ Deno.test("Another cluster of the namespace is another controller's, and who is 
   await world.operator.stop();
 });
 
-Deno.test("Addresses that load balancers are given are told to clients as they come, and are in the status", async () => {
+Deno.test("Load balancer addresses are advertised as they are assigned, and appear in the status", async () => {
   const world = new World();
   const outside = { name: "outside", port: 9094, type: "loadbalancer" };
   await world.make({ ...spec, replicas: 2, listeners: [{ name: "plain", port: 9092 }, outside] });
@@ -213,7 +213,7 @@ Deno.test("Addresses that load balancers are given are told to clients as they c
   await world.operator.stop();
 });
 
-Deno.test("Of brokers that are no KafkaCluster's, a rollout that is held up is told once, by an event", async () => {
+Deno.test("A stuck drain in a StatefulSet without a KafkaCluster causes one BrokerNotDrained event", async () => {
   const world = new World();
   const metadata = { name: "kaas-broker", labels: { [CLUSTER_LABEL]: "kaas" } };
   const set = { apiVersion: "apps/v1", kind: "StatefulSet", metadata, spec: { replicas: 2 } };
@@ -230,7 +230,7 @@ Deno.test("Of brokers that are no KafkaCluster's, a rollout that is held up is t
   await world.operator.stop();
 });
 
-Deno.test("Each worker has its ports and its address, until the last pod with that worker is gone", async () => {
+Deno.test("Each worker keeps its Service ports and advertised address until no pod runs that worker", async () => {
   const world = new World();
   const listeners = [
     { name: "plain", port: 9092 },

@@ -40,7 +40,7 @@ Deno.test("A cluster is ready when all pods are, and all brokers have a session"
   assert.deepEqual(look(rollout, nothing), { ...settled, Ready: "True Hibernated" });
 });
 
-Deno.test("Pods are being replaced from the moment that something else was applied", () => {
+Deno.test("Rollout reports Replacing from when a new StatefulSet generation is applied until all pods are updated", () => {
   const rollout = new Rollout();
   const replacing = { ...settled, Reconciling: "True Replacing" };
   assert.deepEqual(look(rollout, { generation: 2 }), replacing, "before the watch shows it");
@@ -50,7 +50,7 @@ Deno.test("Pods are being replaced from the moment that something else was appli
   assert.deepEqual(look(rollout, { generation: 2, set: setOf({}, 2) }), settled);
 });
 
-Deno.test("A broker that drains and gets nowhere blocks; one that gets on does not", () => {
+Deno.test("Rollout reports BrokerNotDrained only after a drain has made no progress for 30 s", () => {
   const rollout = new Rollout();
   const draining = (duties: number, nowMs: number) =>
     look(rollout, { nowMs, brokers: [broker(0), broker(1, { draining: true, duties })] }).RolloutBlocked;
@@ -68,7 +68,7 @@ Deno.test("A broker that drains and gets nowhere blocks; one that gets on does n
   assert.equal(draining(0, 220_000), "False NotBlocked");
 });
 
-Deno.test("A rollout in which a pod does not become ready is blocked, and says which broker is missed", () => {
+Deno.test("Rollout reports BrokerNotReady, and names the broker, if a pod is not ready for three minutes", () => {
   const rollout = new Rollout();
   const set = setOf({ readyReplicas: 1, updatedReplicas: 1, updateRevision: "r2" });
   const brokers = [broker(0), broker(1, { alive: false })];

@@ -20,7 +20,7 @@ function world(run: (key: string) => Promise<void>) {
   return { queue, failures, pass };
 }
 
-Deno.test("A key that is asked for often is done once, and once more if it is asked for meanwhile", async () => {
+Deno.test("WorkQueue processes a repeatedly added key once, and again if it is added while in progress", async () => {
   const done: string[] = [];
   const gate = Promise.withResolvers<void>();
   const { queue, pass } = world(async (key) => {
@@ -36,7 +36,7 @@ Deno.test("A key that is asked for often is done once, and once more if it is as
   await queue.stop();
 });
 
-Deno.test("What fails is tried again ever more rarely, holds up nothing else, and is told once", async () => {
+Deno.test("WorkQueue retries a failing key with backoff, reports it once, and processes other keys", async () => {
   const done: string[] = [];
   const { queue, failures, pass } = world((key) => {
     done.push(key);
@@ -57,7 +57,7 @@ Deno.test("What fails is tried again ever more rarely, holds up nothing else, an
   assert.equal(done.filter((key) => key === "bad").length, tries + 1, "nothing is done after the end");
 });
 
-Deno.test("What is only looked at from time to time waits behind what has changed, and behind a pause", async () => {
+Deno.test("WorkQueue.addIdle() queues a key after changed keys, and does not shorten its backoff", async () => {
   const done: string[] = [];
   const { queue, pass } = world((key) => {
     done.push(key);

@@ -36,7 +36,7 @@ function withTopics(test: (world: World) => Promise<void>, disk: Disk = realDisk
 
 const none = new Map<string, string>();
 
-Deno.test("A topic is made with the cluster's defaults, grown, configured and deleted", async () => {
+Deno.test("TopicAdmin creates a topic with the defaults, adds partitions, configures and deletes it", async () => {
   await withTopics(async ({ admin, broker }) => {
     assert.equal(await admin.create("orders", null, new Map([["preallocate", "TRUE"]])), null, "one copy will do");
     const made = admin.get("orders")!;
@@ -52,7 +52,7 @@ Deno.test("A topic is made with the cluster's defaults, grown, configured and de
   });
 });
 
-Deno.test("Settings in their one form are those that the topic then has, whatever their spelling", async () => {
+Deno.test("TopicAdmin.canonical() normalizes configs as a topic stores them, and rejects invalid ones", async () => {
   await withTopics(async ({ admin }) => {
     const spelled = new Map([
       ["preallocate", " True "],
@@ -71,7 +71,7 @@ Deno.test("Settings in their one form are those that the topic then has, whateve
   });
 });
 
-Deno.test("What a client could not do is refused in the words that the client would get", async () => {
+Deno.test("TopicAdmin rejects an invalid change with the name of Kafka's error as the reason", async () => {
   await withTopics(async ({ admin }) => {
     await admin.create("a.b", 1, none);
     assert.equal((await admin.create("a_b", 1, none))?.reason, "InvalidTopicException");
@@ -84,7 +84,7 @@ Deno.test("What a client could not do is refused in the words that the client wo
   });
 });
 
-Deno.test("Nothing is made that no broker could lead", async () => {
+Deno.test("TopicAdmin returns NoBrokers for new topics and partitions while no broker is alive", async () => {
   await withTopics(async (world) => {
     await world.admin.create("orders", 1, none);
     world.brokerIds = [];
@@ -94,7 +94,7 @@ Deno.test("Nothing is made that no broker could lead", async () => {
   });
 });
 
-Deno.test("A topic that the volume does not let go is not gone, and is deleted when it does", async () => {
+Deno.test("TopicAdmin.delete() returns KafkaStorageError on a disk error, and can be retried", async () => {
   let refuses = false;
   const rename = (from: string, to: string) =>
     refuses ? Promise.reject(new DiskError("io", "rename", from)) : realDisk.rename(from, to);
@@ -110,7 +110,7 @@ Deno.test("A topic that the volume does not let go is not gone, and is deleted w
   }, { ...realDisk, rename });
 });
 
-Deno.test("A topic of the same name and another id is not deleted", async () => {
+Deno.test("TopicAdmin.delete() with the old ID of a recreated topic returns no error", async () => {
   await withTopics(async ({ admin }) => {
     await admin.create("orders", 1, none);
     const old = admin.get("orders")!;
@@ -121,7 +121,7 @@ Deno.test("A topic of the same name and another id is not deleted", async () => 
   });
 });
 
-Deno.test("What another process did on the volume is seen by a look, and told once; a look at the same is no news", async () => {
+Deno.test("TopicAdmin finds another process's topic changes when it rereads, and reports each once", async () => {
   await withTopics(async ({ admin, broker }) => {
     await admin.create("orders", 1, none);
     const told: string[] = [];
@@ -143,7 +143,7 @@ Deno.test("What another process did on the volume is seen by a look, and told on
   });
 });
 
-Deno.test("Ownership holds for one topic id, and a damaged record means Retain", async () => {
+Deno.test("A topic's ownership record applies to one topic ID, and means Retain if it is damaged", async () => {
   await withTopics(async ({ admin, broker }) => {
     await admin.create("orders", 1, none);
     const topic = admin.get("orders")!;

@@ -54,7 +54,7 @@ function plan(one: KubeObject, present: ManagedTopic | null, facts: Partial<Topi
   });
 }
 
-Deno.test("A new resource creates its topic", () => {
+Deno.test("A new KafkaTopic creates its topic", () => {
   assert.deepEqual(
     plan(resource({ spec: { partitions: 2, config: { "retention.ms": 5, "cleanup.policy": ["a", "b"] } } }), null)
       .action,
@@ -73,7 +73,7 @@ Deno.test("A new resource creates its topic", () => {
   });
 });
 
-Deno.test("A topic is made as the resource says: more partitions, other settings, and nothing that need not be", () => {
+Deno.test("A KafkaTopic adds partitions or alters configs only if its topic differs from the spec", () => {
   const present = topic({ config: new Map([["retention.ms", "1000"]]) });
   const grown = plan(resource({ spec: { partitions: 4 } }), present).action;
   assert.deepEqual(grown, { kind: "grow", topic: present, partitions: 4 });
@@ -85,18 +85,18 @@ Deno.test("A topic is made as the resource says: more partitions, other settings
   }
 });
 
-Deno.test("Fewer partitions are refused, and touch nothing", () => {
+Deno.test("A KafkaTopic with fewer partitions than its topic reports PartitionsCannotShrink, and changes nothing", () => {
   const { action, ready } = plan(resource({ spec: { partitions: 2, config: { "retention.ms": 1 } } }), topic());
   assert.deepEqual([action.kind, ready.status, ready.reason], ["settled", "False", "PartitionsCannotShrink"]);
 });
 
-Deno.test("What makes no sense is said, with its place", () => {
+Deno.test("An invalid KafkaTopic reports InvalidSpec with the path of the field", () => {
   const { action, ready } = plan(resource({ spec: { config: { "retention.ms": { no: 1 } } } }), null);
   assert.deepEqual([action.kind, ready.reason], ["settled", "InvalidSpec"]);
   assert.match(ready.message, /spec\.config\.retention\.ms/);
 });
 
-Deno.test("Of two resources for one topic the older has it; the other says so and deletes nothing", () => {
+Deno.test("Of two KafkaTopics for one topic, the older owns it and the newer reports NameConflict", () => {
   const elder = resource({ name: "elder", spec: { topicName: "orders" } });
   const younger = resource({ created: "2026-01-01T00:00:01Z", status: { topicId: "ID-1" } });
   const rivals = [elder, younger];
@@ -107,7 +107,7 @@ Deno.test("Of two resources for one topic the older has it; the other says so an
   assert.equal(plan(younger, topic(), { rivals }).isOwner, false);
 });
 
-Deno.test("A resource made by clients follows its topic until somebody edits it, and goes when its topic does", () => {
+Deno.test("The KafkaTopic of a client-created topic mirrors it unless edited, and is deleted with the topic", () => {
   const present = topic({ partitionCount: 5, config: new Map([["retention.ms", "7"]]) });
   const status = { topicId: "ID-1", observedGeneration: 1 };
   const spec = { partitions: 3, config: {} };
@@ -139,26 +139,26 @@ Deno.test("A resource made by clients follows its topic until somebody edits it,
   assert.equal(plan(resource({ status }), null).action.kind, "create", "what people made is made again");
 });
 
-Deno.test("The cluster's own topics are nobody's", () => {
+Deno.test("A KafkaTopic for __consumer_offsets reports InternalTopic", () => {
   const internal = plan({ ...resource(), spec: { topicName: "__consumer_offsets" } }, null);
   assert.deepEqual([internal.action.kind, internal.ready.reason], ["settled", "InternalTopic"]);
 });
 
-Deno.test("Settings are compared as the cluster writes them, and what it does not accept is not tried", () => {
+Deno.test("A KafkaTopic's configs are compared in normalized form, and an invalid one blocks all changes", () => {
   const present = topic({ config: new Map([["preallocate", "true"]]) });
   assert.equal(plan(resource({ spec: { config: { preallocate: "TRUE" } } }), present).action.kind, "settled");
   const { action, ready } = plan(resource({ spec: { partitions: 9, config: { preallocate: "bad" } } }), present);
   assert.deepEqual([action.kind, ready.reason, ready.message], ["settled", "InvalidConfig", "bad is bad"]);
 });
 
-Deno.test("A topic that asks for no number of partitions gets as many as its KafkaCluster says", () => {
+Deno.test("A KafkaTopic without spec.partitions gets the KafkaCluster's default", () => {
   const made = (spec: Record<string, unknown>) =>
     plan(resource({ spec }), null, { policy: { ...defaultTopicPolicy, partitions: 6 } }).action;
   assert.deepEqual(made({}), { kind: "create", name: "orders", partitions: 6, config: new Map() });
   assert.deepEqual(made({ partitions: 2 }), { kind: "create", name: "orders", partitions: 2, config: new Map() });
 });
 
-Deno.test("Every topic has a name for its resource: its own, or one made of it that no other topic has", () => {
+Deno.test("resourceNameFor() keeps a valid Kubernetes name, and maps other topic names to distinct valid ones", () => {
   assert.equal(resourceNameFor("orders.eu-1"), "orders.eu-1");
   const names = ["Orders", "orders_", "ORDERS", "-a", "a..b", "_", "a".repeat(249), "x.", "ä".repeat(3)].map(
     resourceNameFor,

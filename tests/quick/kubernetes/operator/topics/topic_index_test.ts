@@ -9,7 +9,7 @@ function resource(name: string, facts: { topicName?: string; uid?: string; gener
   return object;
 }
 
-Deno.test("Resources are found by their topic, under its name or their own", () => {
+Deno.test("TopicIndex finds KafkaTopics by spec.topicName, or else by resource name", () => {
   const index = new TopicIndex();
   index.note("a", resource("a", {}));
   index.note("b", resource("b", { topicName: "a" }));
@@ -20,7 +20,7 @@ Deno.test("Resources are found by their topic, under its name or their own", () 
   assert.deepEqual([index.resourcesFor("a"), index.resourcesFor("c")], [["a"], []]);
 });
 
-Deno.test("All but the status is a change", () => {
+Deno.test("TopicIndex counts a creation, new generation or deletion as a change, but not a status update", () => {
   const index = new TopicIndex();
   const isChanged = (facts: Parameters<typeof resource>[1]) => index.note("a", resource("a", facts)).isChanged;
   assert.ok(isChanged({}));

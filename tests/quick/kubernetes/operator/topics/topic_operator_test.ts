@@ -99,7 +99,7 @@ class World {
 
 const withSpec = (spec: unknown) => (resource: KubeObject): KubeObject => ({ ...resource, spec });
 
-Deno.test("A resource becomes a topic, says so, and costs nothing from then on", async () => {
+Deno.test("The topic operator creates a topic and its status, then writes nothing until the spec changes", async () => {
   const world = await World.start();
   await world.make("orders", { partitions: 3, config: { "retention.ms": 5 } });
   const { metadata, status } = (await world.get("orders"))!;
@@ -123,7 +123,7 @@ Deno.test("A resource becomes a topic, says so, and costs nothing from then on",
   await world.operator.stop();
 });
 
-Deno.test("What is refused says why, tells one event, and is tried again rarely, however the topic moves meanwhile", async () => {
+Deno.test("The topic operator reports a failed change in the status and one event, and retries slowly", async () => {
   const world = await World.start();
   await world.make("orders", { partitions: 1 });
   world.topics.refusal = { reason: "KafkaStorageError", message: "the volume refused" };
@@ -147,7 +147,7 @@ Deno.test("What is refused says why, tells one event, and is tried again rarely,
   await world.operator.stop();
 });
 
-Deno.test("A new controller whose watch is behind neither restores an old setting nor a deleted topic", async () => {
+Deno.test("A new controller with a stale watch restores neither an old config nor a deleted topic", async () => {
   const world = await World.start();
   await world.make("orders", { partitions: 1, config: { "retention.ms": 5 } });
   await world.make("gone", { partitions: 1 });
@@ -163,7 +163,7 @@ Deno.test("A new controller whose watch is behind neither restores an old settin
   await world.operator.stop();
 });
 
-Deno.test("What passes soon is tried again soon", async () => {
+Deno.test("The topic operator retries within seconds after NoBrokers", async () => {
   const world = await World.start((world) => {
     world.topics.refusal = { reason: "NoBrokers", message: "none is alive", passes: true };
   });
@@ -175,7 +175,7 @@ Deno.test("What passes soon is tried again soon", async () => {
   await world.operator.stop();
 });
 
-Deno.test("A deletion that the volume refuses is reported and retried", async () => {
+Deno.test("The topic operator reports and retries a deletion that fails with a storage error", async () => {
   const world = await World.start();
   await world.make("orders");
   world.topics.refusal = { reason: "KafkaStorageError", message: "the volume refused" };
@@ -189,7 +189,7 @@ Deno.test("A deletion that the volume refuses is reported and retried", async ()
   await world.operator.stop();
 });
 
-Deno.test("A resource that is deleted before its status could be written takes its topic along", async () => {
+Deno.test("Deleting a KafkaTopic before its status is written still deletes the topic", async () => {
   const world = await World.start();
   world.topics.onCall = async (call) => {
     if (call === "create orders") await world.api.delete(kafkaTopics, "orders");
@@ -200,7 +200,7 @@ Deno.test("A resource that is deleted before its status could be written takes i
   await world.operator.stop();
 });
 
-Deno.test("A rival waits until the older resource goes, and then has the topic", async () => {
+Deno.test("A KafkaTopic in NameConflict takes over the topic when the older KafkaTopic is deleted", async () => {
   const world = await World.start();
   await world.make("first", { topicName: "orders" });
   await world.make("second", { topicName: "orders", deletionPolicy: "Retain" });
@@ -245,7 +245,7 @@ Deno.test("Resources mirror topics that clients create; topics that users declar
   await world.operator.stop();
 });
 
-Deno.test("A topic that is on the volume and was not seen yet is neither made again nor given up", async () => {
+Deno.test("A KafkaTopic adopts a topic that is on the volume but not yet in the controller's cache", async () => {
   const world = await World.start();
   world.topics.clientMakesUnseen("orders", 3);
   await world.make("orders", { partitions: 3 });
@@ -253,7 +253,7 @@ Deno.test("A topic that is on the volume and was not seen yet is neither made ag
   await world.operator.stop();
 });
 
-Deno.test("A resource whose label comes to name another cluster is let go, and its topic stays", async () => {
+Deno.test("A KafkaTopic labeled for another cluster neither creates nor deletes a topic", async () => {
   const world = await World.start();
   await world.make("orders");
   await world.edit("orders", (resource) => ({
@@ -267,7 +267,7 @@ Deno.test("A resource whose label comes to name another cluster is let go, and i
   await world.operator.stop();
 });
 
-Deno.test("An API server that was away, or has forgotten, costs nothing but time", async () => {
+Deno.test("The topic operator catches up after an API server outage and an expired resourceVersion", async () => {
   const world = await World.start();
   await world.make("orders");
   world.kube.failure = new KubeError(0, "", "no answer");
@@ -282,7 +282,7 @@ Deno.test("An API server that was away, or has forgotten, costs nothing but time
   await world.operator.stop();
 });
 
-Deno.test("A status that cannot be written is tried again ever more rarely, and the topic is made once", async () => {
+Deno.test("The topic operator retries a failed status update with backoff, and creates the topic once", async () => {
   const world = await World.start();
   const refuse = world.kube;
   world.topics.onCall = () => {
@@ -300,7 +300,7 @@ Deno.test("A status that cannot be written is tried again ever more rarely, and 
   await world.operator.stop();
 });
 
-Deno.test("Who is not the controller any more does nothing", async () => {
+Deno.test("The topic operator changes nothing while its controller is inactive", async () => {
   const world = await World.start();
   world.isActive = false;
   await world.make("orders");
@@ -313,7 +313,7 @@ Deno.test("Who is not the controller any more does nothing", async () => {
   await world.operator.stop();
 });
 
-Deno.test("Retain outlives the KafkaCluster, the controller and the resource; the default is to keep", async () => {
+Deno.test("A topic is kept if its deletionPolicy is unknown, or was Retain in a since deleted KafkaCluster", async () => {
   const world = await World.start();
   world.policy = { ...defaultTopicPolicy, deletionPolicy: undefined, isFromCluster: false };
   await world.make("unknown");
@@ -332,7 +332,7 @@ Deno.test("Retain outlives the KafkaCluster, the controller and the resource; th
   await world.operator.stop();
 });
 
-Deno.test("A deletion counts if a standby saw it, and only for the topic that the resource owned", async () => {
+Deno.test("A standby that saw a KafkaTopic's deletion deletes the topic after failover, unless recreated", async () => {
   const world = await World.start();
   for (const name of ["unseen", "seen", "recreated"]) await world.make(name);
   await world.operator.stop();
@@ -389,7 +389,7 @@ const keepers: Record<string, (world: World) => Promise<void>> = {
 };
 
 for (const [when, act] of Object.entries(keepers)) {
-  Deno.test(`A deleted resource leaves its topic if ${when}`, async () => {
+  Deno.test(`Deleting a KafkaTopic keeps its topic if ${when}`, async () => {
     const world = await World.start();
     await world.make("orders");
     await act(world);
@@ -398,7 +398,7 @@ for (const [when, act] of Object.entries(keepers)) {
   });
 }
 
-Deno.test("A new controller that still has a topic's predecessor in its cache does not delete the topic", async () => {
+Deno.test("A new controller with an outdated topic ID in its cache keeps the topic and its KafkaTopic", async () => {
   const world = await World.start((world) => {
     world.policy = { ...defaultTopicPolicy, createResources: true };
     world.topics.clientMakes("orders");
@@ -412,7 +412,7 @@ Deno.test("A new controller that still has a topic's predecessor in its cache do
 });
 
 for (const change of ["configured", "created anew"]) {
-  Deno.test(`A topic that is ${change} while its resource is written stays as the client left it`, async () => {
+  Deno.test(`A topic ${change} by a client while its KafkaTopic is written keeps the client's config`, async () => {
     const world = await World.start((world) => void (world.policy = { ...defaultTopicPolicy, createResources: true }));
     const { api } = world.context;
     const { create, replace } = api;
@@ -440,7 +440,7 @@ for (const change of ["configured", "created anew"]) {
   });
 }
 
-Deno.test("A deletion that no controller saw follows the recorded policy", async () => {
+Deno.test("A KafkaTopic deleted while no controller runs follows its recorded deletionPolicy", async () => {
   const world = await World.start();
   const specs = { survivor: {}, deleted: {}, retained: { deletionPolicy: "Retain" }, paused: {} };
   for (const [name, spec] of Object.entries(specs)) await world.make(name, spec);
@@ -452,7 +452,7 @@ Deno.test("A deletion that no controller saw follows the recorded policy", async
   assert.deepEqual(Object.keys(specs).filter((name) => world.topics.get(name) === null), ["deleted"]);
 });
 
-Deno.test("A deletion that no controller saw leaves a topic that could not be undeleted", async () => {
+Deno.test("A KafkaTopic deleted while no controller runs keeps its topic if undelete is unavailable", async () => {
   const world = await World.start();
   world.topics.canUndelete = () => false;
   for (const name of ["survivor", "deleted"]) await world.make(name);
@@ -462,7 +462,7 @@ Deno.test("A deletion that no controller saw leaves a topic that could not be un
   assert.ok(world.topics.get("deleted"));
 });
 
-Deno.test("When all resources vanish at once, their topics stay, also after some resources have returned", async () => {
+Deno.test("Topics are kept if all KafkaTopics vanish while no controller runs, even if some return", async () => {
   const world = await World.start();
   for (const name of ["a", "b"]) await world.make(name);
   await world.operator.stop();

@@ -123,7 +123,7 @@ class World {
   }
 }
 
-Deno.test("A user follows its resource: set, put back without other writes, renamed, and gone with it", async () => {
+Deno.test("A KafkaUser's password, ACLs and quotas are applied, restored, renamed and deleted with it", async () => {
   await using world = new World();
   await world.put(everything);
   await world.accepts(await world.secret("password"));
@@ -168,7 +168,7 @@ for (const [missed, before] of [["its creation", null], ["a revoked right", ever
   });
 }
 
-Deno.test("What a resource never had, or had before it was suspended, is left alone", async () => {
+Deno.test("The user operator keeps ACLs that it never managed, and the access of an unmanaged KafkaUser", async () => {
   await using world = new World();
   await (await AclStore.load(world.state)).alter(() => [aclOf({})]);
   await world.put({ quotas });
@@ -181,7 +181,7 @@ Deno.test("What a resource never had, or had before it was suspended, is left al
   await world.holds(...ALICE);
 });
 
-Deno.test("A password follows the Secret that the spec names, whose absence holds up nothing else", async () => {
+Deno.test("A KafkaUser's password follows its secretKeyRef, and a missing Secret blocks no ACL or quota", async () => {
   await using world = new World();
   const password = { valueFrom: { secretKeyRef: { name: "vault", key: "password" } } };
   await world.put({ ...everything, authentication: { ...scram.authentication, password } }, "SecretUnavailable");
@@ -193,7 +193,7 @@ Deno.test("A password follows the Secret that the spec names, whose absence hold
   assert.match(await world.secret("sasl.jaas.config"), /required username="alice" password="se\\"cond";$/);
 });
 
-Deno.test("A user gets only a Secret that is offered to it, and cannot take the place of a CA", async () => {
+Deno.test("A KafkaUser can read only Secrets annotated for it, and cannot use a CA Secret's name", async () => {
   await using world = new World();
   const user = (name: string) => ({ apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name } });
   const take = (taker: string, name: string, key = "password") =>
@@ -213,7 +213,7 @@ Deno.test("A user gets only a Secret that is offered to it, and cannot take the 
   assert.equal(await take("alice", "vault"), "shared");
 });
 
-Deno.test("Somebody else's Secret is never changed, and only Strimzi's is used", async () => {
+Deno.test("The user operator never changes a Secret that it does not own, and uses it only if Strimzi's", async () => {
   await using world = new World();
   await world.putSecret("alice", "theirs");
   await world.put({});
@@ -224,7 +224,7 @@ Deno.test("Somebody else's Secret is never changed, and only Strimzi's is used",
   await world.accepts("strimzi's");
 });
 
-Deno.test("A certificate is kept from its start until 30 days before its end, and its key store opens", async () => {
+Deno.test("A KafkaUser's certificate is reissued only if it expires within 30 days or is not yet valid", async () => {
   const api = new FakeKube().api();
   const user = { apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name: "alice" } };
   const [first, kept, renewed, afterStep] = await Array.fromAsync([0, 330, 340, 330], async (days) => {
@@ -242,7 +242,7 @@ Deno.test("A certificate is kept from its start until 30 days before its end, an
   assert.deepEqual([kept === first, renewed === first, afterStep === renewed], [true, false, false]);
 });
 
-Deno.test("The operator's CA is renewed after eight years, and both certificates vouch for the same users", async () => {
+Deno.test("The clients CA is renewed after eight years, and user certificates verify against old and new", async () => {
   const api = new FakeKube().api();
   const user = { apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name: "alice" } };
   const [first, kept, renewed] = await Array.fromAsync([0, 7.9, 8.1], async (years) => {
@@ -258,7 +258,7 @@ Deno.test("The operator's CA is renewed after eight years, and both certificates
   }
 });
 
-Deno.test("A volume that refuses is reported, and tried again", async () => {
+Deno.test("A KafkaUser reports NotStored after a storage error, and is retried", async () => {
   await using world = new World();
   const obstacle = `${world.state.dataFolder}/__cluster/acls.json`;
   await Deno.mkdir(obstacle);
@@ -268,7 +268,7 @@ Deno.test("A volume that refuses is reported, and tried again", async () => {
 });
 
 for (const loss of ["damaged", "removed"]) {
-  Deno.test(`A file that was ${loss} is left for a broker to rewrite, and no removal is forgotten meanwhile`, async () => {
+  Deno.test(`ManagedUsers rejects changes after quotas.json was ${loss}, until a broker rewrites it`, async () => {
     await using world = new World();
     await world.stop();
     const quotas = new Map([["producer_byte_rate", 1]] as const);
@@ -289,7 +289,7 @@ for (const loss of ["damaged", "removed"]) {
 }
 
 for (const isManaged of [false, true]) {
-  Deno.test(`A user that is marked as ${isManaged ? "managed" : "unmanaged"} just before its deletion is treated so`, async () => {
+  Deno.test(`Deleting a KafkaUser just marked as ${isManaged ? "managed removes" : "unmanaged keeps"} its access`, async () => {
     await using world = new World();
     const marked = (managed: boolean) => ({ annotations: { "kaas.dev/managed": `${managed}` } });
     await world.put(everything);
@@ -306,7 +306,7 @@ for (const isManaged of [false, true]) {
   });
 }
 
-Deno.test("A controller that is no longer active gives no user anything", async () => {
+Deno.test("ManagedUsers.set() fails and stores nothing if the controller is no longer active", async () => {
   await using world = new World();
   await world.stop();
   const quotas = new Map([["producer_byte_rate", 1]] as const);

@@ -9,7 +9,7 @@ function plan(spec: unknown, name = "alice"): Loose {
   return planUser({ apiVersion: "kaas.dev/v1alpha1", kind: "KafkaUser", metadata: { name }, spec });
 }
 
-Deno.test("A user is enforced only if every broker has its authentication and ACLs", () => {
+Deno.test("A KafkaUser counts as enforced only if every broker enables its authentication type and ACLs", () => {
   const { spec } = plan({ authentication: { type: "tls-external" }, authorization: { type: "simple", acls: [] } });
   const clusters = [[["tls", "acls"]], [["tls", "acls"], ["tls"]], [["plain", "acls"]], []];
   assert.deepEqual(clusters.map((brokers) => enforcedCondition(spec, brokers).status), [
@@ -20,7 +20,7 @@ Deno.test("A user is enforced only if every broker has its authentication and AC
   ]);
 });
 
-Deno.test("Rules and quotas are translated to Kafka's", () => {
+Deno.test("A KafkaUser's ACL rules and quotas are translated to Kafka ACLs and client quotas", () => {
   const acls = [
     {
       type: "deny",
@@ -44,14 +44,14 @@ Deno.test("Rules and quotas are translated to Kafka's", () => {
   });
 });
 
-Deno.test("Brokers know a user by the resource's name, or by the subject of its certificate", () => {
+Deno.test("A KafkaUser's principal is its name, or CN=name with TLS authentication", () => {
   const names = ["tls", "tls-external", "scram-sha-512", undefined].map((type) =>
     plan({ authentication: type && { type } }, "anonymous").wanted.username
   );
   assert.deepEqual(names, ["CN=anonymous", "CN=anonymous", "anonymous", "ANONYMOUS"]);
 });
 
-Deno.test("A user that makes no sense says where", () => {
+Deno.test("The error for an invalid KafkaUser names the field or the fault", () => {
   assert.match(plan({ authentication: { type: 7 } }).message, /spec\.authentication\.type/);
   assert.match(plan({ quotas: { producerByteRate: 0 } }).message, /spec\.quotas\.producerByteRate/);
   const acls = [{ host: "10.0.0.0/40", resource: { type: "cluster" }, operation: "All" }];

@@ -90,7 +90,7 @@ Deno.test("A later commit that is durable while an earlier commit is torn is not
   }));
 
 for (const trouble of ["fails", "hangs"]) {
-  Deno.test(`If a commit ${trouble} while later commits succeed, their logs sync by themselves`, () =>
+  Deno.test(`If a WAL commit ${trouble} while later ones succeed, the logs sync their own segments`, () =>
     forEachSeed(5, async (seed) => {
       const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0, 1], { seed });
       for (const lane of [0, 2, 3]) syncs[lane].resolve(false);
@@ -109,7 +109,7 @@ const interruptions: Record<string, (leader: WalNode) => Promise<unknown>> = {
 };
 
 for (const [name, interrupt] of Object.entries(interruptions)) {
-  Deno.test(`A log with bytes in several commits ${name} without waiting for those`, () =>
+  Deno.test(`A log with several WAL commits in flight ${name} without waiting for them`, () =>
     forEachSeed(5, async (seed) => {
       const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0], { seed });
       await interrupt(leader);
@@ -136,7 +136,7 @@ Deno.test("A log's write-back delays its commits only if the write-back is stuck
   await world.survivesCrash();
 });
 
-Deno.test("A commit that is durable waits at the barrier, and the next commits continue meanwhile", async () => {
+Deno.test("WAL commits continue while the commit barrier is held, but the high watermark waits", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   leader.counters.commits = 0;

@@ -97,10 +97,11 @@ class WithoutPointers extends DiskWrapper {
   }
 }
 
-Deno.test("A failover loses nothing", () => forEachSeed(10, (seed) => failover("none", seed)));
+Deno.test("A failover loses no record that was acknowledged from the WAL", () =>
+  forEachSeed(10, (seed) => failover("none", seed)));
 
 for (const flaw of ["replay", "sync", "session check"] as const) {
-  Deno.test(`A failover without the WAL's ${flaw} is caught`, async () => {
+  Deno.test(`The simulation detects lost records in a failover without the WAL's ${flaw}`, async () => {
     await assert.rejects(forEachSeed(10, (seed) => failover(flaw, seed)), /is lost/);
   });
 }
