@@ -8,7 +8,7 @@ import { createAndAwaitTopic } from "../../support/clients/client_suite.ts";
 import { tool } from "../../support/clients/kafka_tools.ts";
 import { allEnded, committed } from "../../support/clients/read_committed.ts";
 import { clientCommand, type Part } from "../../support/clients/toolchain.ts";
-import { isFullSize } from "../../support/full_size.ts";
+import { isFullSize, sized } from "../../support/full_size.ts";
 import {
   brokerIsKaas,
   type BrokerProcess,
@@ -65,9 +65,9 @@ async function committedKeys(reader: ClientProcess, topic: string, partition = 0
   return read.records.map(([, key]) => key);
 }
 
-/** Returns the clients for a slow case. The `further` ones run in `test:release`. */
+/** Returns the clients for a slow case. `test:release` runs the `further` clients instead of the `usual` ones. */
 function clientsOf<T>(usual: readonly T[], further: readonly T[]): readonly T[] {
-  return isFullSize ? [...usual, ...further] : usual;
+  return isFullSize ? further : usual;
 }
 
 function keys(prefix: string, count: number): string[] {
@@ -123,7 +123,7 @@ const copiers = clientsOf<[Part, "classic" | "consumer"]>(
 for (const [part, protocol] of copiers) {
   const inGroup = protocol === "classic" ? "" : `, in a group of the ${protocol} protocol`;
   Deno.test({
-    name: `${part}${inGroup}: consume-transform-produce is exactly-once though broker and client are killed`,
+    name: sized(`${part}${inGroup}: consume-transform-produce is exactly-once though broker and client are killed`),
     ignore: !brokersAreOwned || isMissing(part, "kafka-clients-4.4"),
     fn: () =>
       withBroker(
@@ -220,8 +220,9 @@ for (const part of ["kafka-clients-4.4", "kafka-clients-2.0", "confluent", "fran
 
 for (const part of clientsOf<Part>(["confluent", "franz-go"], ["kafka-clients-4.4", "kafka-clients-2.0"])) {
   Deno.test({
-    name:
+    name: sized(
       `${part}: a transaction whose client died is aborted at its timeout, also when the broker was killed meanwhile`,
+    ),
     ignore: !brokersAreOwned || isMissing(part, "kafka-clients-4.4"),
     fn: () =>
       withBroker(async (broker, start) => {
@@ -286,7 +287,7 @@ Deno.test({
 
 for (const part of clientsOf<Part>(["franz-go"], ["kafka-clients-4.4", "kafka-clients-2.0"])) {
   Deno.test({
-    name: `${part}: consume-transform-produce is exactly-once though three brokers are killed in turn`,
+    name: sized(`${part}: consume-transform-produce is exactly-once though three brokers are killed in turn`),
     ignore: !brokersAreOwned || !brokerIsKaas || isMissing(part, "kafka-clients-4.4"),
     fn: async () => {
       using temporary = temporaryFolder();

@@ -14,7 +14,7 @@ import { allEnded } from "../../support/clients/read_committed.ts";
 import { Application, countsOf, GROUPS } from "../../support/clients/streams_application.ts";
 import { clientCommand, installedFolder } from "../../support/clients/toolchain.ts";
 import { goesOn } from "../../support/clients/written_records.ts";
-import { isFullSize } from "../../support/full_size.ts";
+import { isFullSize, sized } from "../../support/full_size.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { type BrokerProcess, lacksKafka, startBroker, until } from "../../support/processes/broker_process.ts";
 import { ClientProcess, codecs } from "../../support/processes/client_process.ts";
@@ -213,7 +213,7 @@ async function importUnderLoad(
 }
 
 Deno.test(
-  "Three Kafka brokers under load are imported, through a kill and an unclean election",
+  sized("Three Kafka brokers under load are imported, through a kill and an unclean election"),
   { ignore },
   async () => {
     await using cleanup = new AsyncDisposableStack();
@@ -255,7 +255,7 @@ Deno.test(
 );
 
 if (isFullSize) {
-  Deno.test("Kafka 3.9 under load is imported", { ignore }, async () => {
+  Deno.test(sized("Kafka 3.9 under load is imported"), { ignore }, async () => {
     await using cleanup = new AsyncDisposableStack();
     const [kafka] = await startKafka(cleanup, 1, `${installedFolder("kafka-3.9")}/libs`);
     await importUnderLoad(cleanup, kafka, (follower) => follower.until("a copy", ({ copiedBytes }) => copiedBytes > 0));

@@ -11,7 +11,7 @@ import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
 import { archived, follow, write } from "../../support/backup/support.ts";
 import { batchOf } from "../../support/brokers/wire_broker.ts";
-import { isFullSize } from "../../support/full_size.ts";
+import { isFullSize, sized } from "../../support/full_size.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { intercept } from "../../support/volumes/intercept.ts";
 
@@ -141,7 +141,7 @@ async function requestsOfSwitch(): Promise<string[]> {
 
 const isWrite = (request: string) => / (link|rename) /.test(request);
 
-Deno.test("Exactly one site serves after an interrupted promote is cancelled or repeated", async (t) => {
+Deno.test(sized("Exactly one site serves after an interrupted promote is cancelled or repeated"), async (t) => {
   const all = await requestsOfSwitch();
   // Below the full size, the first read after a write stands for all reads up to the next write.
   const requests = all.filter((name, at) => isFullSize || isWrite(name) || isWrite(all[at - 1] ?? ""));

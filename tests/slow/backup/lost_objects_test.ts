@@ -15,7 +15,7 @@ import { unfenced } from "../../../lib/volume/disk/json_file.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
 import { fastClock, promotionOptions, type Site, Sites, textOf } from "../../support/backup/sites.ts";
 import { archived, follow, pathsIn, tiered, untilLocalFrom, write } from "../../support/backup/support.ts";
-import { isFullSize } from "../../support/full_size.ts";
+import { isFullSize, sized } from "../../support/full_size.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 
@@ -254,33 +254,36 @@ async function checkSwitch(history: History, damage: () => void): Promise<void> 
   await history.assertServes(standby, EVERYTHING);
 }
 
-Deno.test("With any one object lost or damaged, no command reports more as restorable than restore recovers", async (t) => {
-  await using history = await new History(SPEED).make();
-  const paths = history.objects(/./).filter((path) => !path.includes("/generations/"));
-  const kinds = new Set(paths.map((path) => /\/(\w+)\/[^/]*?(\.[a-z]+)?$/.exec(path)!.slice(1).join("")));
-  for (const kind of ["backups.json", "data", "increments", "pins.json", "promotions.done", "promotions.heartbeat"]) {
-    assert.ok(kinds.has(kind), kind);
-  }
-  await follow(`${history.store.url} --data ${history.standbyFolder}`);
-  for (const [turn, [name, fault]] of Object.entries(FAULTS).entries()) {
-    await t.step(name, async () => {
-      // Below the full size, each object has one of the faults.
-      for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
-        try {
-          for (const check of [checkCommands, checkCluster, checkLaggingStandby]) {
+Deno.test(
+  sized("With any one object lost or damaged, no command reports more as restorable than restore recovers"),
+  async (t) => {
+    await using history = await new History(SPEED).make();
+    const paths = history.objects(/./).filter((path) => !path.includes("/generations/"));
+    const kinds = new Set(paths.map((path) => /\/(\w+)\/[^/]*?(\.[a-z]+)?$/.exec(path)!.slice(1).join("")));
+    for (const kind of ["backups.json", "data", "increments", "pins.json", "promotions.done", "promotions.heartbeat"]) {
+      assert.ok(kinds.has(kind), kind);
+    }
+    await follow(`${history.store.url} --data ${history.standbyFolder}`);
+    for (const [turn, [name, fault]] of Object.entries(FAULTS).entries()) {
+      await t.step(name, async () => {
+        // Below the full size, each object has one of the faults.
+        for (const path of paths.filter((_, at) => isFullSize || at % 4 === turn)) {
+          try {
+            for (const check of [checkCommands, checkCluster, checkLaggingStandby]) {
+              history.reset();
+              fault(path);
+              await check(history, path);
+            }
             history.reset();
-            fault(path);
-            await check(history, path);
+            if (isFullSize) await checkSwitch(history, () => fault(path));
+          } catch (cause) {
+            throw new Error(`${path} is ${name}: ${cause}`, { cause });
           }
-          history.reset();
-          if (isFullSize) await checkSwitch(history, () => fault(path));
-        } catch (cause) {
-          throw new Error(`${path} is ${name}: ${cause}`, { cause });
         }
-      }
-    });
-  }
-});
+      });
+    }
+  },
+);
 
 Deno.test("A running site hands over to promote although an earlier promotion's object is unreadable", async () => {
   await using history = await new History(SPEED).make();

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
 import { LooseClient, servedApis } from "../../support/clients/loose_client.ts";
-import { isFullSize } from "../../support/full_size.ts";
+import { isFullSize, sized } from "../../support/full_size.ts";
 import { scrape } from "../../support/metrics/scrape.ts";
 import { brokerIsKaas, brokersAreOwned, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
@@ -24,7 +24,7 @@ const ignore = !hasOpenssl() || !brokersAreOwned || !brokerIsKaas;
 const [SCALE, CONNECTIONS] = isFullSize ? [1, 20] : [1 / 8, 4];
 const MIB = 1 << 20;
 
-Deno.test("The largest requests of every API end no session and lose nothing", { ignore }, async () => {
+Deno.test(sized("The largest requests of every API end no session and lose nothing"), { ignore }, async () => {
   await using broker = await BesiegedBroker.start({
     "max.request.elements": `${SCALE * MAX_ELEMENTS}`,
     // Too little for all connections at once.
@@ -44,7 +44,7 @@ Deno.test("The largest requests of every API end no session and lose nothing", {
   await broker.verify();
 });
 
-Deno.test("A broker with default settings withstands abusive clients", { ignore }, async (t) => {
+Deno.test(sized("A broker with default settings withstands abusive clients"), { ignore }, async (t) => {
   await using broker = await BesiegedBroker.start();
   const logged = (line: RegExp) => until(() => line.test(broker.process.logs()), `${line}`);
 

@@ -7,7 +7,7 @@
 import assert from "node:assert/strict";
 import { errorName } from "../../../../lib/base/errors.ts";
 import { type Loose, LooseClient, plainUsers, servedApis } from "../../../support/clients/loose_client.ts";
-import { isFullSize } from "../../../support/full_size.ts";
+import { isFullSize, sized } from "../../../support/full_size.ts";
 import { forGroupTypes } from "../../../support/groups/group_requests.ts";
 import {
   brokerIsKaas,
@@ -174,7 +174,7 @@ Deno.test("Every API for clients has a case in the comparison of rights", () => 
 
 const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of rights");
 
-Deno.test("Every API needs the same rights as in Apache Kafka, and as the docs say", { ignore }, async () => {
+Deno.test(sized("Every API needs the same rights as in Apache Kafka, and as the docs say"), { ignore }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const sides = [await Side.start(cleanup, true), await Side.start(cleanup, false)];
   const { apiKeys } = await sides[0].admin.call("ApiVersions", {}, 0);

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { runSchedule } from "../../../quick/cluster/simulation/cluster_schedule.ts";
 import type { Flaws } from "../../../quick/cluster/simulation/cluster_world.ts";
-import { isFullSize } from "../../../support/full_size.ts";
+import { isFullSize, sized } from "../../../support/full_size.ts";
 
 Deno.test("The cluster simulation is deterministic for a seed", async () => {
   // Names of temporary files and owner folders count on through all of this process's life.
@@ -21,7 +21,7 @@ const flawed: Readonly<Record<string, Flaws>> = {
 
 // The search may take many seeds. `failover_test.ts` catches the same flaws with a fixed schedule.
 for (const [flaw, flaws] of Object.entries(isFullSize ? flawed : {})) {
-  Deno.test(`The cluster simulation detects brokers ${flaw}`, async () => {
+  Deno.test(sized(`The cluster simulation detects brokers ${flaw}`), async () => {
     let violations = 0;
     for (let seed = 0; seed < 1000 && violations === 0; seed++) {
       const { failure } = await runSchedule(seed, flaws);
