@@ -164,7 +164,8 @@ Deno.test("A paused holder loses its Lease; after a wall clock jump it is only u
 Deno.test("Exactly one of five candidates acquires a free Lease", async () => {
   for (let seed = 0; seed < 20; seed++) {
     const world = new World();
-    const candidates = Array.from({ length: 5 }, (_, at) => world.candidate(`${seed}-${"x".repeat(at)}`));
+    // The length of a candidate's name is its seed.
+    const candidates = Array.from({ length: 5 }, (_, at) => world.candidate("x".repeat(1 + 5 * seed + at)));
     for (let step = 0; step < 40; step++) {
       await world.pass(100);
       assert.ok(candidates.filter(({ isHeld }) => isHeld).length <= 1);

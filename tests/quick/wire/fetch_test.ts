@@ -164,11 +164,13 @@ Deno.test("Fetch and ListOffsets return UNKNOWN_LEADER_EPOCH for an epoch newer 
   await withWireBroker(async (wire) => {
     await wire.createTopic("t");
     await wire.append("t", record("a"));
+    await wire.restart();
+    await wire.opened("t");
     const epoch = await leaderEpochOf(wire, "t");
     const ask = async (currentLeaderEpoch: number) => (await wire.fetch("t", 0, { currentLeaderEpoch })).errorCode;
     assert.equal(await ask(epoch), ErrorCode.NONE);
     assert.equal(await ask(epoch + 1), ErrorCode.UNKNOWN_LEADER_EPOCH);
-    if (epoch > 0) assert.equal(await ask(epoch - 1), ErrorCode.FENCED_LEADER_EPOCH);
+    assert.equal(await ask(epoch - 1), ErrorCode.FENCED_LEADER_EPOCH);
     const [listed] = await Promise.all([wire.listOffset("t", -1, { currentLeaderEpoch: epoch + 1 })]);
     assert.equal(listed.errorCode, ErrorCode.UNKNOWN_LEADER_EPOCH);
   });

@@ -70,8 +70,7 @@ Deno.test("The health server keeps serving after a malformed or oversized reques
     ) {
       const connection = await Deno.connect({ hostname: "127.0.0.1", port });
       await connection.write(new TextEncoder().encode(bytes)).catch(() => {});
-      const read = await connection.read(new Uint8Array(100)).catch(() => null);
-      assert.ok(read === null || read > 0);
+      await connection.read(new Uint8Array(100)).catch(() => null);
       connection.close();
       assert.equal((await ask("/livez")).status, 200);
     }

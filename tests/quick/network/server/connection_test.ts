@@ -611,7 +611,10 @@ Deno.test("After a throttled acks=0 Produce, the next request is served once the
     joined([requestFrame(produceRequest, 9, produceOf(0, 10), { correlationId: 1 }), heartbeatFrame(2)]),
   );
   await until(() => broker.handled.length === 1, "the first request to be handled");
-  broker.clock.advance(1000);
+  broker.clock.advance(999);
+  await drainEventLoop();
+  assert.equal(broker.handled.length, 1);
+  broker.clock.advance(1);
   await receiveBeat(client);
   assert.equal(broker.handled.length, 2);
 });

@@ -105,8 +105,9 @@ Deno.test("Fetch exceeds its byte limits only for the first batch of the first n
 });
 
 Deno.test("A Fetch error affects only its partition, and ends the wait unless the partition is unknown", async () => {
-  await withAdminBroker(async (broker) => {
-    await topicsWith(broker, ["t"]);
+  await withAdminBroker(async (first, restart) => {
+    await topicsWith(first, ["t"]);
+    const broker = await restart();
     await appendRecords(broker, "t", 2);
     const epoch = broker.partitions.get("t", 0)!.leaderEpoch;
     const codes = async (...parts: FetchPartition[]) => {
@@ -131,9 +132,7 @@ Deno.test("A Fetch error affects only its partition, and ends the wait unless th
     const behind = epoch - 1;
     const ahead = epoch + 1;
     assert.deepEqual(await codes(wanted("t", { currentLeaderEpoch: ahead })), [ErrorCode.UNKNOWN_LEADER_EPOCH]);
-    if (behind >= 0) {
-      assert.deepEqual(await codes(wanted("t", { currentLeaderEpoch: behind })), [ErrorCode.FENCED_LEADER_EPOCH]);
-    }
+    assert.deepEqual(await codes(wanted("t", { currentLeaderEpoch: behind })), [ErrorCode.FENCED_LEADER_EPOCH]);
   });
 });
 

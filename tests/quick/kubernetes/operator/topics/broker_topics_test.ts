@@ -110,14 +110,15 @@ Deno.test("TopicAdmin.delete() returns KafkaStorageError on a disk error, and ca
   }, { ...realDisk, rename });
 });
 
-Deno.test("TopicAdmin.delete() with the old ID of a recreated topic returns no error", async () => {
+Deno.test("TopicAdmin.delete() with the old ID of a recreated topic keeps the new topic", async () => {
   await withTopics(async ({ admin }) => {
     await admin.create("orders", 1, none);
     const old = admin.get("orders")!;
     await admin.delete(old);
     await admin.create("orders", 1, none);
+    const { topicId } = admin.get("orders")!;
     assert.equal(await admin.delete(old), null);
-    assert.notEqual(admin.get("orders")?.topicId, old.topicId);
+    assert.equal(admin.get("orders")?.topicId, topicId);
   });
 });
 
