@@ -57,8 +57,8 @@ export function batchesOf(jobs: readonly Job[]): Job[][] {
     const { file, environment, isBackground } = job;
     const hasOwnEnvironment = Object.keys(environment).length > 0;
     if (hasOwnEnvironment || suiteOf(file) !== "quick" || UNBATCHED.includes(file)) return job;
-    const folders = file.split("/").slice(0, -1);
-    return (isBackground ? folders : folders.slice(0, 3)).join("/");
+    const folder = file.split("/")[2];
+    return isBackground ? `${folder}/simulation` : folder;
   });
   return [...batches.values()];
 }

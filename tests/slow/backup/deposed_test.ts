@@ -2,8 +2,8 @@
 
 import { SharedProgress } from "../../../lib/backup/repository/progress.ts";
 import { BackupWorld } from "../../quick/backup/simulation/backup_world.ts";
-import { assertFenced, type Machines } from "../../quick/cluster/simulation/fence/late_owner.ts";
 import { SimulatedDisk } from "../../support/simulation/simulated_disk.ts";
+import { assertFenced, type Machines } from "../cluster/simulation/fence/late_owner.ts";
 
 async function worldWithBackup({ rivalDisk, clock }: Machines): Promise<BackupWorld> {
   const world = await BackupWorld.open(rivalDisk as SimulatedDisk, clock, 1);

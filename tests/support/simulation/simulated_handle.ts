@@ -1,6 +1,7 @@
 /** The file handle of a simulated disk, and the fault rates and call log that it shares with the disk. */
 
 import { DiskError, type FileHandle, type OpenMode } from "../../../lib/volume/disk/disk.ts";
+import { withoutStackTraces } from "../stack_traces.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import type { FileNode } from "./simulated_volume.ts";
 
@@ -37,6 +38,8 @@ export class LogLine {
 /** Records a failure in the call's log line, and returns the error to throw. */
 export function fail(line: LogLine, kind: DiskError["kind"], why = `simulated ${kind}`): DiskError {
   line.outcome = ` => ${kind}`;
+  // Most of these errors are expected, such as a missing file. The disk's log shows the call that failed.
+  using _ = withoutStackTraces();
   return new DiskError(kind, line.operation, line.path, { cause: why });
 }
 

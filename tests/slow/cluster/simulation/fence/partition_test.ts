@@ -7,11 +7,11 @@ import { segmentStem } from "../../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { buildBatch } from "../../../../../lib/protocol/records/record.ts";
 import type { Disk } from "../../../../../lib/volume/disk/disk.ts";
+import { clean, configOf, put } from "../../../../quick/storage/compaction/support.ts";
+import { consume, produce } from "../../../../quick/storage/support.ts";
 import { openStorage } from "../../../../support/brokers/broker_storage.ts";
 import { LockingTopicStore } from "../../../../support/brokers/cluster_state.ts";
 import { SeededRandom } from "../../../../support/simulation/seeded_random.ts";
-import { clean, configOf, put } from "../../../storage/compaction/support.ts";
-import { consume, produce } from "../../../storage/support.ts";
 import { assertFenced } from "./late_owner.ts";
 
 const HOME = "/data/t/0";
