@@ -6,6 +6,7 @@
  * even if clients are required: no package provides it.
  */
 
+import { execFileSync } from "node:child_process";
 import { repositoryFolder } from "../source/source_files.ts";
 import { temporaryFolder } from "../volumes/temporary_folder.ts";
 
@@ -27,7 +28,7 @@ export async function compileExecutable(): Promise<Executable | null> {
   const folder = temporary.path;
   const path = `${folder}/kaas`;
   const { success, stdout, stderr } = await new Deno.Command(compilingDeno, {
-    args: ["run", "-A", "deploy/build/compile.ts", path],
+    args: compilingDeno === Deno.execPath() ? ["run", "-A", "deploy/build/compile.ts", path] : bundleFor(path),
     cwd: repositoryFolder,
     env: { NO_COLOR: "1" },
     stdin: "null",
@@ -47,6 +48,17 @@ export async function compileExecutable(): Promise<Executable | null> {
   if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
   console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");
   return null;
+}
+
+/**
+ * Bundles with the Deno of the tests, and returns the arguments with which another Deno compiles the bundle to `path`.
+ * Up to Deno 2.9.4, `deno bundle` can deadlock with esbuild on a busy machine.
+ */
+function bundleFor(path: string): string[] {
+  const script = `import { bundleForCompiling } from "./deploy/build/bundle.ts";
+    const compiling = await bundleForCompiling();
+    console.log(JSON.stringify(compiling("--output=" + Deno.args[0])));`;
+  return JSON.parse(execFileSync(Deno.execPath(), ["eval", script, path], { cwd: repositoryFolder, encoding: "utf8" }));
 }
 
 async function bundledSources(): Promise<string> {
