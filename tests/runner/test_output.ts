@@ -19,9 +19,12 @@ export interface Outcome {
 }
 
 const MAX_FAILURE_LINES = 12;
+/** Deno prints this after a minute, between the name of the running test or step and its verdict. */
+const SLOW_TEST_NOTICE = /(?<=^| \.\.\.)'.*' has been running for over \(\w+\)\n/gm;
 const TEST_LINE = /^(\S.*) \.\.\. (?:ok|FAILED) .*?\((?:(\d+)m)?(?:(\d+)s)?(?:(\d+)ms)?\)$/gm;
 
-export function outcomeOf(output: string): Outcome {
+export function outcomeOf(printed: string): Outcome {
+  const output = printed.replace(SLOW_TEST_NOTICE, "");
   const line = output.split("\n").findLast((line) => /^(ok|FAILED) \| \d+ passed/.test(line)) ?? "";
   const number = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
   return {

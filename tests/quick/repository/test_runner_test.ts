@@ -55,11 +55,13 @@ Deno.test("A job that reaches its time limit fails, and names the running test a
     "hanging_test.js",
     `${passing}
     Deno.test("hangs", async (t) => {
-      await t.step("first", () => console.log("output"));
-      await t.step("second", () => new Promise(() => setInterval(() => console.log("still busy"), 100)));
+      await t.step("first", () => new Promise((resolve) => setTimeout(resolve, 1500)));
+      await t.step("second", () => new Promise(() => setInterval(() => {}, 100)));
     });`,
   );
-  const { failed, failures } = await runJob({ ...jobOf(file.path), limitMinutes: 0.2 }, options);
+  // Deno then reports the slow test between the name and the verdict of each step.
+  const environment = { DENO_SLOW_TEST_TIMEOUT: "1" };
+  const { failed, failures } = await runJob({ ...jobOf(file.path), environment, limitMinutes: 0.2 }, options);
   assert.equal(failed, 1);
   assert.match(failures[0], /hanging_test.js timed out after 0.2 minutes in "hangs \.\.\. second"\n/);
 });
