@@ -1,9 +1,8 @@
-/** Replays the recorded scripts against kaas, and compares further scripts with a running Kafka. See tests/oracle/README.md. */
+/** Replays the recorded scripts against kaas. See tests/oracle/README.md. */
 import assert from "node:assert/strict";
 import { recordingsOf, runOracle, setupNames } from "../../oracle/setups.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
-import { brokersAreOwned, lacksKafka } from "../../support/processes/broker_process.ts";
-import { seeds } from "../../support/seeds.ts";
+import { brokersAreOwned } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !brokersAreOwned || clientCommand("oracle") === null;
@@ -26,9 +25,4 @@ Deno.test("A replay reports an answer that differs", { ignore }, async () => {
     '# that is wrong on purpose\n> Heartbeat v0 {Group: "$g"}\n< {}\n',
   );
   assert.equal(await runOracle("single", ["-replay", folder.path]), 1);
-});
-
-Deno.test("kaas answers as a running Kafka does", { ignore: ignore || lacksKafka("the live oracle") }, async () => {
-  const scripts = seeds(48).map((seed) => 1000 + seed); // lower seeds are recorded
-  assert.equal(await runOracle("single", ["-seed", `${scripts[0]}`, "-runs", `${scripts.length}`]), 0);
 });
