@@ -90,7 +90,7 @@ function isIn(tier: Tier, file: string): boolean {
 
 function jobsOf(tier: Tier, file: string): Job[] {
   const isBackground = file.includes("/simulation/");
-  const isLong = tier === "release" || tier === "soak" || (tier === "full" && isBackground);
+  const isLong = tier === "release" || tier === "soak" || (tier !== "quick" && isBackground);
   const job = (environment = {}): Job => ({
     file,
     environment,

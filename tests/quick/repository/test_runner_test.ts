@@ -197,3 +197,11 @@ Deno.test("Tests create temporary files only with their helper, and turn off no 
   const isChecked = (file: string) => LEAK_CHECKED.some((folder) => file.startsWith(folder));
   assert.deepEqual(matching(/sanitize(Ops|Resources): false/).filter((file) => !isChecked(file)), []);
 });
+
+Deno.test("CONTRIBUTING.md names tests to run for each folder of lib/", () => {
+  const rows = readSource("CONTRIBUTING.md").split("\n").filter((line) => line.startsWith("| `lib/"));
+  for (const { name } of Deno.readDirSync("lib")) {
+    const paths = rows.find((row) => row.includes(`\`lib/${name}`))?.match(/tests\/[^`]+/g);
+    assert.ok(paths && planJobs("full", paths).length > 0, name);
+  }
+});
