@@ -349,7 +349,7 @@ function withDependencies(names: readonly string[]): Set<string> {
   return found;
 }
 
-securityTest("On either runtime, a broker's certificate without its key does not pass as that broker", async (pki) => {
+securityTest("Inter-broker TLS rejects a server without its certificate's key, on both Deno builds", async (pki) => {
   await using stack = new AsyncDisposableStack();
   pki.openssl("ec -in broker.key -outform DER -out real");
   // The private number is changed. openssl compares only the public one with the certificate.

@@ -55,7 +55,7 @@ async function setAcl(client: RawClient, isAllowed: boolean): Promise<void> {
   else await client.call(deleteAclsRequest, deleteAclsResponse, 3, { filters: [filter] });
 }
 
-securityTest("Three brokers with TLS and SCRAM, under a transactional producer", async (pki, t) => {
+securityTest("Three SASL_SSL brokers apply security changes during transactions", async (pki, t) => {
   await using stack = new AsyncDisposableStack();
   const dataFolder = pki.path("data");
   const faults = canInjectFaults ? stack.use(new InjectedFaults()) : null;
@@ -120,7 +120,7 @@ securityTest("Three brokers with TLS and SCRAM, under a transactional producer",
       await everywhere(bobs, true);
     },
   });
-  await t.step("a deleted user loses all connections, and a super user is no broker", async () => {
+  await t.step("a deleted user loses all connections, and a super user cannot act as a broker", async () => {
     await admin("users delete bob");
     for (const bob of bobs) await bob.closedByBroker();
     for (const alice of alices) assert.ok(!await passesAsBroker(alice));

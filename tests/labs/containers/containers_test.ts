@@ -150,7 +150,8 @@ Deno.test("The Dockerfile builds", { ignore: !canRun() }, async (test) => {
   await using podman = new Podman();
   await podman.start();
   await podman.build();
-  await test.step("its image serves, and stops in order", () => runsImage(podman));
-  await test.step("the compose file keeps records, and commands need no flags", () => runsCompose(podman));
-  await test.step("the unit restarts after a crash, but not after a wrong setting", () => runsUnit(podman));
+  await test.step("its image serves Produce and Fetch, and exits with 0 when the container is stopped", () =>
+    runsImage(podman));
+  await test.step("the compose file's three brokers keep their records after down and up", () => runsCompose(podman));
+  await test.step("the systemd unit restarts after SIGKILL, but not after an invalid setting", () => runsUnit(podman));
 });

@@ -34,13 +34,13 @@ const withSasl = ["0135", "0142"];
 const withoutSasl = testNumbers().filter((number) => !withSasl.includes(number));
 
 const setups: Readonly<Record<string, Setup>> = {
-  "that create topics on demand": { scenario: "default", numbers: withoutSasl },
+  "with automatic topic creation": { scenario: "default", numbers: withoutSasl },
   "with the consumer protocol": {
     scenario: "default",
     numbers: withoutSasl.filter((number) => !(number in classicOfLibrdkafka)),
     groupProtocol: "consumer",
   },
-  "that create no topics on demand": {
+  "without automatic topic creation": {
     scenario: "noautocreate",
     numbers: withoutSasl,
     settings: { "auto.create.topics.enable": "false" },

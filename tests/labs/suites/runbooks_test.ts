@@ -127,7 +127,7 @@ async function underLoad({ cluster }: Operator, topic: string, procedure: () => 
 }
 
 const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
-  async "reassign with a throttle, raise the throttle, verify, and roll back"(operator) {
+  async "a throttled reassignment and its rollback lose no record, and --verify removes the throttles"(operator) {
     await operator.createTopic("moved", "--replica-assignment 1:2,2:1,1:2");
     await underLoad(operator, "moved", async () => {
       const { plan, rollback, lists } = await operator.generate(["moved"], [2, 3]);
@@ -146,7 +146,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     });
   },
 
-  async "cancel a reassignment that came too late"(operator) {
+  async "--cancel of a completed reassignment finds none active, and removes the throttles"(operator) {
     await operator.createTopic("cancelled", "--replica-assignment 1:2");
     const plan = await operator.file(planOf("cancelled", [[3, 2]]));
     const reassign = `kafka-reassign-partitions --reassignment-json-file ${plan}`;
@@ -156,7 +156,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     await operator.watch("kafka-configs --describe --entity-type brokers", NO_CONFIGS);
   },
 
-  async "move a partition to another data folder"(operator) {
+  async "a reassignment moves a partition to another log directory, and keeps its end offset"(operator) {
     await operator.createTopic("shifted", "--replica-assignment 1:2");
     await operator.produce("shifted", 100);
     const describe = "kafka-log-dirs --describe --broker-list 1 --topic-list shifted";
@@ -172,7 +172,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     assert.equal(await operator.run("kafka-get-offsets --topic shifted"), "shifted:0:100\n");
   },
 
-  async "raise the replication factor, and add partitions"(operator) {
+  async "a topic's replication factor and partition count can be raised, but the count not lowered"(operator) {
     await operator.createTopic("grown", "--partitions 2 --replication-factor 1");
     const lists = [[1, 2, 3], [2, 3, 1]];
     await operator.reassign(await operator.file(planOf("grown", lists)));
@@ -189,7 +189,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     );
   },
 
-  async "restart each broker, with the checks between, and elect the preferred leaders"(operator) {
+  async "a rolling restart shrinks and restores the ISR, and ends with the preferred leaders"(operator) {
     const lists = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
     await operator.createTopic("rolled", "--replica-assignment 1:2:3,2:3:1,3:1:2 --config min.insync.replicas=2");
     const check = (kind: string) => `kafka-topics --describe --topic rolled --${kind}-partitions`;
@@ -213,7 +213,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     });
   },
 
-  async "export a group's offsets, reset them, and import them again"(operator) {
+  async "kafka-consumer-groups restores a group's exported offsets after a reset"(operator) {
     await operator.createTopic("read");
     await operator.produce("read", 30);
     const consume = (count: number) =>
@@ -237,7 +237,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     assert.doesNotMatch(await operator.run("kafka-consumer-groups --list"), /^app$/m);
   },
 
-  async "find what fills the disks, and purge it by offset and by retention"(operator) {
+  async "kafka-log-dirs shows a topic's size, and kafka-delete-records and retention.ms purge it"(operator) {
     await operator.createTopic("purged");
     await operator.produce("purged", 3000);
     const replicas = logDirsOf(await operator.run("kafka-log-dirs --describe --topic-list purged"))
@@ -257,7 +257,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     await operator.watch("kafka-log-dirs --describe", /^(?!.*purged).*"brokers"/s);
   },
 
-  async "tune all brokers and one, and take it back"(operator) {
+  async "a broker's dynamic config overrides the cluster default, and both can be deleted"(operator) {
     const all = "kafka-configs --entity-type brokers --entity-default";
     const of = (id: number) => `kafka-configs --entity-type brokers --entity-name ${id}`;
     await operator.run(`${all} --alter --add-config log.cleaner.threads=2,num.replica.fetchers=2`);
@@ -270,7 +270,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     await operator.watch(`${of(2)} --describe --all`, / log.cleaner.threads=1 /);
   },
 
-  async "give an application a user, rights and quotas, and take them away"(operator) {
+  async "a user's SCRAM credentials, ACLs and quotas can be added, described and removed"(operator) {
     const user = "kafka-configs --entity-type users --entity-name shop";
     const acls = "--allow-principal User:shop --producer --consumer --topic shop- --group shop- " +
       "--resource-pattern-type prefixed";
@@ -286,7 +286,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     await operator.watch("kafka-configs --describe --entity-type users", /^$/);
   },
 
-  async "find the transaction that holds consumers up, and end it"(operator) {
+  async "kafka-transactions finds and aborts an open transaction, which unblocks read_committed"(operator) {
     await operator.createTopic("held", "--replica-assignment 2:3:1");
     await leaveTransactionOpen(operator.cluster, "held", "stuck");
     await operator.run("kafka-console-producer --topic held", "after\n");
@@ -306,7 +306,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     await operator.watch("kafka-transactions list", /^stuck\s(?!.*Ongoing)/m);
   },
 
-  async "check the quorum and the versions, and finish an upgrade"(operator) {
+  async "the tools describe the quorum and all brokers, and kafka-features accepts an upgrade to 4.4"(operator) {
     await operator.watch("kafka-metadata-quorum describe --status", /LeaderId:\s+[123]\n.*MaxFollowerLag:\s+0\n/s);
     await operator.watch("kafka-metadata-quorum describe --replication --human-readable", /Leader(.*Observer){2}/s);
     await operator.watch("kafka-broker-api-versions", /(\(id: \d rack: .*){3}/s);
@@ -316,7 +316,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
     assert.match(await operator.run("kafka-features upgrade --release-version 4.4"), /metadata\.version was upgraded/);
   },
 
-  async "measure producers, consumers and latency"(operator) {
+  async "the producer, consumer and end-to-end latency performance tools complete their runs"(operator) {
     await operator.createTopic("measured");
     await operator.produce("measured", 20_000, "--print-metrics");
     await operator.produce("measured", 1000, "--transactional-id measuring --transaction-duration-ms 100");
@@ -327,7 +327,7 @@ const runbooks: Record<string, (operator: Operator) => Promise<void>> = {
   },
 
   // The last one, because the broker does not come back.
-  async "decommission a broker"(operator) {
+  async "a broker is cordoned, emptied and unregistered under load, and no record is lost"(operator) {
     await operator.run("kafka-topics --delete --if-exists --topic [a-z]+");
     await operator.createTopic("kept", "--partitions 3 --replication-factor 2");
     await underLoad(operator, "kept", async () => {

@@ -404,7 +404,7 @@ storageTest("Nothing is acknowledged any more when the folder was removed under 
   }
 });
 
-storageTest("Nothing is acknowledged any more when the active segment alone was removed", async (bench) => {
+storageTest("An append fails with KAFKA_STORAGE_ERROR after the active segment's file was removed", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(1));
   for (const name of bench.names().filter((name) => name.endsWith(".log"))) Deno.removeSync(bench.path(name));

@@ -72,7 +72,7 @@ export function aclOf(acl: SomeAcl): Acl {
 }
 
 /**
- * Returns the settings for a listener SASL_PLAINTEXT with these users, and ACLs that let other listeners do everything.
+ * Returns the settings for a SASL_PLAINTEXT listener with these users, and ACLs that let other listeners do everything.
  */
 export function plainUsers(...users: string[]): Record<string, string> {
   const passwords = users.map((user) => `user_${user}="secret"`).join(" ");

@@ -25,7 +25,7 @@ export function topologyOf(...parts: Partial<Subtopology>[]): Topology {
   return { epoch: 0, subtopologies: parts.map((part, at) => ({ subtopologyId: `${at}`, ...empty, ...part })) };
 }
 
-/** Reads `t`, and keeps state in `log`. */
+/** A topology with the source topic `t`, and the changelog topic `log`. */
 export const STATEFUL = topologyOf({ sourceTopics: ["t"], stateChangelogTopics: [internalTopic("log")] });
 
 /** The fields of a StreamsGroupHeartbeat with which a member joins. */

@@ -114,7 +114,7 @@ Deno.test("A wall clock jump or an unreadable lease does not change a holder's l
   assert.deepEqual(world.alive(), ["a"]);
 });
 
-Deno.test("A holder counts as dead only after its expiry is marked on the volume", async () => {
+Deno.test("A broker counts as dead only after the expiry of its lease is marked on the volume", async () => {
   const world = await World.make();
   await world.renew("a", 1);
   world.disk.faults = { ...world.disk.faults, noSpace: 1 };

@@ -188,7 +188,7 @@ Deno.test("With folders.json damaged, an unmounted or unidentified data folder i
   });
 });
 
-Deno.test("With an emptied location record, a partition is where its only segments are", async () => {
+Deno.test("A partition whose .location.json is empty is found in the only data folder that has its segments", async () => {
   await world(async ({ root, open, store }) => {
     const folders = await open(["base", "x"]);
     await store(folders).createTopic({ name: "t", topicId: ID, config: {}, partitions: [0, 1] });

@@ -30,7 +30,7 @@ storageTest("A lookup finds the first record in offset order at or after the tim
   await log.relinquish();
 });
 
-storageTest("A lookup handles unordered timestamps across segments and restarts", async (bench) => {
+storageTest("A lookup by time finds the first match among unordered timestamps", async (bench) => {
   const config = { segmentBytes: 3_000, indexIntervalBytes: 500 };
   const timestamps = Array.from({ length: 100 }, (_, i) => 10_000 + ((i * 37) % 50) * 100 + i * 20);
   const expected = (from: number) => {

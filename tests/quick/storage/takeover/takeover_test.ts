@@ -152,7 +152,7 @@ storageTest(
   },
 );
 
-storageTest("Batches take precedence over the manifest's high watermark", async (bench) => {
+storageTest("A new leader reports records missing below the stored high watermark", async (bench) => {
   await killedLog(bench, 10);
   bench.writeJson("manifest.json", { epoch: 1, highWatermark: 1500, logStartOffset: 0 });
   const log = await bench.takeOver(2);
@@ -535,7 +535,7 @@ storageTest("A partition that nobody has written to is taken over with one sync,
 
 for (const [first, next, logStartOffset] of [[0, 0, 0], [0, 0, 1], [0, 1, 0], [0, 1, 1], [1, 0, 0], [1, 0, 1]]) {
   const history = `epoch ${next} after ${first}, log start ${logStartOffset}`;
-  storageTest(`A cached listing of an empty folder loses no record: ${history}`, async (bench) => {
+  storageTest(`A new leader loses no record to a stale folder listing: ${history}`, async (bench) => {
     const caching = new CachingDisk(bench.disk, bench.clock, Infinity);
     await caching.list(bench.folder);
     const log = await bench.takeOver(first);
