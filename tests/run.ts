@@ -33,7 +33,9 @@ const EXTRA_JOBS: Record<Tier, number> = { quick: 2, soak: 2, ci: 1, full: 1, re
 const [tier, ...args] = Deno.args;
 const paths = args.map((arg) => relative(".", arg)).filter(isTestPath);
 const options = {
-  flags: args.filter((arg) => !isTestPath(relative(".", arg)) && !/^--(pauses|(jobs|minutes|timeout)=\d+)$/.test(arg)),
+  flags: args.filter((arg) =>
+    !isTestPath(relative(".", arg)) && !/^--(pauses|(jobs|minutes|timeout)=[\d.]+)$/.test(arg)
+  ),
   pauses: args.includes("--pauses") || tier === "soak",
 };
 const hasCoverage = args.includes("--coverage");
@@ -55,7 +57,7 @@ function plan(): Job[] {
 }
 
 async function soak(minutes: number): Promise<void> {
-  const hour = plan().filter(({ file }) => file === LONG_USE && minutes >= 60);
+  const hour = plan().filter(({ file }) => file === LONG_USE && (minutes >= 60 || paths.includes(file)));
   const runningHour = hour.length > 0 && runJobs(hour);
   do {
     const round = plan().filter(({ file }) => file !== LONG_USE);

@@ -30,7 +30,12 @@ export async function runCases<Lab, Case>(
     let hasPassed = true;
     while (hasPassed && remaining.length > 0) {
       const [name, labCase] = remaining.shift()!;
-      hasPassed = await test.step(name, () => run(lab, labCase));
+      hasPassed = await test.step(name, () =>
+        run(lab, labCase).catch((error) => {
+          // Deno reports errors only at the end of the file, which a later timeout would prevent.
+          console.error(error);
+          throw error;
+        }));
     }
     if (!hasPassed) await printLogs(lab);
   }

@@ -36,6 +36,8 @@ export interface JobOptions {
 /** Tests start brokers, clients and compilers and talk to them: all rights but native libraries and remote code. */
 const rights = Object.keys(denoJson.test.permissions).map((right) => `--allow-${right}`);
 
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
 /**
  * Never rejects because of the tests: a process that crashes or hangs counts as one failed test.
  * @param target the module for `deno test`, with its arguments
@@ -47,12 +49,13 @@ export async function runJob(
 ): Promise<Result> {
   const startMs = performance.now();
   const id = crypto.randomUUID();
+  const usesFilter = filter !== undefined && !options.flags.some((flag) => flag.startsWith("--filter"));
   const [program, ...args] = [
     ...isBackground && Deno.build.os !== "windows" ? ["nice", "-n", "19"] : [],
     // `deno task check` checks the types.
     ...[Deno.execPath(), "test", "--no-check", "--no-prompt", ...rights],
     ...checksLeaks ? ["--sanitize-resources"] : [],
-    ...filter && !options.flags.some((flag) => flag.startsWith("--filter")) ? [`--filter=${filter}`] : [],
+    ...usesFilter ? [`--filter=${filter}`] : [],
     ...options.flags.filter((flag) => flag !== "--no-check"),
     ...target,
   ];
@@ -81,7 +84,10 @@ export async function runJob(
     read("stderr"),
     options.pauses && !isBackground && pauseAtRandom(child, id),
   ]);
-  const [status] = await Promise.race([ending, sleep(limitMinutes * 60_000, [null], { ref: false })]);
+  const [status] = await Promise.race([
+    ending,
+    sleep(Math.min(limitMinutes * 60_000, MAX_TIMER_MS), [null], { ref: false }),
+  ]);
   const hasTimedOut = status === null;
   if (hasTimedOut) {
     // Nothing waits for these processes, because even SIGKILL may not end one that is inside a hung file system.
@@ -91,9 +97,12 @@ export async function runJob(
 
   const output = `${printed.stdout}\n${printed.stderr}`;
   const result = { ...outcomeOf(output), file, output, hasTimedOut, seconds: (performance.now() - startMs) / 1000 };
+  if (usesFilter && result.isComplete && result.passed + result.failed === 0) {
+    return { ...result, failed: 1, failures: [`${file} ran no test whose name contains "${filter}"`] };
+  }
   if (!hasTimedOut && result.isComplete && (status.success || result.failed > 0)) return result;
   const reason = hasTimedOut ? `timed out after ${limitMinutes} minutes` : `exited with ${status.code}`;
   const place = result.running.length > 0 ? `in "${result.running.join(" ... ")}"` : "outside its tests";
-  const failure = [`${file} ${reason} ${place}`, ...output.trim().split("\n").slice(-5)].join("\n");
+  const failure = [`${file} ${reason} ${place}; no later test ran`, ...output.trim().split("\n").slice(-5)].join("\n");
   return { ...result, failed: result.failed + 1, failures: [...result.failures, failure] };
 }

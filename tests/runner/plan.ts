@@ -105,6 +105,7 @@ function jobsOf(tier: Tier, file: string): Job[] {
     case "full":
       return SECOND_ROUND.includes(file) ? [job({ KAAS_TEST_ROUNDS: "1" }), job()] : [job()];
     case "release":
+      if (file === LONG_USE) return [job()];
       return [{
         ...job({ KAAS_TEST_SIZE: "full", KAAS_TEST_CLIENTS: "required" }),
         filter: hasSizes(file) ? "(full size)" : undefined,

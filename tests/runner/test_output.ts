@@ -2,7 +2,7 @@
 
 /** The outcome of a run of `deno test`. */
 export interface Outcome {
-  /** Whether there is a closing line, such as `ok | 5 passed | 0 failed (3s)`. */
+  /** Whether all tests ran, up to a closing line such as `ok | 5 passed | 0 failed (3s)`. */
   readonly isComplete: boolean;
   /** Whether a module did not load, or threw outside its tests. */
   readonly hasUncaughtError: boolean;
@@ -27,13 +27,16 @@ export function outcomeOf(printed: string): Outcome {
   const output = printed.replace(SLOW_TEST_NOTICE, "");
   const line = output.split("\n").findLast((line) => /^(ok|FAILED) \| \d+ passed/.test(line)) ?? "";
   const number = (word: string) => Number(new RegExp(`(\\d+) ${word}`).exec(line)?.[1] ?? 0);
+  const isComplete = line !== "" && !/called `Deno.exit\(\d+\)` from outside any test/.test(output);
+  // Deno prints the errors at its end, so a run that ended early has only the names of the tests that failed.
+  const failures = isComplete ? failuresOf(output) : output.match(/^.* \.\.\. FAILED\b/gm) ?? [];
   return {
-    isComplete: line !== "",
+    isComplete,
     hasUncaughtError: / \(uncaught error\)$/m.test(output),
     passed: number("passed"),
-    failed: number("failed"),
+    failed: isComplete ? number("failed") : failures.length,
     skipped: number("ignored"),
-    failures: failuresOf(output),
+    failures,
     tests: [...output.matchAll(TEST_LINE)].map(([, name, minutes = 0, seconds = 0, ms = 0]) => ({
       name,
       seconds: 60 * Number(minutes) + Number(seconds) + Number(ms) / 1000,
@@ -46,7 +49,10 @@ export function outcomeOf(printed: string): Outcome {
 /** Deno prints `NAME ...` when a test or step begins, and completes or repeats that line with the verdict. */
 function runningIn(output: string): string[] {
   const running = new Set<string>();
-  for (const [, name, verdict] of output.matchAll(/^ *(\S.*) \.\.\.(?: (ok|FAILED|ignored|cancelled)\b.*)?$/gm)) {
+  const withoutPrinted = output.replace(/^-+ (?:\S+ )?output -+$[^]*?(?:^-+ (?:\S+ )?output end -+$|(?![^]))/gm, "");
+  for (
+    const [, name, verdict] of withoutPrinted.matchAll(/^ *(\S.*) \.\.\.(?: (ok|FAILED|ignored|cancelled)\b.*)?$/gm)
+  ) {
     if (verdict === undefined) running.add(name);
     else running.delete(name);
   }

@@ -31,9 +31,17 @@ function canCompile(): boolean {
   return isAvailable("the runtime of deno compile (DENO and DENORT_BIN)", succeeds("sh", "-ec", trial, compilingDeno));
 }
 
+/** Runs when its standard input ends. $0 is the network namespace, in which podman's service runs, and $1 the folder. */
+const TAKE_DOWN = `cat
+  nsenter --net="/run/netns/$0" podman rm --all --force --time=0
+  ip netns pids "$0" | xargs -r kill -KILL
+  ip netns delete "$0"
+  umount "$1/storage/overlay"
+  rm -rf "$1"`;
+
+/** Taken down on disposal, or when this process dies. */
 class Podman implements AsyncDisposable {
-  readonly #temporary = temporaryFolder();
-  readonly folder = this.#temporary.path;
+  readonly folder = temporaryFolder().path;
   readonly #namespace = `kaas-containers-${Deno.pid}`;
   readonly #environment = [
     `CONTAINERS_CONF=${this.folder}/containers.conf`,
@@ -43,7 +51,11 @@ class Podman implements AsyncDisposable {
     "KAAS_TEST_JOB=",
   ];
   readonly #inside = [...this.#environment, "nsenter", `--net=/run/netns/${this.#namespace}`];
-  #service: Deno.ChildProcess | null = null;
+  readonly #reaper = new Deno.Command("env", {
+    args: [...this.#environment, "setsid", "sh", "-c", TAKE_DOWN, this.#namespace, this.folder],
+    stdin: "piped",
+    stdout: "null",
+  }).spawn();
 
   async start(): Promise<void> {
     const { folder } = this;
@@ -61,7 +73,7 @@ class Podman implements AsyncDisposable {
     await output("ip", "netns", "add", this.#namespace);
     await this.run("ip link set lo up && podman info");
     const args = [...this.#inside, "podman", "system", "service", "--time=0", `unix://${folder}/socket`];
-    this.#service = new Deno.Command("env", { args, stdout: "null", stderr: "null" }).spawn();
+    new Deno.Command("env", { args, stdout: "null", stderr: "null" }).spawn();
   }
 
   /** Builds the image `kaas`, on this machine's network, since that downloads packages. */
@@ -84,12 +96,8 @@ class Podman implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.run("podman rm --all --force --time=0");
-    this.#service?.kill();
-    await this.#service?.status;
-    await output("ip", "netns", "delete", this.#namespace);
-    succeeds("umount", `${this.folder}/storage/overlay`);
-    this.#temporary.remove();
+    await this.#reaper.stdin.close();
+    await this.#reaper.status;
   }
 }
 

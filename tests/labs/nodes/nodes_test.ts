@@ -288,10 +288,11 @@ const cases: Record<string, (lab: KubeLab) => Promise<void>> = {
   "backup.restore restores a lost volume, and an uninstallation leaves no brokers": restores,
 };
 
-const ignore = !canRunLab() || clientCommand("kafka-clients-4.4") === null;
+const chosen = chosenCases(cases);
+const ignore = chosen.length === 0 || !canRunLab() || clientCommand("kafka-clients-4.4") === null;
 
 Deno.test("Kubernetes with real nodes", { ignore }, (test) =>
-  runCases(test, chosenCases(cases), {
+  runCases(test, chosen, {
     async start(cleanup) {
       const lab = cleanup.use(new KubeLab());
       await lab.up();

@@ -14,7 +14,7 @@ import { type KafkaTool, runTool, tool } from "../../support/clients/kafka_tools
 import { clientCommand } from "../../support/clients/toolchain.ts";
 import { type BrokerProcess, until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { chosenCases } from "../cases.ts";
+import { chosenCases, runCases } from "../cases.ts";
 
 const BROKER_IDS = [1, 2, 3];
 /** `kafka-configs --describe` prints only headings. */
@@ -371,26 +371,31 @@ async function leaveTransactionOpen(cluster: TestCluster, name: string, transact
   }, "an open transaction");
 }
 
-Deno.test({
-  name: "Runbooks for Kafka's tools work on three brokers",
-  ignore: clientCommand("kafka-tools") === null,
-  async fn(t) {
-    await using stack = new AsyncDisposableStack();
-    const folder = stack.use(temporaryFolder()).path;
-    await Deno.mkdir(`${folder}/data`);
-    const cluster = await TestCluster.start(BROKER_IDS.length, {
-      otherFolders: [`${folder}/data`],
-      settings: {
-        ...longSessions,
-        "log.retention.check.interval.ms": "1000",
-        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
-        "super.users": "User:ANONYMOUS",
-      },
-      optionsOf: (index) => ({ flags: [`--set=node.id=${BROKER_IDS[index]}`] }),
-    });
-    stack.defer(() => cluster.stop());
-    const operator = new Operator(cluster, folder);
-    await operator.watch("kafka-cluster list-endpoints", /(\n\d .*){3}/);
-    for (const [name, runbook] of chosenCases(runbooks)) await t.step(name, () => runbook(operator));
-  },
-});
+async function startCluster(stack: AsyncDisposableStack): Promise<Operator> {
+  const folder = stack.use(temporaryFolder()).path;
+  await Deno.mkdir(`${folder}/data`);
+  const cluster = await TestCluster.start(BROKER_IDS.length, {
+    otherFolders: [`${folder}/data`],
+    settings: {
+      ...longSessions,
+      "log.retention.check.interval.ms": "1000",
+      "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+      "super.users": "User:ANONYMOUS",
+    },
+    optionsOf: (index) => ({ flags: [`--set=node.id=${BROKER_IDS[index]}`] }),
+  });
+  stack.defer(() => cluster.stop());
+  const operator = new Operator(cluster, folder);
+  await operator.watch("kafka-cluster list-endpoints", /(\n\d .*){3}/);
+  return operator;
+}
+
+const chosen = chosenCases(runbooks);
+const ignore = chosen.length === 0 || clientCommand("kafka-tools") === null;
+
+Deno.test("Runbooks for Kafka's tools work on three brokers", { ignore }, (test) =>
+  runCases(test, chosen, {
+    start: startCluster,
+    run: (operator, runbook) => runbook(operator),
+    printLogs: ({ cluster }) => cluster.brokers.forEach((broker) => console.error(broker.logs())),
+  }));

@@ -54,7 +54,9 @@ Deno.test("A job that reaches its time limit fails, and names the running test a
   using file = temporaryFile(
     "hanging_test.js",
     `${passing}
+    Deno.test("throws", () => { throw new Error(); });
     Deno.test("hangs", async (t) => {
+      console.log("Downloading ...");
       await t.step("first", () => new Promise((resolve) => setTimeout(resolve, 1500)));
       await t.step("second", () => new Promise(() => setInterval(() => {}, 100)));
     });`,
@@ -62,8 +64,9 @@ Deno.test("A job that reaches its time limit fails, and names the running test a
   // Deno then reports the slow test between the name and the verdict of each step.
   const environment = { DENO_SLOW_TEST_TIMEOUT: "1" };
   const { failed, failures } = await runJob({ ...jobOf(file.path), environment, limitMinutes: 0.2 }, options);
-  assert.equal(failed, 1);
-  assert.match(failures[0], /hanging_test.js timed out after 0.2 minutes in "hangs \.\.\. second"\n/);
+  assert.equal(failed, 2);
+  assert.equal(failures[0], "throws ... FAILED");
+  assert.match(failures[1], /hanging_test.js timed out after 0.2 minutes in "hangs \.\.\. second";/);
 });
 
 Deno.test(
@@ -95,6 +98,7 @@ Deno.test("A failure in a batch names its file and test", async () => {
 Deno.test("A file that ends its batch is named, and the other files still run", async () => {
   const sources = [
     'import "./none.js";',
+    "Deno.exit(0);",
     'Deno.test("dies", () => Deno.kill(Deno.pid, "SIGKILL"));',
     'Deno.test("throws later", () => new Promise(() => setTimeout(() => { throw new Error("late"); })));',
   ];
@@ -148,6 +152,11 @@ Deno.test("test:release repeats only the tests of test:full that have a full siz
   }
 });
 
+Deno.test("A job fails if its filter selects no test", async () => {
+  using file = temporaryFile("unmarked_test.js", passing);
+  assert.equal((await runJob({ ...jobOf(file.path), filter: "(full size)" }, options)).failed, 1);
+});
+
 Deno.test("The hour of long use runs in soak, and not in test:release", () => {
   assert.equal(planJobs("soak").find(({ file }) => file === LONG_USE)?.environment.KAAS_TEST_SIZE, "full");
   assert.ok(!filesOf("release").has(LONG_USE));
@@ -156,7 +165,7 @@ Deno.test("The hour of long use runs in soak, and not in test:release", () => {
 Deno.test("test:release fails if the programs of a lab are missing", async () => {
   const labs = ["tests/labs/nodes", "tests/labs/containers", "tests/labs/nfs/default_mount_test.ts"];
   for (const job of planJobs("release", labs)) {
-    const environment = { KAAS_TEST_CLIENTS: "", ...job.environment, PATH: "/nowhere" };
+    const environment = { KAAS_TEST_CLIENTS: "", KAAS_TEST_CASES: "", ...job.environment, PATH: "/nowhere" };
     const { failures } = await runJob({ ...job, environment }, { ...options, flags: [] });
     assert.match(failures.join(), /is missing, so the tests that need it cannot run/, job.file);
   }
@@ -168,7 +177,7 @@ Deno.test("The cases after a failed case run in a new lab, once the old lab is d
     const events = [];
     Deno.test("lab", (test) => runCases(test, ["a", "bad", "c", "d"].map((name) => [name, name]), {
       start(cleanup) { events.push("up"); cleanup.defer(() => events.push("down")); },
-      run(_, name) { events.push(name); if (name === "bad") throw new Error(name); },
+      async run(_, name) { events.push(name); if (name === "bad") throw new Error(name); },
       printLogs: () => events.push("logs"),
     }).then(() => console.log(events.join(" "))));`);
   assert.equal(failed, 1);
