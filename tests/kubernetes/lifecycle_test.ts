@@ -54,12 +54,12 @@ Deno.test("The commands of the Kubernetes guide install, upgrade and remove a cl
   await story(t, await bareKube("kaas"), (world) => {
     const guide = new Guide(world.kube, world.folder);
     return {
-      "Helm: install, scale, upgrade": () => upgradeRelease(world, guide),
+      "Helm: an upgrade changes the image, and keeps a scaled broker count": () => upgradeRelease(world, guide),
       "Helm: an invalid release is refused before anything changes": () => refuseReleases(world),
-      "Helm: uninstall, delete a topic's resource, install again": () => reinstall(world, guide),
-      "Helm: hibernate and upgrade": () => hibernate(world, guide),
+      "Helm: records survive an uninstall, their KafkaTopic's deletion and a reinstall": () => reinstall(world, guide),
+      "Helm: a cluster scaled to zero stays at zero through an upgrade": () => hibernate(world, guide),
       "Strimzi's KafkaTopics and KafkaUsers are migrated": () => comeFromStrimzi(world, guide),
-      "manifests: install, upgrade, scale, remove": () => useManifests(world, guide),
+      "manifests: upgrades keep the broker count, and removal keeps the volume": () => useManifests(world, guide),
       "deleting the CRDs deletes no topic": () => deleteCrds(world),
       "no command of the guide is left out": () => assert.deepEqual(guide.untried, []),
     };
@@ -298,7 +298,7 @@ async function deleteCrds({ kube, cluster }: World): Promise<void> {
 
 const NAME = "eu-kaas";
 
-Deno.test("A KafkaCluster in an overlay with its own namespace and prefix", options, async (t) => {
+Deno.test("The operator manages a KafkaCluster with a Kustomize namespace and name prefix", options, async (t) => {
   await story(t, await startKube("data"), (world) => ({
     "a missing Role is reported": async () => {
       const { kube, cluster, folder } = world;
@@ -317,9 +317,9 @@ Deno.test("A KafkaCluster in an overlay with its own namespace and prefix", opti
       await brokersAre(kube, 2, version, NAME);
       await healthSays(process, "/healthz", /"healthy":true/);
     },
-    "a claim that cannot grow blocks nothing else": () => growClaim(world),
+    "a refused volume claim resize is reported, and does not block an image change": () => growClaim(world),
     "mistakes are refused by field, and edits of the StatefulSet are reverted": () => makeMistakes(world),
-    "external Services outlast their pods, and hibernation": () => scaleOutside(world),
+    "a broker's external Service stays until its pod is gone, and when scaled to zero": () => scaleOutside(world),
   }));
 });
 

@@ -81,7 +81,7 @@ Deno.test("Upgrades between a standby and a cluster keep the claim and the admin
 });
 
 Deno.test(
-  "An old site's pod stays up for an export, and follows only with standby.acceptDataLoss",
+  "A standby pod with diverged records stays up to export them, and follows backups only with standby.acceptDataLoss",
   options,
   async () => {
     using folder = temporaryFolder();

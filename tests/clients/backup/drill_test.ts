@@ -25,7 +25,7 @@ function kafkaFolder({ folder }: OwnRoot): string {
   return `${folder}/kafka`;
 }
 
-Deno.test("The documented drill keeps old records, and backups go on", {
+Deno.test("The restore guide's commands recover old records after a volume loss, and the next backup succeeds", {
   ignore: ignore || s3Tool("weed") === null,
 }, async () => {
   await using s3 = await S3Server.start();

@@ -19,7 +19,7 @@ function untilRead(member: Running<unknown>, key: string): Promise<void> {
 // The Java client speaks transaction protocol 2, and librdkafka protocol 1.
 for (const part of ["kafka-clients-4.4", "confluent"] as const) {
   Deno.test({
-    name: `${part}: consumers go on and open transactions fail, across a restore and an undelete`,
+    name: `${part}: consumers keep reading and open transactions fail after a restore or an undelete`,
     ignore: clientCommand(part) === null,
     async fn() {
       await using cleanup = new AsyncDisposableStack();

@@ -26,9 +26,9 @@ const noKeys = {
   AWS_SHARED_CREDENTIALS_FILE: "/dev/null",
 };
 
-Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder("kcat") === null }, async (t) => {
+Deno.test("Backups work on S3", { ignore: s3Tool("weed") === null || installedFolder("kcat") === null }, async (t) => {
   await using s3 = await S3Server.start();
-  await t.step("the sums agree after the volume is lost, and the group goes on", () => drill(s3));
+  await t.step("a restore after a volume loss keeps transactions atomic with their offsets", () => drill(s3));
   await t.step("a standby takes over from three brokers that are destroyed", () => loseSite(s3, "destroyed"));
   await t.step("a standby takes over from three brokers that are still alive", () => loseSite(s3, "alive"));
   await t.step("credentials come from web identity, container and instance roles", () => roles(s3));
@@ -37,7 +37,7 @@ Deno.test("With SeaweedFS", { ignore: s3Tool("weed") === null || installedFolder
     ignore: !hasOpenssl(),
     fn: () => overTls(s3),
   });
-  await t.step("a listing has several pages, and a refusal is not a missing object", () => requests(s3));
+  await t.step("listings span pages, and a wrong bucket or key is not taken for a missing object", () => requests(s3));
   await t.step("producers go on while the object store hangs or is dead", () => trouble(s3));
 });
 
@@ -53,7 +53,7 @@ Deno.test("The S3 store percent-encodes object keys in the request path", async 
   assert.equal(new TextDecoder().decode(await store.get("data/a")), "/bucket/env%3Dprod/data/a");
 });
 
-Deno.test("A small write without an answer is repeated long before the deadline", async () => {
+Deno.test("The S3 store retries a small unanswered upload long before its timeout", async () => {
   const answered = Promise.withResolvers<Response>();
   let requests = 0;
   const options = { hostname: "127.0.0.1", port: 0, onListen() {} };

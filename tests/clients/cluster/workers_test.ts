@@ -126,7 +126,7 @@ clusterTest("Three workers act as one broker, which loses no record after SIGKIL
   assert.doesNotMatch(broker.logs(), /"draining"|unexpected failure/);
 });
 
-clusterTest("A broker drains as a whole, and can return with fewer workers", {
+clusterTest("Draining a broker drains all its workers, and a restart with fewer workers loses no record", {
   brokerCount: 1,
   settings: { ...settings, "default.replication.factor": "2" },
   optionsOf: () => ({ workers: 2, flags: ["--node-id=0"] }),

@@ -117,7 +117,7 @@ Deno.test("The console's server", async (t) => {
   const follow = () => broker.post("search", searchOf({ from: "live" }));
   await t.step("refuses other sites and unknown host names", () => refusals(broker));
   await t.step("pages through a search without gaps or repetitions", () => searches(broker));
-  await t.step("bounds what a record can cost, and compares IDs exactly", () => hostileRecords(broker));
+  await t.step("limits work on huge records, and filters on 64-bit numbers exactly", () => hostileRecords(broker));
   await t.step("reports only the first invalid item of a list", async () => {
     const { error } = await broker.search({ rest: Array(5000).fill({}) });
     assert.match(error!, /^.*\n.*at rest\[0\]\.partition$/);
@@ -151,7 +151,7 @@ Deno.test("The console's server", async (t) => {
       assert.deepEqual(await broker.call(name), { status: 403, body: { error: "this console is read-only" } }, name);
     }
   });
-  await t.step("quotes a message for the shell", async () => {
+  await t.step("shell-quotes a record's key and value in the kcat command that it suggests", async () => {
     const text = `'; echo "$(id)" \`id\` \\n %s '`;
     await broker.write("orders", [{ key: text, value: text }]);
     const line = produceLine([], "orders", (await broker.search({ filter: "echo" })).messages[0]);

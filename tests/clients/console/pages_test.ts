@@ -222,7 +222,7 @@ async function moves(tab: Tab, first: Served, last: Served) {
   await tab.sees("2 of 2");
 }
 
-browserTest("The console of a cluster under load", async (tab, t) => {
+browserTest("The console's pages show and manage three brokers under load", async (tab, t) => {
   await using first = await startServed({ flags: ["--node-id", "0"] });
   const join = (id: string) => startServed({ dataFolder: first.dataFolder, flags: ["--node-id", id] });
   await using _second = await join("1");
@@ -234,7 +234,7 @@ browserTest("The console of a cluster under load", async (tab, t) => {
   await tab.page.goto(first.url);
   await t.step("topics are created, changed and deleted", () => topics(tab, first));
   await t.step("messages are searched, followed and downloaded", () => messages(tab, first));
-  await t.step("markup stays text, and large values are shortened", () => hostileMessages(tab, first));
+  await t.step("HTML in records is shown as text, and large values are shortened", () => hostileMessages(tab, first));
   await t.step("groups show their lag, and are reset after a preview", () => groups(tab, first));
   await t.step("the Volume, Broker and Access pages show usage, configs and the missing authorizer", async () => {
     await tab.go("Volume");
@@ -251,6 +251,6 @@ browserTest("The console of a cluster under load", async (tab, t) => {
     await tab.go("Access");
     await tab.sees("no authorizer");
   });
-  await t.step("a drain, a restart, a failover and a rebalance are seen", () => moves(tab, first, last));
+  await t.step("the pages show a drain, a restart, a failover and a rebalance", () => moves(tab, first, last));
   assert.doesNotMatch(first.logs(), /console failed|unexpected failure/);
 });

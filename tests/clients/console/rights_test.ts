@@ -145,7 +145,7 @@ async function fromElsewhere(folder: string, broker: Served) {
   await until(() => call("127.0.0.1", "topics", alice).then(Array.isArray, () => false), "the new certificate");
 }
 
-browserTest("The console of secured brokers", async (tab, t) => {
+browserTest("The console of secured brokers requires a login, and enforces ACLs", async (tab, t) => {
   using temporary = temporaryFolder();
   const folder = temporary.path;
   await adminText(`certificates create ${folder}`);
@@ -175,7 +175,7 @@ browserTest("The console of secured brokers", async (tab, t) => {
     assert.match(broker.logs(), /"drain requested".*"broker":1/);
     assert.doesNotMatch(broker.logs(), /chéddar|console failed/);
   });
-  await t.step("a password is no way round client certificates", async () => {
+  await t.step("the console is off if the SASL listener also requires client certificates", async () => {
     await using strict = await startSecured(
       folder,
       { "listener.name.sasl_ssl.ssl.client.auth": "required" },

@@ -85,7 +85,7 @@ Deno.test("The console decodes Avro, Protobuf and JSON Schema through an externa
   assert.deepEqual(found.messages.map(({ offset }) => offset), [0, 1]);
 });
 
-Deno.test("A schema with nested defaults is bounded", () => {
+Deno.test("An Avro schema whose nested defaults expand exponentially is rejected", () => {
   let type: object = { type: "record", name: "R0", fields: [] };
   for (let depth = 1; depth <= 26; depth++) {
     const fields = [{ name: "a", type, default: {} }, { name: "b", type: `R${depth - 1}`, default: {} }];

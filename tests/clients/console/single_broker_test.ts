@@ -29,7 +29,7 @@ browserTest("The console of a single broker", async (tab, t) => {
   await tab.sees("No topics yet");
   await tab.act("Drain broker 0", {}, /no other live broker/);
 
-  await t.step("outlasts a restart, and aborts open and hanging transactions", async () => {
+  await t.step("reconnects after a broker restart, and aborts open and hanging transactions", async () => {
     await broker.admin("topics create payments --partitions 2");
     await beginTransaction(broker, "forgotten", 0);
     await broker.terminate();

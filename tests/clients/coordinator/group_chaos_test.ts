@@ -277,7 +277,7 @@ chaos("A static member that restarts within its session timeout causes no rebala
 });
 
 for (const strategy of ["range", "cooperative-sticky"]) {
-  chaos(`All members are restarted one after the other, ${strategy}`, async (group) => {
+  chaos(`A rolling restart of a group's members delivers each record once (${strategy})`, async (group) => {
     const members = Array.from({ length: 3 }, () => group.start({ strategy }));
     await group.sharedBy(...members);
     for (const index of members.keys()) {

@@ -51,7 +51,7 @@ Deno.test("Kafka's tools decode the offsets and groups of both protocols", {
   assert.match(dump, /"memberId":.*<DELETE>/);
 });
 
-clusterTest("franz-go follows commits over a killed coordinator, and Sarama reads them later", {
+clusterTest("franz-go and Sarama read commits in __consumer_offsets from before and after a coordinator is killed", {
   brokerCount: 2,
   ignore: lacks("franz-go", "sarama"),
 }, async (cluster) => {

@@ -249,7 +249,7 @@ for (const part of clientsOf<Part>(["confluent", "franz-go"], ["kafka-clients-4.
 }
 
 Deno.test({
-  name: "kafka-transactions lists, describes, finds and aborts",
+  name: "kafka-transactions lists, describes and aborts transactions, and then finds none hanging",
   ignore: !brokersAreOwned || isMissing("kafka-clients-4.4", "kafka-tools"),
   fn: () =>
     withBroker(async (broker, start) => {

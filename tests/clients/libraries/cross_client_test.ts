@@ -51,7 +51,7 @@ Deno.test.afterAll(async () => {
 
 for (const client of present) {
   Deno.test({
-    name: `${client.part} writes for the others`,
+    name: `${client.part} produces the cross-client test records with each of its codecs`,
     fn: async () => {
       const records = canonicalRecords(client.limits);
       const writes = (client.codecs ?? codecs).map(async (compression) => {

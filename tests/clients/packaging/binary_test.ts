@@ -254,7 +254,7 @@ Deno.test(
   },
 );
 
-Deno.test("A broker whose address is taken exits with 1 and says which", options, async () => {
+Deno.test("A broker whose port is in use exits with 1 and names the port", options, async () => {
   await withDataFolder(async (data) => {
     using taken = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const { code, err } = await run("broker", "--data", data, "--listen", `127.0.0.1:${taken.addr.port}`);
@@ -311,7 +311,7 @@ Deno.test(
 );
 
 Deno.test({
-  name: "The executable is elected by a Lease of Kubernetes, and gives it back",
+  name: "The executable's controller acquires the Kubernetes Lease, and releases it on SIGTERM",
   ignore: executable === null || !hasKubeTools(),
   fn: () =>
     withDataFolder(async (data) => {

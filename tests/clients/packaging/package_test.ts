@@ -24,7 +24,7 @@ const examples: Record<string, string> = {
     `ln -s ${runners}/node_modules/vitest node_modules; node_modules/vitest/vitest.mjs run --testTimeout 60000`,
 };
 
-Deno.test("The npm package", { ignore: runners === null }, async (t) => {
+Deno.test("The npm package installs and runs", { ignore: runners === null }, async (t) => {
   using project = new NpmProject();
   await t.step(
     "the README and the quick start work as written, in a fresh clone with only Node",
@@ -44,12 +44,12 @@ Deno.test("The npm package", { ignore: runners === null }, async (t) => {
     await project.says(`cp "${import.meta.dirname}/testing_cases.cjs" .; KAAS_UNKNOWN=1 node --test testing_cases.cjs`);
   });
 
-  await t.step("only the test cluster has code for faults", async () => {
+  await t.step("only kaas/testing contains fault injection code", async () => {
     assert.equal(await project.says("cd node_modules/kaas/dist; grep -rl refuseWrites ."), "./testing/serve.js\n");
   });
 
-  await t.step("npx kaas", (t) => commandLine(t, project));
-  await t.step("the scripts for Testcontainers", () => testcontainers(project));
+  await t.step("npx kaas runs a broker and its commands", (t) => commandLine(t, project));
+  await t.step("the Testcontainers scripts start a broker that accepts records", () => testcontainers(project));
 });
 
 /** Runs a script until it is disposed. Resolves when its output matches. */
@@ -113,9 +113,9 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
   });
 
-  await t.step("serves the console that it names", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
+  await t.step("serves the console at the logged URL", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
 
-  await t.step("serves the schema registry that it names, which the commands use", async () => {
+  await t.step("serves the schema registry at the logged URL, and produce and consume use it", async () => {
     await checkRegistry(/Schemas: +(\S+)/.exec(broker.log())![1]);
     assert.equal(await says("echo 7 | kaas produce numbers --schema AVRO; kaas consume numbers"), "7\n");
   });
@@ -128,7 +128,7 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.equal(await says("kaas admin nonsense || echo $?"), "2\n");
   });
 
-  await t.step("a broker ends with its killed launcher", async () => {
+  await t.step("a broker stops cleanly when its launcher process is killed", async () => {
     const log = await says(`(echo $BASHPID; exec kaas --data orphan --listen localhost:0) |
       { read pid; grep -q 'broker started'; kill -9 $pid; cat; } || true`);
     assert.match(log, /"stopped"/);
@@ -143,7 +143,7 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
   };
   for (const [shell, script] of Object.entries(shells)) {
     await t.step({
-      name: `completion in ${shell}`,
+      name: `tab completion works in ${shell}`,
       ignore: !isAvailable(shell, succeeds(shell, "--version")),
       fn: async () => assert.equal(await says(`${shell} -c '${script}'`), "demo\n"),
     });

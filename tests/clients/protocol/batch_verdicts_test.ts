@@ -71,7 +71,7 @@ async function compare(kaas: WireClient, kafka: WireClient, topic: string, compr
   }
 }
 
-Deno.test("Batches get the same verdict, offsets and timestamps as from Apache Kafka", { ignore }, async (test) => {
+Deno.test("Produce returns the same errors, offsets and timestamps as Apache Kafka", { ignore }, async (test) => {
   await using cleanup = new AsyncDisposableStack();
   const connect = async (apacheKafka: boolean) => {
     const { port } = cleanup.adopt(await startBroker({ apacheKafka }), (broker) => broker.stop());

@@ -7,7 +7,7 @@ import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 const ignore = !brokersAreOwned || clientCommand("oracle") === null;
 
-Deno.test("The oracle passes its own tests", { ignore }, async () => {
+Deno.test("The Go tests of tests/oracle, which compares kaas with Kafka, pass", { ignore }, async () => {
   const go = new Deno.Command("go", { args: ["test", "-vet=off", "."], cwd: "tests/oracle", stdin: "null" });
   assert.equal((await go.spawn().status).code, 0);
 });

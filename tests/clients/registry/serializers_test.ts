@@ -79,7 +79,7 @@ async function tasksFor({ registryUrl: url, bootstrap }: Served) {
   };
 }
 
-Deno.test("Python, Node.js, Go, Java's rules, the commands and the console agree", needs(...CLIENTS), async (t) => {
+Deno.test("Records with schemas round-trip between client serializers and kaas tools", needs(...CLIENTS), async (t) => {
   await using broker = await startServed();
   const rest = Rest.at(broker.registryUrl);
   const kaas = (line: string, input: unknown = "") =>
@@ -133,7 +133,7 @@ Deno.test("Python, Node.js, Go, Java's rules, the commands and the console agree
     await t.step(`${client} reads`, async () => assert.deepEqual(await resultsOf(client, "read", written), values));
   }
 
-  await t.step("Java reads the message that was written", async () => {
+  await t.step("Protobuf message indexes select the right message type under Java's rules", async () => {
     for (const { topic, data } of written.filter(({ type }) => type === "PROTOBUF")) {
       const { id, rest: bytes } = splitSchemaId(Uint8Array.fromBase64(data!))!;
       const [depth, ...position] = Array.from(bytes, (zigzag) => zigzag / 2);

@@ -100,7 +100,7 @@ securityTest("Three SASL_SSL brokers apply security changes during transactions"
     }
   });
   await t.step({
-    name: "while the volume hangs, the same clients get in and stay out; a change of ACLs waits for it",
+    name: "while the volume hangs, logins and ACLs are still enforced, and an ACL change applies afterwards",
     ignore: faults === null,
     async fn() {
       faults!.start("hang", dataFolder);

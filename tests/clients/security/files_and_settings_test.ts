@@ -49,7 +49,7 @@ securityTest("Key stores are read in every format, and bad ones are refused", (p
   assert.throws(() => revokedIds(read("alice.pem").certificate.der), /not a revocation list/);
 });
 
-securityTest("A subject is spelled as Java spells it", (pki) => {
+securityTest("A certificate's subject DN is formatted as in Java", (pki) => {
   const subjects = [
     "/C=NL/O=Acme, Inc./OU=Team A+OU=Team B/CN=alice",
     "/DC=org/UID=7/street=Main/ST=Zürich/L=東京/emailAddress=a@example.org/serialNumber=12",

@@ -17,7 +17,7 @@ async function started(flags: string[], environment: Record<string, string> = {}
   return { line, output: broker.output, [Symbol.asyncDispose]: async () => void await (broker.child.kill(), ended) };
 }
 
-securityTest("One command secures a broker, and one more adds a user", async (pki) => {
+securityTest("--secure enables TLS, SASL and ACLs, and users create writes a working client config", async (pki) => {
   const data = pki.path("data");
   const port = freePort();
   const alice = pki.path("alice.properties");

@@ -188,7 +188,7 @@ async function reauthenticate(broker: SecuredBroker): Promise<void> {
 }
 
 securityTest(
-  "Real clients authenticate",
+  "Kafka client libraries and tools authenticate over TLS and SASL",
   async (pki, t) => {
     await using stack = new AsyncDisposableStack();
     const oidc = stack.adopt(ClientProcess.start("oidc", PASSWORD)!, (process) => process.close());

@@ -52,7 +52,7 @@ function issueClients(pki: Pki): Record<string, boolean> {
   return { ...Object.fromEntries(all.map(([name]) => [name, name in good])), alice: true };
 }
 
-securityTest("Client certificates", async (pki, t) => {
+securityTest("Listeners verify client certificates according to ssl.client.auth", async (pki, t) => {
   const clients = issueClients(pki);
   const listeners = ["OPEN:SSL", "THEIRS:SSL", "STRICT:SSL", "INNER:SSL", "ASKING:SSL", "SASL_SSL"];
   await using broker = await SecuredBroker.start(pki, listeners, {
@@ -98,7 +98,7 @@ securityTest("Client certificates", async (pki, t) => {
       }
     }
   });
-  await t.step("the server name of brokers does not replace a certificate", async () => {
+  await t.step("a client without a certificate is rejected even if it sends the inter-broker SNI name", async () => {
     assert.ok(!(await visit(["INNER"], null, { serverName: BROKER_SERVER_NAME })).served);
   });
   await t.step("SASL_SSL requires both the certificate and the SASL login", async () => {
@@ -153,7 +153,7 @@ securityTest("Encryption", async (pki, t) => {
     const read = fetchedValues(body.responses[0].partitions[0].records);
     assert.ok(read.length > 1 && read.every((value, at) => value === values[at]));
   });
-  await t.step("a client that only sends is held back, and does not fill the memory", async () => {
+  await t.step("a TLS client that sends requests without reading responses gets backpressure", async () => {
     using flooding = await broker.connectTls("SSL");
     const wire = new WireClient(flooding);
     const frame = requestFrame(
@@ -183,7 +183,7 @@ securityTest("Encryption", async (pki, t) => {
     await broker.logged(/TLS files refused/);
     assert.ok(await getsIn(broker.connectTls("SSL")));
   });
-  await t.step("a renewal takes effect by itself, or when the location is set again", async () => {
+  await t.step("a renewed key store is reloaded automatically, or when its location is set again", async () => {
     for (const ca of ["second", "third"]) {
       pki.issue(ca, { issuer: ca, extensions: CA_EXTENSIONS });
       pki.issue("broker", { issuer: ca });
@@ -193,7 +193,7 @@ securityTest("Encryption", async (pki, t) => {
     }
     assert.ok(await isServed(client));
   });
-  await t.step("no location or URL can be set, and no password read, over the network", async () => {
+  await t.step("key store and CRL locations, the JWKS URL and sasl.jaas.config cannot be altered", async () => {
     const names = [
       "ssl.keystore.location",
       "ssl.crl.location",
@@ -207,7 +207,7 @@ securityTest("Encryption", async (pki, t) => {
   });
 });
 
-securityTest("A connection needs the intermediate CAs that its client did not present", (pki) => {
+securityTest("Removing an intermediate CA from the trust store affects only clients that did not send it", (pki) => {
   pki.issue("middle", { extensions: CA_EXTENSIONS });
   pki.issue("chained", { issuer: "middle" });
   const [own, middle, root] = ["chained", "middle", "ca"].map((name) =>

@@ -17,7 +17,7 @@ async function healthOverTls(pki: Pki, port: number): Promise<string> {
 }
 
 securityTest(
-  "Certificates of X.509 version 1",
+  "X.509 v1 certificates are accepted, but only from peers that have the private key",
   async (pki, t) => {
     pki.issueVersion1("old", { subject: "/CN=localhost", key: "rsa:2048" });
     pki.issueVersion1("curve");
@@ -64,13 +64,13 @@ securityTest(
         assert.equal((await run(line.split(" "))).err, "");
       }
     });
-    await t.step("no session is resumed by its ID, which a client learns before its key is proved", () => {
+    await t.step("TLS 1.2 sessions cannot be resumed by session ID", () => {
       const output = pki.openssl(
         `s_client -tls1_2 -no_ticket -reconnect -cert old.pem -connect ${broker.address("OLD")}`,
       );
       assert.deepEqual(new Set(output.match(/^(New|Reused)/gm)), new Set(["New"]));
     });
-    await t.step("a client of TLS 1.3 gets in at its second attempt", async () => {
+    await t.step("a TLS 1.3 client fails its first connection attempt, and succeeds at the second", async () => {
       assert.deepEqual([(await visit(["NEW"], "old")).served, (await visit(["NEW"], "old")).served], [false, true]);
       await broker.logged(/version 1 and needs TLS 1.2/);
     });
@@ -99,7 +99,7 @@ securityTest(
         assert.ok(!(await visit(["OLD", "OLD"], "old", "thief")).served);
       },
     );
-    await t.step("without its key, nobody passes as a broker", async () => {
+    await t.step("inter-broker TLS rejects a server without its certificate's key", async () => {
       pki.openssl("ec -in curve.key -outform DER -out real");
       // The private number is changed. openssl compares only the public one with the certificate.
       Deno.writeFileSync(
@@ -122,7 +122,7 @@ securityTest(
   "kcat",
 );
 
-securityTest("Old and hardened settings, and the usual certificates", async (pki, t) => {
+securityTest("TLS works with legacy and hardened settings, and common kinds of certificates", async (pki, t) => {
   pki.issue("rsa", { key: "rsa:2048" });
   pki.issue("named", { subject: "/CN=localhost", extensions: ["basicConstraints=CA:FALSE"] });
   pki.issue("client", { subject: "/CN=localhost", extensions: ["extendedKeyUsage=clientAuth"] });
@@ -163,7 +163,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
     assert.ok((await kcat(`localhost:${broker.ports.RSA}`, ["-L", "-m", "60", ...trust])).success);
     await broker.logged(/cannot influence.*"suites":"TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256"/);
   });
-  await t.step("the console and the health port follow the settings", async () => {
+  await t.step("the console and the health port apply the listener's TLS versions and cipher suites", async () => {
     await broker.logged(/broker started/);
     assert.match(await healthOverTls(pki, https), /kaas_session_valid 1/);
     for (const port of [https, web]) {
@@ -180,14 +180,14 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       ]);
     }
   });
-  await t.step("commands accept what Java accepts", async () => {
+  await t.step("commands accept self-signed, CN-only and directly trusted server certificates", async () => {
     assert.deepEqual([
       await errorOf("OWN", "own.crt"),
       await errorOf("NAMED", "ca.crt"),
       await errorOf("RSA", "rsa.crt"),
     ], ["", "", ""]);
   });
-  await t.step("without a check of the host, commands trust no public CA", () => {
+  await t.step("with host name verification disabled, commands trust no public CA", () => {
     const file = pki.write("any-host.properties", "ssl.endpoint.identification.algorithm=");
     // The runtime adds DENO_CERT to the public CAs.
     const connects = (trusted: string) =>
@@ -201,7 +201,7 @@ securityTest("Old and hardened settings, and the usual certificates", async (pki
       );
     assert.deepEqual(["ca.crt", "own.crt"].map(connects), [true, false]);
   });
-  await t.step("--tls without --tls-ca trusts the public caCerts, with the shipped permissions", async () => {
+  await t.step("--tls without --tls-ca trusts public CAs, under the shipped Deno permissions", async () => {
     const [program, ...flags] = kaasCommand().slice(0, -1);
     const args = [...flags, "topics", "list", "-b", broker.address("RSA"), "--tls"];
     const asPublic = await new Deno.Command(program, { args, env: { DENO_CERT: pki.path("ca.crt") } }).output();

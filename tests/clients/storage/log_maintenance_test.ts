@@ -175,7 +175,7 @@ Deno.test({
 });
 
 Deno.test({
-  name: "Retention, compaction and deletion leave no hidden file where open files are not removed",
+  name: "Retention, compaction and DeleteTopics leave no hidden file on a volume with NFS-style silly renames",
   ignore: ignore || !hasSillyVolumes,
   fn: async () => {
     const volume = await sillyVolume();

@@ -96,7 +96,7 @@ function listing(folder: string): string[] {
   }).sort();
 }
 
-Deno.test("Kafka's folder is refused as a data folder, and its import reads the same", {
+Deno.test("A broker refuses a Kafka log directory, but serves the same content after import-kafka", {
   ignore: lacksKafka("the import") || clientCommand("kcat") === null,
 }, async () => {
   await using cleanup = new AsyncDisposableStack();

@@ -141,7 +141,7 @@ Deno.test("A security setting that kaas cannot enforce stops the start, and its 
   await problemsOf(inImage({ KAFKA_PRINCIPAL_BUILDER_CLASS: "org.example.Own" }));
 });
 
-Deno.test("Security settings that protect nothing do not stop the start", async () => {
+Deno.test("Unused KAFKA_* security variables that enforce nothing are ignored, and do not fail startup", async () => {
   const { ignored } = await inImage({
     KAFKA_LISTENERS: "SSL://:1",
     KAFKA_SSL_KEYSTORE_FILENAME: "store.jks",

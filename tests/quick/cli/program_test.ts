@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import manifest from "../../../deno.json" with { type: "json" };
 import { run } from "../../support/processes/command_line.ts";
 
-Deno.test("--version prints the version of the manifest", async () => {
+Deno.test("--version prints the package version, and exits with 0", async () => {
   assert.deepEqual(await run(["--version"]), { code: 0, out: `${manifest.version}\n`, err: "" });
 });
 

@@ -46,7 +46,7 @@ Deno.test("A successful ConfigStore.alter() takes effect and survives a restart"
   });
 });
 
-Deno.test("A refused alteration changes nothing", async () => {
+Deno.test("A rejected ConfigStore.alter() returns its error, and changes no broker config", async () => {
   await withConfigStores(async (open) => {
     const { store, config } = await open();
     const refusal = refuse(ErrorCode.INVALID_CONFIG, "no");

@@ -230,7 +230,7 @@ Deno.test("A deleted lease is recreated by its holder; a candidate that only saw
 });
 
 for (const was of ["holder", "standby"]) {
-  Deno.test(`A former ${was} that wakes up to a deleted lease leaves it to the present holder`, async () => {
+  Deno.test(`A paused ${was} that resumes after the Lease was deleted does not displace its holder`, async () => {
     const world = new World();
     const clock = new SimulatedClock();
     const candidates = [() => world.candidate("sleeper", { clock }), () => world.candidate("other")];

@@ -12,7 +12,7 @@ import { Writer } from "../../../lib/protocol/writer.ts";
 import { golden, messageBodies } from "../../golden/message_bodies.ts";
 
 for (const [index, { message, version, value, bytes }] of messageBodies.entries()) {
-  Deno.test(`${message.name} v${version} has the bytes of golden body ${index}`, () => {
+  Deno.test(`${message.name} v${version} encodes to the bytes of fixture ${index}, and round-trips`, () => {
     const writer = new Writer();
     encode(message, version, value, writer);
     assert.deepEqual(writer.finish()[0], bytes);

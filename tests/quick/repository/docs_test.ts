@@ -23,13 +23,13 @@ function captures(text: string, pattern: RegExp): string[] {
   return Array.from(text.matchAll(pattern), ([, capture]) => capture);
 }
 
-Deno.test("The generated tables are current", () => {
+Deno.test("The generated tables in the docs are up to date", () => {
   for (const path of generatedDocs) {
     assert.ok(withCurrentTables(path) === readSource(path), `${path} is out of date; run: deno task docs`);
   }
 });
 
-Deno.test("The benchmark results and their charts are those of the measured figures", () => {
+Deno.test("The published benchmark results and charts match figures.json", () => {
   for (const [path, text] of resultFiles(JSON.parse(readSource("bench/results/figures.json")))) {
     assert.ok(text === readSource(path), `${path} is out of date; run: deno task bench results --render`);
   }

@@ -33,7 +33,7 @@ function machines({ folder, clock }: Bench): Machine[] {
 }
 
 storageTest(
-  "A partition that returns immediately has all records that another broker wrote meanwhile",
+  "A broker that regains leadership at once finds the interim leader's records, despite stale file caches",
   async (bench) => {
     const [here, there] = machines(bench);
     const first = await here.takeOver(0);

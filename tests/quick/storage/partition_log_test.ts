@@ -174,7 +174,7 @@ storageTest("A batch larger than the segment size is rejected", async (bench) =>
   await log.relinquish();
 });
 
-storageTest("The largest batch that is acknowledged is found by the next leader", async (bench) => {
+storageTest("A 128 MiB batch survives a failover, and a larger one gets MESSAGE_TOO_LARGE", async (bench) => {
   const limit = 128 * 1024 * 1024;
   const overhead = batchOfBytes(limit / 2).length - limit / 2;
   const log = await bench.takeOver(1);
@@ -384,7 +384,7 @@ storageTest("The process holds no descriptor of a partition that it relinquished
   }
 });
 
-storageTest("Nothing is acknowledged any more when the folder was removed under the log", async (bench) => {
+storageTest("An append gets NOT_LEADER_OR_FOLLOWER after the partition's folder was removed", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(1));
   const aside = `${bench.folder}-aside`;

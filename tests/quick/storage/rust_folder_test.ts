@@ -8,7 +8,7 @@ import { batchOf, Bench, consume, numbers, produce, storageTest } from "./suppor
 const producer = { producerId: RUST_PRODUCER_ID, producerEpoch: 0 };
 
 for (const without of ["nothing", "producer-state.snapshot", "recovery-checkpoint.json", "manifest.json"]) {
-  storageTest(`The sample folder is served as it is (without ${without})`, async (bench) => {
+  storageTest(`A data folder of the Rust implementation is served (with ${without} missing)`, async (bench) => {
     await writeRustFolder(bench.path("data"));
     const store = new LockingTopicStore({
       disk: bench.disk,

@@ -66,7 +66,7 @@ storageTest("An empty log is never due for retention or compaction", async (benc
   assert.equal(await compactionDueMs(bench.disk, bench.folder, config({ compacts: true })), Infinity);
 });
 
-storageTest("Names, sizes and the cleaner's checkpoint say whether compaction may be due", async (bench) => {
+storageTest("compactionDueMs tells from an unopened log's files whether compaction may be due", async (bench) => {
   bench.clock.nowMs = NOW;
   const compacting = { deletes: false, compacts: true, segmentBytes: 600, minCleanableDirtyRatio: 0.5 };
   const log = await bench.takeOver(1, { ...compacting, deleteRetentionMs: DAY });

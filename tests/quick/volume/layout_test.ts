@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { clusterPath, isCopied } from "../../../lib/volume/layout.ts";
 import type { StateFormat } from "../../../lib/volume/state/state_file.ts";
 
-Deno.test("Backups copy the files that the layout names, and no path outside them", () => {
+Deno.test("Backups copy only the listed control files, and no path that escapes with ..", () => {
   const kindsOf = (path: string) =>
     (["snapshot", "increment"] as const).filter((kind) => isCopied(`__cluster/${path}`, kind));
   for (const path of ["acls.json", "tokens.json.copy", "configs/quotas.json", "secure/ca.pem"]) {

@@ -10,7 +10,7 @@ import { until } from "../../support/processes/broker_process.ts";
 const commandOf = (wire: WireBroker) => (line: string, ...input: string[]) =>
   startCommand(`127.0.0.1:${wire.port}`, line, input);
 
-Deno.test("A queue is consumed, described, reset and redriven from the command line", async () => {
+Deno.test("kaas commands consume, describe and reset a share group, and resend its dead letters", async () => {
   await using wire = await WireBroker.start({ "errors.deadletterqueue.auto.create.topics.enable": true });
   const run = (line: string, ...input: string[]) => commandOf(wire)(line, ...input).output();
   const member = new Sharer(wire.client, await wire.createTopic("t"));

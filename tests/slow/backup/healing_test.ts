@@ -327,7 +327,7 @@ backupTest("Healing and cloning use an earlier backup if the latest is unreadabl
   assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
 });
 
-backupTest("A folder that has lost its backup state heals from its former repository", {}, async ({ wire }) => {
+backupTest("A missing segment is healed from the backup even if __cluster/backup is lost too", {}, async ({ wire }) => {
   await backedUp(wire, "abcde");
   await whileStopped(wire, () => {
     Deno.removeSync(`${wire.folder}/__cluster/backup`, { recursive: true });

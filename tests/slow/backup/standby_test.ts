@@ -250,7 +250,7 @@ Deno.test("standby refuses to overwrite an old site's records that the object st
 });
 
 for (const cluster of ["its cluster", "a promoted cluster"]) {
-  Deno.test(`A standby reports that ${cluster} has begun another repository`, async () => {
+  Deno.test(`standby and promote fail if ${cluster} has moved its backups to another repository`, async () => {
     await using sites = new Sites();
     const site = await sites.serve();
     const folder = await sites.standby();

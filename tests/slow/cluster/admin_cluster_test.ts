@@ -67,7 +67,7 @@ clusterTest(
   },
 );
 
-clusterTest("An election of a drained broker is refused at once", { brokerCount: 2 }, async (cluster) => {
+clusterTest("ElectLeaders fails for a preferred leader that is drained", { brokerCount: 2 }, async (cluster) => {
   await cluster.createTopic("orders", 1, {}, 1);
   assert.equal((await run(["admin", "drain", "1", "--data", cluster.dataFolder])).code, 0);
   const [first] = cluster.brokers;

@@ -142,11 +142,11 @@ Deno.test("FailedLogins answers retries of stale passwords once a second, withou
 });
 
 const neighbors = {
-  "Guesses at one user delay no new user": {
+  "Guessing one user's password delays no other user's first login": {
     wrong: () => ({ user: "root", claim: crypto.randomUUID() }),
     right: (second: number) => ({ user: `user${second}`, claim: `${second}` }),
   },
-  "Guesses at many users delay no user that has logged in before": {
+  "Guessing many users' passwords delays no user that has logged in before": {
     wrong: () => ({ claim: crypto.randomUUID() }),
     right: () => ({ claim: "known" }),
   },
@@ -154,13 +154,13 @@ const neighbors = {
     wrong: () => ({ claim: "app", hidesPassword: true, clientId: "outdated" }),
     right: (second: number) => ({ claim: "app", hidesPassword: true, clientId: `new${second}` }),
   },
-  "A guesser gains nothing by imitating applications that log in": {
+  "A password guesser gains nothing by imitating valid client IDs": {
     wrong: (at: number) => ({ user: "app", claim: crypto.randomUUID(), clientId: `${at}` }),
     right: (second: number) => ({ user: "app", claim: "right", clientId: `${second % 20}` }),
   },
 };
 for (const [title, { wrong, right }] of Object.entries(neighbors)) {
-  Deno.test(`${title}, and the address gets one verdict a second`, async () => {
+  Deno.test(`${title}, and wrong passwords are checked once a second per address`, async () => {
     const clock = new SimulatedClock();
     const failures = new FailedLogins(clock, 1);
     const logIn = (second: number) => failures.attempt({ clientHost: "a", ...right(second) }, () => Promise.resolve());

@@ -194,7 +194,7 @@ securityTest("httpPrincipal() checks Basic and Bearer headers, and hashing is as
   for (const header of [null, "Basic", "Digest a", "Bearer a", ...wrong]) assert.equal(await idOf(header), undefined);
 });
 
-securityTest("Over HTTP, a credential of a disabled mechanism does not count", async (pki) => {
+securityTest("HTTP Basic authentication rejects a credential of a disabled SCRAM mechanism", async (pki) => {
   await using stack = new AsyncDisposableStack();
   const authentication = await startAuthentication(stack, pki.folder, { "sasl.enabled.mechanisms": "SCRAM-SHA-512" });
   for (const [mechanism, id] of [["SCRAM-SHA-256", undefined], ["SCRAM-SHA-512", "User:alice"]] as const) {
@@ -204,7 +204,7 @@ securityTest("Over HTTP, a credential of a disabled mechanism does not count", a
   }
 });
 
-securityTest("Over HTTP, no password counts unless a mechanism with passwords is enabled", async (pki) => {
+securityTest("HTTP Basic authentication fails unless a password-based SASL mechanism is enabled", async (pki) => {
   const mechanism = "SCRAM-SHA-512";
   const credential = credentialOf(mechanism, await saltPassword(mechanism, PASSWORD));
   const oauth = oauthSettings(pki.write("jwks", (await signer("one")).jwks));

@@ -176,7 +176,7 @@ function oneOfEachKind(root: string): string[] {
   return [...new Map(paths.sort((a, b) => bytesOf(a) - bytesOf(b)).map((path) => [kindOf(path), path])).values()];
 }
 
-Deno.test("Whichever file is removed, truncated or flipped, the broker gives no wrong answer", async (test) => {
+Deno.test("With any one file missing, truncated or corrupt, the broker returns no wrong data", async (test) => {
   using root = temporaryFolder();
   const live = `${root.path}/live`;
   const saved = `${root.path}/saved`;

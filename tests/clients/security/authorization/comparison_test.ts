@@ -166,7 +166,7 @@ function versionsOf({ api, versions: [first, last] = [0, Infinity] }: Case, apiK
   return isFullSize ? common : [...new Set([common[0], common.at(-1)!])];
 }
 
-Deno.test("Every API for clients has a case in the comparison of rights", () => {
+Deno.test("Every client API has a test case in the ACL comparison with Apache Kafka", () => {
   // Kafka lacks the APIs from key 900 on. The tests of their features cover them.
   const apis = [...servedApis].filter(([, { betweenBrokers, request }]) => !betweenBrokers && request.apiKey < 900);
   assert.deepEqual(new Set(cases.map(({ api }) => api)), new Set(apis.map(([api]) => api)));
@@ -174,7 +174,7 @@ Deno.test("Every API for clients has a case in the comparison of rights", () => 
 
 const ignore = !brokersAreOwned || !brokerIsKaas || lacksKafka("the comparison of rights");
 
-Deno.test(sized("Every API needs the same rights as in Apache Kafka, and as the docs say"), { ignore }, async () => {
+Deno.test(sized("Every API requires the same ACLs as in Apache Kafka, and as documented"), { ignore }, async () => {
   await using cleanup = new AsyncDisposableStack();
   const sides = [await Side.start(cleanup, true), await Side.start(cleanup, false)];
   const { apiKeys } = await sides[0].admin.call("ApiVersions", {}, 0);

@@ -12,7 +12,7 @@ import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 const ignore = !brokersAreOwned || !brokerIsKaas || clientCommand("kafka-tools") === null;
 
 Deno.test(
-  "kafka-acls gives a transactional producer and a consumer just enough, on every broker",
+  "ACLs from kafka-acls let a transactional producer and a consumer work on every broker, until they are removed",
   { ignore },
   async () => {
     await using cleanup = new AsyncDisposableStack();

@@ -146,7 +146,7 @@ Deno.test("A stop and a restart make exactly the documented file operations", as
 });
 
 for (const isCompacted of [false, true]) {
-  Deno.test(`A takeover of 1,000 ${isCompacted ? "compacted " : ""}segments costs as much as that of two`, async () => {
+  Deno.test(`A takeover makes the same file operations for 2 and 1,000 ${isCompacted ? "compacted " : ""}segments`, async () => {
     const costsWith = async (segments: number) => {
       const world = new World(1);
       let leader = await world.broker();
@@ -231,7 +231,7 @@ Deno.test("A paused takeover does not replay into the segment of a recreated top
   assert.deepEqual(await world.disk.readFile(path), before);
 });
 
-Deno.test("A partition that is only read, or takes large batches, gets no pointer to a busy WAL", async () => {
+Deno.test("A partition that is only read, or gets only large batches, does not use the broker's WAL", async () => {
   const world = new World();
   const broker = await world.busyBroker();
   await broker.first().relinquish();

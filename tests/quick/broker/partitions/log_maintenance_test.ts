@@ -291,7 +291,7 @@ Deno.test("Retention uses the copy of a topic's settings file if the original is
   });
 });
 
-Deno.test("Records that expire during a retention check are not removed by outdated settings", async () => {
+Deno.test("Retention does not apply an outdated retention.ms to records that expire during the check", async () => {
   await withMaintenance(async (given) => {
     const { broker, maintenance, clock, disk } = given;
     await topic(given, "t", { "retention.ms": `${DAY}` });

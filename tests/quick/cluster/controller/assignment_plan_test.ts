@@ -181,7 +181,7 @@ Deno.test("A stalled partition leaves its replica list if no other broker there 
   assert.equal(shown(assignment), "a/0=z@1");
 });
 
-Deno.test("A partition leaves a replica list on all of whose brokers it stalls", () => {
+Deno.test("Leadership moves outside the replica list after a partition has stalled on every replica", () => {
   const topics = [topic("a", 1)];
   let assignment = planned(null, {
     topics,
@@ -300,7 +300,7 @@ Deno.test("Under random events, each change raises the epoch by one, live leader
   }
 });
 
-Deno.test("A move that is stuck blocks no other", () => {
+Deno.test("A stuck partition move does not block the other moves of a drain", () => {
   const topics = [topic("a", 3)];
   const brokers = [broker("x", { draining: true }), broker("y")];
   const moving = planned(planned(null, { topics, brokers: [broker("x")] }), { topics, brokers });
@@ -494,7 +494,7 @@ Deno.test("Under random broker events, replica lists keep their length and conta
   }
 });
 
-Deno.test("Each step that would break fencing fails an assertion", () => {
+Deno.test("assertValidStep() rejects assignment changes that would break leader fencing", () => {
   const brokers = [broker("x"), broker("y"), broker("z", { alive: false })];
   const previous = planned(null, {
     topics: [{ name: "a", topicId: "id", partitionCount: 2, revision: 0 }],
@@ -512,7 +512,7 @@ Deno.test("Each step that would break fencing fails an assertion", () => {
   assert.throws(() => assertValidStep(previous, previous, brokers), /version must rise/);
 });
 
-Deno.test("No content of the previous assignment or of the brokers' records fails an assertion", () => {
+Deno.test("Assignment planning does not throw on a corrupt previous assignment or corrupt broker state", () => {
   const random = new SeededRandom(1);
   const topics = [{ name: "a", topicId: "id", partitionCount: 5, revision: 0 }];
   const valid = planned(null, { topics, brokers: [broker("x"), broker("y")] });

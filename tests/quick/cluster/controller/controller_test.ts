@@ -260,7 +260,7 @@ for (const step of ["open-create", "rename"]) {
   });
 }
 
-Deno.test("A new controller keeps the moves that it knows of, although their delta is lost", async () => {
+Deno.test("A new controller keeps the leader epochs that it has in memory if the stored ones are older", async () => {
   const world = await World.make([0, 1]);
   const { disk, clock } = world;
   const first = world.controller("a");
@@ -315,7 +315,7 @@ Deno.test("A damaged or lost assignment is rewritten only by a controller that h
   assert.deepEqual(await world.leaders(), ["kaas-2", "kaas-2", "kaas-2", "kaas-2"]);
 });
 
-Deno.test("A reported topic is reread and gets a new revision, unless the controller's own broker has just created it", async () => {
+Deno.test("The controller reloads a topic reported as changed, unless its own broker has just created it", async () => {
   const world = await World.make([0, 1]);
   world.topics.push({ name: "new", topicId: "other id", partitionCount: 1 });
   const controller = world.controller("a");
@@ -381,7 +381,7 @@ Deno.test("Unassigned partitions with segments get leaders as soon as all broker
   await controller.stop();
 });
 
-Deno.test("A new controller that cannot read the operator's requests keeps those of the assignment", async () => {
+Deno.test("A new controller keeps the assignment's drains and balance policy if it cannot read them", async () => {
   const world = await World.make([0, 1]);
   const { disk, clock } = world;
   const balance = { by: "count", releases: 1 } as const;
@@ -423,7 +423,7 @@ for (
     ["nothing", []],
   ] as const
 ) {
-  Deno.test(`A standby that knows ${knows} rereads a topic, and keeps its partitions until it can`, async () => {
+  Deno.test(`A new controller that has cached ${knows} keeps a topic's leaders until it can reload it`, async () => {
     const world = await World.make([0, 1]);
     const first = world.controller("a");
     first.start();
@@ -441,7 +441,7 @@ for (
   });
 }
 
-Deno.test("The release of a deleted topic's partition does not count for the next topic of that name", async () => {
+Deno.test("Releasing a deleted topic's partition does not bump the leader epoch of a recreated topic", async () => {
   const world = await World.make([0]);
   world.controller("a").start();
   await world.pass(1000);

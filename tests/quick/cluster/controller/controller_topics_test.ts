@@ -8,7 +8,7 @@ import type { Topic, Topics } from "../../../../lib/cluster/topics/topic_registr
 import { drainEventLoop } from "../../../support/event_loop.ts";
 import { SimulatedClock } from "../../../support/simulation/simulated_clock.ts";
 
-Deno.test("A new topic waits for its leaders only while a broker is alive", async () => {
+Deno.test("Topic creation stops waiting for partition leaders when no broker is alive", async () => {
   const clock = new SimulatedClock();
   const observation = { alive: true };
   const changes = new ControllerTopics({

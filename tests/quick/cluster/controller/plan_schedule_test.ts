@@ -12,23 +12,23 @@ function dueAfter(next: Assignment | null, changes: Partial<PlanBasis>, awaitsBr
   return [1, 1000].map((atMs) => schedule.isDue({ ...basis, ...changes, atMs }));
 }
 
-Deno.test("A change triggers a plan immediately", () => {
+Deno.test("The controller recomputes the assignment at once when its inputs change", () => {
   assert.deepEqual(dueAfter(null, { state: "a broker died" }), [true, true]);
   assert.deepEqual(dueAfter(null, { requests: new Set(["b"]) }), [true, true]);
   assert.deepEqual(dueAfter(null, { previous: second }), [true, true]);
   assert.deepEqual(dueAfter(null, { isBehind: false }, true), [true, true]);
 });
 
-Deno.test("A plan that was not written is made again at once", () => {
+Deno.test("The controller recomputes the assignment at once if the last result was not written", () => {
   assert.deepEqual(dueAfter(second, {}), [true, true]);
 });
 
-Deno.test("A written plan or a withdrawn request triggers another plan after a short delay", () => {
+Deno.test("The controller recomputes the assignment shortly after a write or a withdrawn request", () => {
   assert.deepEqual(dueAfter(second, { previous: second }), [false, true]);
   assert.deepEqual(dueAfter(null, { requests: new Set() }), [false, true]);
 });
 
-Deno.test("A plan that changed nothing is not repeated", () => {
+Deno.test("The controller does not recompute an unchanged assignment while its inputs are unchanged", () => {
   assert.deepEqual(dueAfter(null, {}, true), [false, false]);
   assert.deepEqual(dueAfter(null, { isBehind: false }), [false, false]);
 });

@@ -54,7 +54,7 @@ Deno.test("Operator requests apply from the next poll until they are withdrawn",
   assert.equal(inputs.isDrained(2), false);
 });
 
-Deno.test("A damaged policy is taken from the assignment, and blocks no drain", async () => {
+Deno.test("With balance.json damaged, the assignment's balance policy applies, and drains still work", async () => {
   const { disk, inputs } = await world();
   await replaceJson(disk, "/data/__cluster/assignment.json", {
     ...moving("kaas-0"),

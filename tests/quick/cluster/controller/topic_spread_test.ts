@@ -83,7 +83,7 @@ function restart(broker: ReturnType<typeof brokerAt>): void {
   Object.assign(broker, { alive: true, draining: false, brokerEpoch: broker.brokerEpoch + 1 });
 }
 
-Deno.test("After any change of the brokers, each topic and the totals are even, with few moves", () => {
+Deno.test("After brokers join or leave, leaders are balanced per topic and overall, with few moves", () => {
   for (const seed of seeds(40)) {
     const random = new SeededRandom(seed);
     const cluster = new PlannedCluster();
@@ -101,7 +101,7 @@ Deno.test("After any change of the brokers, each topic and the totals are even, 
   }
 });
 
-Deno.test("Topics with replica lists are even whenever all brokers are back, also after scaling", () => {
+Deno.test("Preferred leaders are balanced per topic once all brokers are back, also after scaling", () => {
   for (const seed of seeds(40)) {
     const random = new SeededRandom(seed);
     const cluster = new PlannedCluster();
@@ -124,7 +124,7 @@ Deno.test("Topics with replica lists are even whenever all brokers are back, als
   }
 });
 
-Deno.test("A rolling restart keeps topics at 4/4/4, and changes no replica list and no chosen leader", () => {
+Deno.test("After a rolling restart, leaders are balanced, and replica lists and manual leaders are unchanged", () => {
   const cluster = new PlannedCluster();
   cluster.pinnedTo = "kaas-1";
   for (const replicationFactor of [1, 1, 1, 2, 3]) cluster.addTopic(12, replicationFactor);

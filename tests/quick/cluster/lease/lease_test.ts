@@ -278,7 +278,7 @@ Deno.test("A renewal that takes longer than the lease lasts does not prolong it"
   assert.deepEqual(world.losses, [{ kind: "lapsed" }]);
 });
 
-Deno.test("A timely renewal counts, even if the candidate's last poll began before it", async () => {
+Deno.test("A candidate does not take a lease that was renewed during its slow last read", async () => {
   const world = await World.make();
   const lease = await world.acquire("a");
   await replaceJson(world.simulated, PATH, { ...await world.content(), durationMs: 1_000 });

@@ -57,7 +57,7 @@ class World {
   }
 }
 
-Deno.test("A holder is alive until its lease has been observed unchanged for its duration", async () => {
+Deno.test("A broker counts as alive until its lease has been observed unchanged for its duration", async () => {
   const world = await World.make();
   await world.renew("a", 1);
   await world.renew("b", 1, { durationMs: 2 * DURATION_MS });
@@ -87,7 +87,7 @@ Deno.test("After a gap in observation, each lease gets its full duration again",
   assert.deepEqual(world.alive(), []);
 });
 
-Deno.test("A holder that has left or is known to be dead is not waited for", async () => {
+Deno.test("A broker that released its lease, or whose process is gone, counts as dead before the expiry", async () => {
   const world = await World.make();
   for (const holder of ["a", "b", "c"]) await world.renew(holder, 1);
   await world.watch.observe();
@@ -126,7 +126,7 @@ Deno.test("A broker counts as dead only after the expiry of its lease is marked 
   await world.disk.stat("/data/brokers/a.json.1.expired");
 });
 
-Deno.test("The view is incomplete until a lease that was never readable has expired", async () => {
+Deno.test("LeaseWatch.isComplete is false until a lease that was never readable has expired", async () => {
   const world = await World.make();
   await createMarker(world.disk, "/data/brokers/a.json");
   await world.look(DURATION_MS);
@@ -153,7 +153,7 @@ Deno.test("LeaseWatch ignores a slow poll's released lease once it has seen a ne
   assert.deepEqual(world.alive(), ["a", "b"]);
 });
 
-Deno.test("The late release of a predecessor does not end a session, which then expires as usual", async () => {
+Deno.test("A late release of an older lease epoch does not end the current session before its expiry", async () => {
   const world = await World.make();
   await world.renew("a", 1, { epoch: 2 });
   await world.look(POLL_MS);

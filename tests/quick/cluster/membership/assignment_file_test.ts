@@ -16,7 +16,7 @@ function assignmentOf(partitions: PartitionAssignment[]): Assignment {
   return { controllerEpoch: 1, assignmentVersion: 1, generatedAt: "\n]", controller: ",\n", brokers: [], partitions };
 }
 
-storageTest("Every version is plain JSON, and is read as it was written", async (bench) => {
+storageTest("Each version of the assignment file is plain JSON, and round-trips", async (bench) => {
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   const all = [...topic("a", 200), ...topic("b", 1), ...topic("c", 64)];
   const moved = all.with(70, { ...all[70], moveTo: "kaas-1", unknown: { kept: true } });
@@ -27,7 +27,7 @@ storageTest("Every version is plain JSON, and is read as it was written", async 
   }
 });
 
-storageTest("Only the partitions near a change are encoded and parsed again", async (bench) => {
+storageTest("AssignmentFile encodes and parses again only the partitions near a change", async (bench) => {
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   let encoded = 0;
   const all: PartitionAssignment[] = topic("b", 1000).map((entry) => ({ ...entry, toJSON: () => (encoded++, entry) }));
@@ -40,7 +40,7 @@ storageTest("Only the partitions near a change are encoded and parsed again", as
   assert.deepEqual([encoded, parsed], [63, 3 + 64]);
 });
 
-storageTest("After a deleted topic, only one line is parsed again", async (bench) => {
+storageTest("AssignmentFile parses only one line again after a topic is deleted", async (bench) => {
   const [writer, reader] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   await writer.write(unfenced(bench.disk), assignmentOf([...topic("a", 200), ...topic("b", 1000)]));
   const before = new Set((await reader.readOrThrow())!.partitions);
@@ -82,7 +82,7 @@ storageTest("After any changes and skipped versions, an incremental read equals 
   }
 });
 
-storageTest("A file in another layout is read, and a damaged line is noticed", async (bench) => {
+storageTest("AssignmentFile reads reformatted JSON, and rejects a damaged line", async (bench) => {
   const written = assignmentOf([...topic("a", 2), ...topic("b", 2)]);
   const file = new AssignmentFile(bench.disk, bench.folder);
   await file.write(unfenced(bench.disk), written);
@@ -110,7 +110,7 @@ function withMoves(before: Assignment, start: number, end = start + 1): Assignme
   return { ...before, assignmentVersion: before.assignmentVersion + 1, partitions };
 }
 
-storageTest("A move in a large cluster neither writes nor reads the other partitions", async (bench) => {
+storageTest("A leader change in a large cluster writes and reads only the assignment's delta file", async (bench) => {
   const [writer, follower] = [0, 1].map(() => new AssignmentFile(bench.disk, bench.folder));
   await writer.write(unfenced(bench.disk), LARGE);
   await follower.read();
@@ -126,7 +126,7 @@ storageTest("A move in a large cluster neither writes nor reads the other partit
   assert.deepEqual(await new AssignmentFile(bench.disk, bench.folder).readOrThrow(), latest);
 });
 
-storageTest("Any change other than a few moves writes a new base, which supersedes the delta", async (bench) => {
+storageTest("Any change but a few leader moves rewrites the whole assignment, superseding its delta", async (bench) => {
   const moved = withMoves(LARGE, 0);
   const changes: Partial<Assignment>[] = [
     withMoves(moved, 0, 2000),

@@ -62,7 +62,7 @@ class World {
   }
 }
 
-Deno.test("Each assignment is delivered once", async () => {
+Deno.test("A broker applies each assignment version once, however often it polls", async () => {
   const world = await World.make();
   await world.poll();
   await world.elect(3);
@@ -128,7 +128,7 @@ Deno.test("Concurrent refresh requests are coalesced into one running and one pe
   await first;
 });
 
-Deno.test("The announcement of an already delivered version causes no read", async () => {
+Deno.test("A broker does not reread the assignment when notified of a version that it has applied", async () => {
   const world = await World.make();
   await world.elect(1);
   await world.assign(1, 1);

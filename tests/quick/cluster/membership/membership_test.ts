@@ -228,7 +228,7 @@ Deno.test("A broker whose node id was taken stops permanently, and names the new
   assert.equal((await world.record(0)).released, false, "what is another's is not given back");
 });
 
-Deno.test("A broker's requests are on the volume when they resolve, and are removed once they are handled", async () => {
+Deno.test("A broker stores its requests to the controller in its lease, until they have been handled", async () => {
   const world = await World.make();
   const membership = await world.join("a", { rack: "r" });
   const said = async () => {

@@ -42,7 +42,7 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
   assert.equal(world.failure, null);
 });
 
-Deno.test("A released epoch is not led again after a failed deletion of its topic", async () => {
+Deno.test("A failed topic deletion does not make a broker lead again in a leader epoch that it released", async () => {
   const world = await worldOf([0]);
   const process = world.processes.get(0)!;
   const { leadership, membership, assignment, storage: { partitions }, metadata: { topics } } = process.node!;
@@ -126,7 +126,7 @@ Deno.test("A broker stops at once if an operator has drained all the others", as
 });
 
 for (const order of [[0, 1, 2], [2, 1, 0]]) {
-  Deno.test(`The side files are current after brokers ${order} have stopped during each other's drains`, async () => {
+  Deno.test(`Manifests and producer snapshots are current after overlapping stops of brokers ${order}`, async () => {
     const partitions = [...Array(9).keys()];
     for (const gapMs of [0, 1, 10, 30, 100]) {
       const world = await worldOf([0, 1, 2]);

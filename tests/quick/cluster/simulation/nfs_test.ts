@@ -112,7 +112,7 @@ for (const [who, nodeId] of [["the controller", 0], ["a leader", 1]] as const) {
   }
 }
 
-Deno.test("Changes propagate when heartbeats suddenly fail", async () => {
+Deno.test("A topic deletion reaches all brokers even if all broker heartbeats are lost", async () => {
   using world = await World.of(3);
   world.heartbeatLoss = 1;
   world.deleteTopic(world.at(1), "orders");
@@ -120,7 +120,7 @@ Deno.test("Changes propagate when heartbeats suddenly fail", async () => {
   assert.deepEqual(world.topicIds(), [undefined]);
 });
 
-Deno.test("Nothing moves to a broker before it has started", async () => {
+Deno.test("A registered broker gets no partitions until it has finished starting", async () => {
   using world = await World.of(2);
   world.createTopic(world.at(0), "more", 6);
   world.start(2);

@@ -151,7 +151,7 @@ networkTest("Two brokers on a machine that is cut off are drained, despite clien
   assert.deepEqual(network.duties, [6, 6, 6, 0, 0]);
 });
 
-networkTest("The silence of a dead broker does not make the other unreachable", 2, async ({ world }) => {
+networkTest("When one of two brokers dies, the survivor is not reported as unreachable", 2, async ({ world }) => {
   world.kill(world.processes.get(1)!);
   await world.pass(2 * SESSION_MS);
   assert.doesNotMatch(world.log.join("\n"), /cannot be reached/);

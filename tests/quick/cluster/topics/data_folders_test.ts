@@ -162,7 +162,7 @@ Deno.test("A deleted topic is removed from all folders, and from an unavailable 
   });
 });
 
-Deno.test("An emptied list of folders and emptied identity files are restored", async () => {
+Deno.test("An emptied folders.json or .kaas-folder.json is restored when the data folders are opened", async () => {
   await world(async ({ root, open }) => {
     await open(["base", "x"]);
     const files = [`${root}/base/__cluster/folders.json`, `${root}/x/.kaas-folder.json`];

@@ -39,7 +39,7 @@ Deno.test("A topic is looked up by name and by id, and by neither after it is de
   });
 });
 
-Deno.test("Topics that are created at once take the lock once, and are reported when all are durable", async () => {
+Deno.test("Concurrent topic creations take the lock once, and notify listeners when all topics exist", async () => {
   const disk = new HookedDisk();
   const allBegun = Promise.withResolvers<void>();
   // None is done before all have begun, and no timer ends the wait for the others.
@@ -66,7 +66,7 @@ Deno.test("A topic named like one of kaas's own files can be changed", async () 
   });
 });
 
-Deno.test("A default that changes while a topic is being created or fails to be deleted applies to it", async () => {
+Deno.test("A broker default that changes during a topic's creation or failed deletion applies to it", async () => {
   const disk = new HookedDisk();
   await withAdminBroker(async (broker) => {
     const setRetention = (ms: number) =>
@@ -120,7 +120,7 @@ Deno.test("A topic change starts from the stored state, and preserves another br
   });
 });
 
-Deno.test("A topic counts as newly created only until a change is attempted", async () => {
+Deno.test("isAsCreated() is false after any attempt to configure, expand or delete a topic", async () => {
   const { disk, refuseRenames } = failingDisk();
   await withAdminBroker(async (broker) => {
     const { topics } = broker;

@@ -70,7 +70,7 @@ Deno.test("Over 1,500 idle groups fit in 1 MiB, and leave room for groups with m
 
 // A thousandth of what Kafka holds in a heap of 1 GB; see `deno task bench idle-groups`.
 for (const [groups, partitions, metadata] of [[836, 1, ""], [56, 100, ""], [45, 100, "x".repeat(20)]] as const) {
-  Deno.test(`A thousandth of the default memory holds ${groups} groups of ${partitions} offsets`, async () => {
+  Deno.test(`0.1% of the default coordinator memory holds ${groups} groups of ${partitions} offsets`, async () => {
     const world = await GroupWorld.start();
     world.memory = new MemoryPool(memoryBudget().coordinators.limitBytes / 1000);
     await world.crash();

@@ -15,7 +15,7 @@ Deno.test("A listener advertises its bound port unless another one is configured
   told.close();
 });
 
-Deno.test("An address in use cannot be bound", () => {
+Deno.test("Binding a listener to a port in use throws AddrInUse", () => {
   const first = BrokerListener.bind(address);
   assert.throws(() => BrokerListener.bind({ ...address, port: first.port }), Deno.errors.AddrInUse);
   first.close();

@@ -18,11 +18,11 @@ Deno.test("Adjacent segments are merged up to the size limit", () => {
   assert.deepEqual(grouped([], 100), []);
 });
 
-Deno.test("A change of the leader epoch ends a group that may not span epochs", () => {
+Deno.test("Compaction groups segments by leader epoch if epochs may not be merged", () => {
   assert.deepEqual(grouped(segments([10, 1], [10, 1], [10, 2], [10, 2]), 100), [[10, 10], [10, 10]]);
 });
 
-Deno.test("A group spans no more offsets than a segment may", () => {
+Deno.test("Compaction does not merge segments that together span more than 2^31 - 1 offsets", () => {
   const [first, second] = segments(1, 1);
   const far = { ...second, endOffset: 0x8000_0000 };
   assert.equal(groupsOf([first, far], 100).length, 2);

@@ -104,7 +104,7 @@ storageTest(
   },
 );
 
-storageTest("A read returns no records only at the end of the log", async (bench) => {
+storageTest("A read of a compacted log returns an empty batch only at the log end", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, maxCompactionLagMs: 60_000 });
   await put(log, ..."aaaaaaaaa"); // each pair a segment, of which the last batch leaves its header
   await clean(log);
@@ -234,7 +234,7 @@ storageTest("Reads during a segment swap wait, and are served from the new segme
   await log.relinquish();
 });
 
-storageTest("A file is closed before another takes its name", async (bench) => {
+storageTest("Compaction closes a segment file before it replaces or removes it", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "b", "a");
   await offsetsOf(log);
@@ -370,7 +370,7 @@ storageTest("With cleanup.policy=compact,delete, retention removes old segments"
   await log.relinquish();
 });
 
-storageTest("The newest record is found although compaction removed a newer one", async (bench) => {
+storageTest("A max-timestamp lookup ignores a record that compaction has removed", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "b");
   await produce(log, batchOf("a", { timestamp: 4_000 }));
@@ -435,7 +435,7 @@ storageTest("Segments of different leader epochs are merged, and each epoch keep
   await log.relinquish();
 });
 
-storageTest("A merge does not revive a dead segment that the takeover failed to remove", async (bench) => {
+storageTest("Merging segments loses no record to a deposed leader's leftover segment", async (bench) => {
   const log = await afterMoves(bench);
   Deno.writeTextFileSync(bench.path(`${segmentStem(2, 1)}.log`), "");
   await clean(log);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { CleanerThrottle } from "../../../../lib/storage/compaction/cleaner_throttle.ts";
 
-Deno.test("Throttle settings are visible through shared memory", () => {
+Deno.test("The log cleaner's throttle settings are visible through shared memory", () => {
   const owned = new CleanerThrottle();
   const seen = new CleanerThrottle(owned.memory);
   assert.deepEqual([seen.isServing, seen.isEnding], [false, false]);

@@ -31,7 +31,7 @@ Deno.test("A compacted batch can have fewer records than offsets", () => {
   assert.equal(records.verdictOn(10, 19, 4), "inspect");
 });
 
-Deno.test("A batch that is marked for decoding stays marked", () => {
+Deno.test("LastRecords keeps a batch marked for decoding after the marked offset is deleted", () => {
   const records = new LastRecords(0, 1 << 20);
   records.add(5);
   records.markForInspection(5);
@@ -40,7 +40,7 @@ Deno.test("A batch that is marked for decoding stays marked", () => {
   assert.equal(records.verdictOn(6, 8, 3), "none");
 });
 
-Deno.test("The bitmap does not cover offsets before its start, or batches with a very large offset range", () => {
+Deno.test("LastRecords requires decoding a batch that begins before its range, or spans too many offsets", () => {
   const records = new LastRecords(100, 1 << 20);
   assert.equal(records.verdictOn(99, 101, 3), "inspect");
   assert.equal(records.verdictOn(100, 2 ** 31, 1), "inspect");

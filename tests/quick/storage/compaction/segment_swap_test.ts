@@ -10,7 +10,7 @@ import { Fence } from "../../../../lib/volume/fence.ts";
 import { Bench, failing, offsetsOf, produce, rangesOf, read, storageTest } from "../support.ts";
 import { batchOf, clean, compacting, options, put, value } from "./support.ts";
 
-storageTest("After a swap with an unknown outcome, a consumer skips nothing", async (bench) => {
+storageTest("After a failed segment swap, reads get KAFKA_STORAGE_ERROR instead of skipping records", async (bench) => {
   const log = await bench.takeOver(1, { ...compacting, segmentBytes: 2000 });
   await put(log, "a", "b", "c", "d", "a");
   await log.roll();
@@ -124,7 +124,7 @@ storageTest("Compaction keeps a committed value if a later abort is missing from
   await repaired.relinquish();
 });
 
-storageTest("A late swap cannot make a segment longer while a takeover reads it", async (bench) => {
+storageTest("A deposed leader's segment swap during a takeover is interrupted, and loses no record", async (bench) => {
   const config = { ...compacting, segmentBytes: 2000 };
   const first = await bench.takeOver(1, config);
   for (const key of "abc") await produce(first, batchOf(key, { value: null }));

@@ -43,7 +43,7 @@ function folderDisk(files: Record<string, Uint8Array>) {
   return { disk, touched };
 }
 
-Deno.test("An inspection tells sealed, active and dead segments apart, and opens side files only", async () => {
+Deno.test("inspectPartition classifies a partition's segments without opening them", async () => {
   const { disk, touched } = folderDisk({
     [log(1, 0)]: batches(0, 2, 4, 6),
     [`${segmentStem(1, 0)}.index`]: new Uint8Array(8),

@@ -30,14 +30,14 @@ async function walk(bytes: Uint8Array, options: { minOffset?: number; endOffset?
   return { offsets, ...result };
 }
 
-Deno.test("A walk over whole batches visits each of them and finds no damage", async () => {
+Deno.test("walkSegment visits every batch of an intact segment, and reports no damage", async () => {
   const { offsets, damages, nextOffset } = await walk(concat(batch(0), batch(2), batch(4)));
   assert.deepEqual(offsets, [0, 2, 4]);
   assert.deepEqual(damages, []);
   assert.equal(nextOffset, 6);
 });
 
-Deno.test("A walk reports the position of a batch with a wrong checksum, and continues after it", async () => {
+Deno.test("walkSegment reports the position of a batch with a wrong CRC, and continues after it", async () => {
   const size = batch(0).length;
   const bytes = concat(batch(0), batch(2), batch(4));
   bytes[size + 70] ^= 1;
@@ -57,7 +57,7 @@ Deno.test("A walk reports the position of a batch with a wrong checksum, and con
   );
 });
 
-Deno.test("Each kind of damage is reported with its own reason", async () => {
+Deno.test("walkSegment reports each kind of corrupt or truncated batch with its own reason", async () => {
   const size = batch(0).length;
   const damaged = (at: number, value: number) => {
     const bytes = concat(batch(0), batch(2));
@@ -83,14 +83,14 @@ Deno.test("Each kind of damage is reported with its own reason", async () => {
   }
 });
 
-Deno.test("Batches at or past the end offset are ignored", async () => {
+Deno.test("walkSegment ignores batches at or past the end offset", async () => {
   const { offsets, position, damages } = await walk(concat(batch(0), batch(2), batch(4)), { endOffset: 4 });
   assert.deepEqual(offsets, [0, 2]);
   assert.equal(position, 2 * batch(0).length);
   assert.deepEqual(damages, []);
 });
 
-Deno.test("Valid and damaged ranges cover the whole file, whichever byte is corrupt", async () => {
+Deno.test("walkSegment accounts for every byte as valid or damaged, whichever byte is corrupt", async () => {
   const whole = concat(batch(0, "first"), batch(2, "the second one"), batch(4, "x"));
   for (let at = 0; at < whole.length; at++) {
     const bytes = whole.slice();

@@ -36,7 +36,7 @@ function follow({ feed }: Journal, offset: number, values = new Map<number, numb
   return values;
 }
 
-Deno.test("Old and new readers converge on the live entries across snapshots and crashes", async () => {
+Deno.test("Readers of a journal's change feed reach its current state, across snapshots and crashes", async () => {
   const random = new SeededRandom(1);
   const reopen = await opener(random);
   let journal = await reopen();
@@ -102,7 +102,7 @@ Deno.test("JournalState finds each key after random changes, and its snapshot ig
   assert.deepEqual([contentOf(state), state.size], [expected, expected.size]);
 });
 
-Deno.test("Keys with a common prefix or suffix stay distinct", () => {
+Deno.test("JournalState keeps keys with a common prefix or suffix distinct", () => {
   const random = new SeededRandom(1);
   const state = new JournalState(() => true);
   const expected = new Map<string, number>();

@@ -25,7 +25,7 @@ function open(disk: Disk, epoch: number, minDeadBytes?: number): Promise<Journal
   return Journal.open({ ...soleOwner, disk, folder, epoch, minDeadBytes });
 }
 
-Deno.test("The next owner finds the newest value of each key and none of a removed one", async () => {
+Deno.test("A reopened journal has the latest value of each key, and no deleted key", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1);
   await journal.append([entry("a", "1"), entry("b", "1"), entry("c", "1")]);
@@ -37,7 +37,7 @@ Deno.test("The next owner finds the newest value of each key and none of a remov
   assert.equal(disk.openHandles, 0);
 });
 
-Deno.test("Appends that queue while a sync runs share the next one", async () => {
+Deno.test("100 concurrent journal appends take two syncs at most", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1);
   const before = disk.log().length;
@@ -62,7 +62,7 @@ Deno.test("A journal's files stay small however often a key is changed", async (
   await next.close();
 });
 
-Deno.test("A deposed owner's late writes are never read", async () => {
+Deno.test("A journal ignores a deposed owner's late writes, and rejects an old epoch", async () => {
   const disk = await newDisk();
   const deposed = await open(disk, 1, 200);
   await deposed.append([entry("a", "old")]);
@@ -88,13 +88,13 @@ Deno.test("After a failed sync, all further appends are rejected", async () => {
   await assert.rejects(journal.append([entry("a", "2")]), KafkaError);
 });
 
-Deno.test("An owner that may have been deposed acknowledges nothing", async () => {
+Deno.test("A journal append fails if the journal's owner may have been deposed", async () => {
   const disk = await newDisk();
   const journal = await Journal.open({ ...soleOwner, disk, folder, epoch: 1, mayAcknowledge: () => false });
   await assert.rejects(journal.append([entry("a", "1")]), KafkaError);
 });
 
-Deno.test("A crash at any point keeps all acknowledged entries and invents none", async () => {
+Deno.test("After a crash at any point, a journal has all acknowledged entries, and none never appended", async () => {
   const keys = ["a", "b", "c"];
   for (let crashAt = 1; crashAt < 400; crashAt++) {
     const first = await newDisk(crashAt);
@@ -220,14 +220,14 @@ Deno.test("A journal repair keeps all writes after a damaged first batch", async
   assert.deepEqual(stateOf(await open(disk, 3)), { 0: "a", 1: "b" });
 });
 
-Deno.test("A torn write is not damage, even if one of its values looks like a later write", async () => {
+Deno.test("A journal discards a torn last write, even if one of its values looks like a later batch", async () => {
   const planted = buildBatch({ records: [{ key: "x", value: "y" }], baseOffset: 2, leaderEpoch: 1, producerId: 0 });
   const { disk, path, bytes } = await logOf([utf8.encode("a"), planted]);
   await replaceFile(disk, path, bytes.subarray(0, -1));
   assert.deepEqual(stateOf(await open(disk, 2)), { 0: "a" });
 });
 
-Deno.test("A torn write of which only the later batches survive is not damage", async () => {
+Deno.test("A journal discards a torn last write of which only the later batches survive", async () => {
   const disk = await newDisk();
   const journal = await open(disk, 1);
   await journal.append([entry("a", "1".repeat(600_000)), entry("b", "1")]);

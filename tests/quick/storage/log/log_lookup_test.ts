@@ -65,7 +65,7 @@ storageTest("Lookups ignore records that are not durable or are below the log st
   await log.relinquish();
 });
 
-storageTest("A log without timestamps, or without records, has no newest record", async (bench) => {
+storageTest("A max-timestamp lookup finds nothing in a log without records or timestamps", async (bench) => {
   const log = await bench.takeOver(1);
   assert.equal(await log.maxTimestamp(), null);
   await produce(log, batchOf(2, { timestamp: -1 }));

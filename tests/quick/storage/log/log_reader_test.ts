@@ -333,7 +333,7 @@ storageTest(
   },
 );
 
-storageTest("A lookup by time while a resumed segment rolls does not hide its unwritten records", async (bench) => {
+storageTest("A lookup by time during the roll of a reopened segment does not break later lookups", async (bench) => {
   const first = await bench.takeOver(1);
   await produce(first, batchOfBytes(100, { timestamp: 1_000 }));
   await first.relinquish();
@@ -366,7 +366,7 @@ storageTest("A read needs little memory however sparse the index is", async (ben
   await log.relinquish();
 });
 
-storageTest("A resumed segment takes appends after its index was rebuilt and its handle evicted", async (bench) => {
+storageTest("A reopened active segment accepts appends after an index rebuild and a handle eviction", async (bench) => {
   const config = { indexIntervalBytes: 1 };
   let log = await bench.takeOver(1, config);
   for (let count = 0; count < 10; count++) await produce(log, batchOfBytes(8000));

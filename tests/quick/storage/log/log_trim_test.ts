@@ -20,7 +20,7 @@ storageTest(
   },
 );
 
-storageTest("Offsets at or below the log start offset, or out of range, change nothing", async (bench) => {
+storageTest("DeleteRecords at or below the log start offset, or out of range, changes nothing", async (bench) => {
   const log = await bench.takeOver(1, config);
   for (let i = 0; i < 4; i++) await produce(log, batchOfBytes(400));
   await log.deleteRecords(2);

@@ -239,7 +239,7 @@ storageTest("Nothing is removed if retention is extended during the check", asyn
   await log.relinquish();
 });
 
-storageTest("A read that loses the list of aborted transactions to a deletion returns no records", async (bench) => {
+storageTest("A read_committed read gets OFFSET_OUT_OF_RANGE if DeleteRecords removes its .txnindex", async (bench) => {
   const first = await bench.takeOver(1);
   const producer = { producerId: 7, producerEpoch: 0 };
   await produce(first, batchOfBytes(10, { ...producer, isTransactional: true, baseSequence: 0 }));

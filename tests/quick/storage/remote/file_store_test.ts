@@ -32,7 +32,7 @@ function withCachedAbsence(missing: string): Disk {
 }
 
 for (const missing of ["root", "root/folder", "root/folder/key"]) {
-  Deno.test(`A store in a folder finds another machine's object, although ${missing} was missing before`, async () => {
+  Deno.test(`A file:// store finds another machine's object although ${missing} is cached as missing`, async () => {
     using volume = temporaryFolder();
     const storeOn = (disk: Disk) => fileStore(`${volume.url}/root`, disk, { clock: systemClock, timeoutMs: 60_000 });
     const other = () => storeOn(withCachedAbsence(`${volume.path}/${missing}`));

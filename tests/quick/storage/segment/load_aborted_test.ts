@@ -64,7 +64,7 @@ storageTest("A rebuild does not treat a transaction with a damaged commit marker
   await log.relinquish();
 });
 
-storageTest("A handover does not wait for a rebuild", async (bench) => {
+storageTest("A handover interrupts the rebuild of a transaction index", async (bench) => {
   const files = await write(bench, [0, 1, 2, 3, 4, 5].map((sequence) => [data(7, sequence), endMarker(7, "abort")]));
   const damaged = files(".txnindex")[4];
   Deno.writeFileSync(damaged, new Uint8Array(0));

@@ -32,7 +32,7 @@ storageTest("Indexes get an entry at the first batch that is one interval after 
   assert.deepEqual(picture(await SegmentIndexes.load(bench.disk, segmentOf(bench), end)), picture(indexes));
 });
 
-storageTest("Sealing adds the newest timestamp", (bench) => {
+storageTest("Sealing a segment adds its max timestamp to the time index, once", (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   indexes.add(0, 100, 5_000, 2_500);
   assert.equal(indexes.times.count, 0);
@@ -60,7 +60,7 @@ storageTest(
   },
 );
 
-storageTest("The next save replaces index entries past the segment's end", async (bench) => {
+storageTest("Saving a truncated segment's indexes drops the entries past its end", async (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   fill(indexes, 0, 20);
   await indexes.save(await bench.fence());
@@ -73,7 +73,7 @@ storageTest("The next save replaces index entries past the segment's end", async
   assert.equal(Deno.statSync(bench.path("s.index")).size, 16);
 });
 
-storageTest("The next save recovers from a failed save", async (bench) => {
+storageTest("Saving a segment's indexes succeeds after an earlier save failed on a full disk", async (bench) => {
   const indexes = SegmentIndexes.empty(segmentOf(bench));
   fill(indexes);
   bench.hooked.hook = failing("write", /timeindex/, "no-space");

@@ -173,7 +173,7 @@ storageTest("A batch whose write failed leaves no trace in producer state", asyn
 });
 
 for (const ending of ["kill", "relinquish", "kill without snapshot"] as const) {
-  storageTest(`The duplicate window survives a ${ending}`, async (bench) => {
+  storageTest(`A producer's last five batches are still deduplicated after a ${ending}`, async (bench) => {
     const log = await bench.takeOver(1, { checkpointIntervalBytes: 300, segmentBytes: 1_000 });
     for (let i = 0; i < 20; i++) await produce(log, idempotent(i));
     if (ending === "relinquish") await log.relinquish();
@@ -222,7 +222,7 @@ storageTest("A snapshot of a deposed leader is ignored", async (bench) => {
   await third.relinquish();
 });
 
-Deno.test("Earlier batches from a snapshot fill the duplicate window up to its size", () => {
+Deno.test("ProducerState merges a snapshot's batches with newer ones, and deduplicates the last five", () => {
   const batch = (baseSequence: number, producerEpoch = 0) => {
     return { producerId: 7, producerEpoch, baseSequence, lastOffsetDelta: 0, isTransactional: false };
   };

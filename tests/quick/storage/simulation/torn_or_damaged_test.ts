@@ -68,13 +68,13 @@ Deno.test("A batch that recovery found damaged is not served, even by a later le
   );
 });
 
-Deno.test("A zeroed sector before a later commit is damage", async () => {
+Deno.test("Log recovery keeps the synced batches that follow a zeroed sector", async () => {
   const commits = numbers(0, 4).map(() => [batchOfBytes(600)]);
   const log = await recovered(commits, (file) => file.fill(0, SECTOR_BYTES, 2 * SECTOR_BYTES));
   assert.deepEqual(await offsetsOf(log, 2), [2, 3]);
 });
 
-Deno.test("Whichever sectors of the last write are missing, the log ends before the first and has no hole", async () => {
+Deno.test("Log recovery truncates a torn last write before its first missing sector", async () => {
   const commits = [[batchOfBytes(200)], numbers(0, 10).map(() => batchOfBytes(200))];
   const { length } = commits[0][0];
   for (const subset of numbers(1, 63)) {
@@ -88,7 +88,7 @@ Deno.test("Whichever sectors of the last write are missing, the log ends before 
   }
 });
 
-Deno.test("A batch embedded in a record of a torn write is not evidence of a sync", async () => {
+Deno.test("Log recovery truncates a torn write even if a record's value looks like a later batch", async () => {
   const forged = batchOf(1);
   setBaseOffset(forged, 0, 2);
   setLeaderEpoch(forged, 0, 1);
@@ -97,7 +97,7 @@ Deno.test("A batch embedded in a record of a torn write is not evidence of a syn
   assert.equal(log.logEndOffset, 1);
 });
 
-Deno.test("Consumers get the leader epoch without the continuation bit", async () => {
+Deno.test("Fetched batches have their leader epoch without the flag bit that kaas stores in that field", async () => {
   const { bytes } = await read(await recovered([[batchOf(1), batchOf(1)]], (file) => file));
   assert.deepEqual([leaderEpoch(bytes), leaderEpoch(bytes, bytes.length / 2)], [1, 1]);
 });

@@ -8,7 +8,7 @@ import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_tra
 import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";
 import { batchOf, batchOfBytes, Bench, offsetsOf, produce, storageTest } from "../support.ts";
 
-storageTest("A takeover that is paused at any call hides no record that its successor has found", async (bench) => {
+storageTest("A deposed leader's resumed takeover hides no record that its successor has served", async (bench) => {
   const segment = bench.path(`${segmentStem(1, 0)}.log`);
   for (let call = 0, isPaused = true; isPaused; call++) {
     bench.clear();

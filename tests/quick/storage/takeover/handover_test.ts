@@ -242,7 +242,7 @@ for (
   });
 }
 
-storageTest("Damage past the checkpoint of a handover does not cost the records that follow it", async (bench) => {
+storageTest("A corrupt batch after a handover's checkpoint does not lose the records that follow it", async (bench) => {
   const first = await prepared(bench);
   const position = first.sizeBytes - 1;
   await produce(first, batchOf(1));
@@ -253,7 +253,7 @@ storageTest("Damage past the checkpoint of a handover does not cost the records 
   await second.relinquish();
 });
 
-storageTest("A roll during the preparation keeps its later snapshot", async (bench) => {
+storageTest("Preparing a handover does not overwrite the newer checkpoint of a concurrent roll", async (bench) => {
   const log = await bench.takeOver(0, { segmentBytes: 3 * SHORT_SCAN_BYTES });
   append(log, batchOfBytes(SHORT_SCAN_BYTES));
   const preparing = log.prepareHandover();

@@ -9,7 +9,7 @@ function change(bench: Bench, name: string, from: string, to: string): void {
   Deno.writeTextFileSync(bench.path(name), text.replace(from, to));
 }
 
-storageTest("A changed log start offset in the manifest removes no records", async (bench) => {
+storageTest("A corrupt log start offset in the manifest is ignored, and deletes no records", async (bench) => {
   const log = await bench.takeOver(1);
   for (let segment = 0; segment < 4; segment++) {
     await produce(log, batchOf(1));
@@ -24,7 +24,7 @@ storageTest("A changed log start offset in the manifest removes no records", asy
   await next.relinquish();
 });
 
-storageTest("A changed producer snapshot opens no transaction", async (bench) => {
+storageTest("A corrupt producer snapshot does not hold back the last stable offset", async (bench) => {
   const log = await bench.takeOver(1);
   await produce(log, batchOf(3, { producerId: 7, producerEpoch: 0, baseSequence: 0 }));
   await log.relinquish();

@@ -7,7 +7,7 @@ import {
   repairOf,
 } from "../../../../lib/storage/takeover/recovery.ts";
 
-Deno.test("repairOf chooses a repair for every combination of evidence", () => {
+Deno.test("Log recovery truncates at unsynced damage, but never at synced damage that has data after it", () => {
   const answers: Record<Repair, number> = { cut: 0, "cut-aside": 0, leave: 0 };
   for (const durable of [true, false]) {
     for (const behind of ["batch", "zeros", "junk", "nothing"] as const) {
@@ -29,7 +29,7 @@ Deno.test("repairOf chooses a repair for every combination of evidence", () => {
 
 const manifest = { logStartOffset: 0, highWatermark: 1500 };
 
-Deno.test("extentOf trusts batches over the manifest", () => {
+Deno.test("extentOf takes the log end offset from the batches, not from the manifest", () => {
   const data = { startOffset: 0, endOffset: 10 };
   const evidence = { data, lastBaseOffset: 0, manifest, checkpointHighWatermark: 700 };
   assert.deepEqual(extentOf(evidence), { logStartOffset: 0, logEndOffset: 10, because: "data" });

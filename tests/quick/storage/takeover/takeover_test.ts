@@ -195,7 +195,7 @@ const checkpoints = {
   "has fields that cannot be": { segmentBase: -4, bytePos: "x", highWatermark: 3 },
 };
 for (const [what, checkpoint] of Object.entries(checkpoints)) {
-  storageTest(`A checkpoint that ${what} changes nothing about the log`, async (bench) => {
+  storageTest(`A takeover recovers all records despite a checkpoint that ${what}`, async (bench) => {
     await killedLog(bench, 10);
     bench.writeJson("recovery-checkpoint.json", checkpoint);
     const log = await bench.takeOver(2);
@@ -427,7 +427,7 @@ storageTest("A takeover scans and syncs a segment through one handle, and fails 
   await again.relinquish();
 });
 
-storageTest("A later segment proves that the one before was synced, also without a checkpoint", async (bench) => {
+storageTest("Recovery without a checkpoint keeps the segments that follow a truncated one", async (bench) => {
   const log = await bench.takeOver(1, { segmentBytes: 300 });
   for (let i = 0; i < 6; i++) await produce(log, batchOf(1));
   await bench.kill(log);
@@ -464,7 +464,7 @@ storageTest("A takeover that crashes at any operation is completed by the next o
   }
 });
 
-storageTest("The epochs of a log are those of its segments", async (bench) => {
+storageTest("Leader epoch lookups cover the former leader's segments after a takeover", async (bench) => {
   const first = await bench.takeOver(1);
   await produce(first, batchOf(3));
   await first.relinquish();
@@ -516,7 +516,7 @@ storageTest("A takeover yields to the event loop while it scans a long log", asy
   await next.relinquish();
 });
 
-storageTest("A partition that nobody has written to is taken over with one sync, and later with two", async (bench) => {
+storageTest("An empty partition's first takeover needs one sync, and later ones two", async (bench) => {
   for (let epoch = 1; epoch <= 3; epoch++) {
     bench.hooked.operations.length = 0;
     const log = await bench.takeOver(epoch);

@@ -48,7 +48,7 @@ Deno.test("Temporary names are hidden, recognizable, unique and at most 255 byte
   assert.equal(seen.size, 10);
 });
 
-Deno.test("A crash after any call of a replacement leaves the old content or the new", async () => {
+Deno.test("A crash after any disk call of replaceFile() leaves the old or the new content", async () => {
   for (const old of [null, "old content"]) {
     for (let calls = 0, isLast = false; !isLast; calls++) {
       for (let seed = 0; seed < 40; seed++) {
@@ -71,7 +71,7 @@ Deno.test("A crash after any call of a replacement leaves the old content or the
   }
 });
 
-Deno.test("A replacement that fails leaves old or new content, no handle and, where it can, no temporary file", async () => {
+Deno.test("A failed replaceFile() leaves the old or the new content, and no open handle", async () => {
   let failures = 0;
   for (let seed = 0; seed < 200; seed++) {
     const disk = await diskWith("old", seed);
@@ -142,7 +142,7 @@ Deno.test("JsonFile reports a file as missing if only a stale temporary file exi
   assert.equal(await readJson(disk, "/data/state", (json) => json), null);
 });
 
-Deno.test("A crash after any call of a replacement of several files leaves each of them old or new", async () => {
+Deno.test("A crash after any disk call of replaceFiles() leaves each file with its old or new content", async () => {
   const names = ["a", "b", "c"];
   const seen = new Set<string>();
   for (let calls = 1, isLast = false; !isLast; calls++) {

@@ -114,7 +114,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(text(await disk.readFile(`${folder}/a`)), "0123\0\0x");
   },
 
-  "create is exclusive, write and read need the file": async ({ disk, folder }) => {
+  "open fails to create an existing file, or to read or write a missing one": async ({ disk, folder }) => {
     await write(disk, `${folder}/a`, "x");
     await refuses("exists", () => disk.open(`${folder}/a`, "create"));
     await refuses("not-found", () => disk.open(`${folder}/b`, "write"));
@@ -134,7 +134,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.equal(text(await disk.readFile(`${folder}/a`)), "abcdef");
   },
 
-  "a closed handle refuses, and closing twice is harmless": async ({ disk, folder, openHandles }) => {
+  "a closed handle rejects all I/O, and closing twice is harmless": async ({ disk, folder, openHandles }) => {
     const before = openHandles();
     const handle = await disk.open(`${folder}/a`, "create");
     assert.equal(openHandles(), before + 1);
@@ -222,7 +222,7 @@ const cases: Readonly<Record<string, Case>> = {
     assert.deepEqual(await disk.list(folder), []);
   },
 
-  "a new file is written through its first handle after a rename, but not read": async ({ disk, folder }) => {
+  "the handle that created a file can write it after a rename, but cannot read it": async ({ disk, folder }) => {
     const handle = await disk.open(`${folder}/a`, "create", { finalPath: `${folder}/b` });
     await disk.rename(`${folder}/a`, `${folder}/b`);
     await handle.write(0, bytesOf("kept"));

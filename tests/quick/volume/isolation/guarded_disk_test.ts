@@ -37,7 +37,7 @@ async function world(settings: Parameters<typeof BrokerConfig.of>[0] = {}) {
   return state;
 }
 
-Deno.test("One hung partition takes a few threads, and its reads fail after the session timeout", async () => {
+Deno.test("A hung partition blocks only eight disk threads, and its reads fail after the session timeout", async () => {
   const { disk, pools, pass, hang } = await world();
   const hung = hang(100, (index) => `/data/sick/0/${index}.log`);
   await pass(9000);
@@ -48,7 +48,7 @@ Deno.test("One hung partition takes a few threads, and its reads fail after the 
   assert.deepEqual([disk.isHung("/data/sick/0"), disk.isHung("/data/t/0")], [true, false]);
 });
 
-Deno.test("A hang is described by the oldest operation in each of the first three folders", async () => {
+Deno.test("The message for a hung volume names the oldest operation in each of three folders", async () => {
   const { disk, pass, hang } = await world();
   assert.equal(disk.hang, null);
   const paths = ["sick-a/0", "sick-a/1", "sick-b/0", "sick-c/0", "sick-d/0"];
@@ -83,7 +83,7 @@ Deno.test("A write-ahead log gets the next free thread", async () => {
   assert.equal(started.indexOf(walPath), 24);
 });
 
-Deno.test("A file moves to a spare pool, and keeps its first descriptor until its writes are synced", async () => {
+Deno.test("When disk threads hang, a file reopens on spare ones, and its old handle closes after a sync", async () => {
   const { disk, volume, pools, pass, hang } = await world();
   const file = await disk.open("/data/t/0/a.log", "create");
   await file.write(0, Uint8Array.of(1));
@@ -98,7 +98,7 @@ Deno.test("A file moves to a spare pool, and keeps its first descriptor until it
   assert.deepEqual(await volume.readFile(file.path), Uint8Array.of(1, 2));
 });
 
-Deno.test("A file does not move to a spare pool if its path names another file by then", async () => {
+Deno.test("When disk threads hang, a write fails as stale instead of reopening a replaced file", async () => {
   const { disk, volume, pass, hang } = await world();
   const file = await disk.open("/data/t/0/a.log", "create");
   await replaceFile(volume, file.path, Uint8Array.of(1));

@@ -7,7 +7,7 @@ import { realDisk } from "../../../../lib/volume/disk/real_disk.ts";
 import { stateOptions } from "../../../support/brokers/cluster_state.ts";
 import { temporaryFolder } from "../../../support/volumes/temporary_folder.ts";
 
-Deno.test("A flood of changes, such as token renewals, does not block an administrator", async () => {
+Deno.test("One user's flood of metadata changes does not starve another user of the change lock", async () => {
   using temporary = temporaryFolder();
   const dataFolder = temporary.path;
   const { lock } = stateOptions({ disk: realDisk, clock: systemClock, dataFolder });

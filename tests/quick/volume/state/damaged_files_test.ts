@@ -62,7 +62,7 @@ function valuesOf({ topics, quotaStore }: ClusterState) {
   return [...retention, quotaStore.table.find("producer_byte_rate", "u", "")?.rate];
 }
 
-Deno.test("An emptied file is read from its copy, and either is restored from the other", async () => {
+Deno.test("An emptied control file is read from its copy, and either is restored from the other", async () => {
   const { write, start, maintain, running } = await volume();
   const { topicId } = running.topics.get("t")!;
   for (const suffix of ["", ".copy", ""]) {
@@ -112,7 +112,7 @@ Deno.test("A lost topic id comes from the assignment, or is replaced unless part
   assert.equal(await afterLoss(), topicId);
 });
 
-Deno.test("A file in which a digit has changed is read from its copy, and does not replace it", async () => {
+Deno.test("A control file with a corrupt digit is read from its copy, and does not overwrite the copy", async () => {
   const { disk, write, start, maintain, running } = await volume();
   const { topicId } = running.topics.get("t")!;
   for (const file of [...FILES, "t/.topic-id.json"]) {

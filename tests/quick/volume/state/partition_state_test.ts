@@ -119,7 +119,7 @@ Deno.test("Live segments have increasing offsets and non-decreasing epochs, and 
   }
 });
 
-Deno.test("Other file names are classified, and unknown ones are reported", () => {
+Deno.test("partitionStateOf classifies a partition's index, state, temporary and unknown files", () => {
   const stem = segmentStem(2, 40);
   const orphan = segmentStem(1, 7);
   const state = partitionStateOf([

@@ -7,7 +7,7 @@ import { SimulatedDisk } from "../../../support/simulation/simulated_disk.ts";
 import { loggedLines } from "../../network/server/toy_broker.ts";
 import { HookedDisk } from "../../storage/support.ts";
 
-Deno.test("Missing state files cost one listing for each poll, and a new or changed one is in effect after a second", async () => {
+Deno.test("Polling for missing config files takes one listing, and finds a quota change within a second", async () => {
   const clock = new SimulatedClock();
   const random = new SeededRandom(1);
   const volume = new SimulatedDisk({ random });
@@ -37,7 +37,7 @@ Deno.test("Missing state files cost one listing for each poll, and a new or chan
   }
 });
 
-Deno.test("A change preserves another broker's first change, despite a cached lookup of the missing file", async () => {
+Deno.test("A quota change keeps another broker's quota, although the quota file is cached as missing", async () => {
   const clock = new SimulatedClock();
   const random = new SeededRandom(1);
   const volume = new SimulatedDisk({ random });

@@ -233,7 +233,7 @@ async function wakeReplacedBroker(flaws: Flaws): Promise<void> {
   await machines.world.verifyAfterRestart();
 }
 
-Deno.test("A replaced broker that wakes up loses no record, but would if its clocks had stood still", async () => {
+Deno.test("A paused broker that resumes after a failover loses no record, unless its clocks stopped too", async () => {
   await wakeReplacedBroker({});
   await assert.rejects(wakeReplacedBroker({ clocksStop: true }), { name: "Violation" });
 });

@@ -151,7 +151,7 @@ simulation("A hung data folder blocks no other", { otherFolders: ["/other"] }, a
   await world.until("the hung partitions", async () => await world.write("spread", count) === count);
 });
 
-simulation("An assignment that could not be applied is applied later", {}, async (world) => {
+simulation("A broker retries an assignment that it could not apply because of a read error", {}, async (world) => {
   const { topics } = world.processes.get(world.nodeIds.at(-1)!)!.node!.metadata;
   const reloadEach = topics.reloadEach.bind(topics);
   const exists = () => world.processes.get(0)!.node!.metadata.topics.get("new") !== undefined;

@@ -77,7 +77,7 @@ troubleTest("Emptied control files are rebuilt at startup, or need kaas repair i
   });
 });
 
-troubleTest("After a kill, a changed byte in the sixth of 20 records costs no other record", true, async () => {
+troubleTest("After SIGKILL, a corrupt batch gets CORRUPT_MESSAGE, and later records are served", true, async () => {
   await withCluster({ brokerCount: 1, settings }, async (cluster) => {
     const [broker] = cluster.brokers;
     const values = Array.from({ length: 21 }, (_, offset) => `record ${offset}`);

@@ -223,7 +223,7 @@ Deno.test("A deposed owner that keeps writing corrupts nothing, during or after 
   }
 });
 
-Deno.test("An owner paused in a snapshot loses nothing by resuming at any step of the takeover", async () => {
+Deno.test("A journal loses no entry if its paused former owner resumes at any step of a takeover", async () => {
   const { changes, states } = historyOf(40);
   for (let heldAt = 1; heldAt <= 40; heldAt++) {
     for (let resumedAt = 1; resumedAt <= 16; resumedAt++) {

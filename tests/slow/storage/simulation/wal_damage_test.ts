@@ -127,7 +127,7 @@ function flipped(position: number) {
   return (bytes: Uint8Array) => bytes.with(position, bytes[position] ^ 4);
 }
 
-Deno.test("A flipped bit in a WAL entry affects only its partition, and one in a table affects none", async () => {
+Deno.test("A flipped bit in a WAL's records affects one partition, and one in its commit metadata none", async () => {
   for (const [name, entries] of await entriesByFile()) {
     for (const { filePosition, isTable } of entries) {
       for (const distance of [17, ENTRY_HEADER_BYTES + 5]) {
@@ -317,7 +317,7 @@ Deno.test("Truncation is detected in each WAL file that holds one of the last co
   }
 });
 
-Deno.test("A WAL that is put back with a torn commit leaves no gap", () =>
+Deno.test("Putting back a lost WAL that has a torn commit recovers its records without an offset gap", () =>
   forEachSeed(20, async (seed) => {
     const { world, leader } = await WalWorld.create({ seed });
     await leader.write();

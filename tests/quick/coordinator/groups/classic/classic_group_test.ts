@@ -182,7 +182,7 @@ Deno.test("Without a configured initial rebalance delay, the first member waits 
   }, { settings: { initialDelayMs: null } }));
 
 for (const [gapMs, generationId] of [[50, 1], [900, 2]]) {
-  Deno.test(`Without a configured delay, members that start ${gapMs} ms apart meet in generation ${generationId}`, () =>
+  Deno.test(`With no initial rebalance delay set, members that join ${gapMs} ms apart end in generation ${generationId}`, () =>
     withGroups(async (world) => {
       const join = (id = "") => world.join("g", { id, rebalanceMs: 60_000, sessionMs: 30_000 });
       const joins = [await join()];

@@ -63,7 +63,7 @@ Deno.test("One busy partition on a fast disk, and lone records on a slow volume,
   assert.deepEqual(leader.disk.matching(/wal/), []);
 });
 
-Deno.test("Commits are acknowledged in order, and no more than one for each file are in flight", async () => {
+Deno.test("WAL commits are acknowledged in order, with at most one in flight per WAL file", async () => {
   const { world, leader, syncs, writes, acknowledged } = await fullPipeline([0]);
   const fifth = leader.write([1]);
   for (const lane of [3, 1]) syncs[lane].resolve(false);
@@ -77,7 +77,7 @@ Deno.test("Commits are acknowledged in order, and no more than one for each file
   await world.survivesCrash();
 });
 
-Deno.test("A later commit that is durable while an earlier commit is torn is not damage", () =>
+Deno.test("WAL recovery reports no damage if an unacknowledged commit is torn and a later one is durable", () =>
   forEachSeed(20, async (seed) => {
     const { world, syncs, acknowledged } = await fullPipeline([0, 1], { seed });
     for (const { resolve } of syncs.slice(1 + seed % 3)) resolve(false);
@@ -122,7 +122,7 @@ for (const [name, interrupt] of Object.entries(interruptions)) {
     }));
 }
 
-Deno.test("A log's write-back delays its commits only if the write-back is stuck", async () => {
+Deno.test("A partition's WAL write-back delays its appends only after it has hung for seconds", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 2 });
   await leader.write();
   const resume = leader.disk.hang(/^sync .*t\/0\/.*log$/);
@@ -154,7 +154,7 @@ Deno.test("WAL commits continue while the commit barrier is held, but the high w
   await world.survivesCrash();
 });
 
-Deno.test("An idle log drops its WAL pointer, and a log with regular pauses keeps it", async () => {
+Deno.test("An idle log removes its reference to the WAL, unless it is regularly written to again", async () => {
   const { world, leader } = await WalWorld.create({ partitions: 1 });
   const hasPointer = async () => (await world.disk.list("/data/t/0")).some(({ name }) => name.endsWith(".wal"));
   const kept = [];
@@ -167,7 +167,7 @@ Deno.test("An idle log drops its WAL pointer, and a log with regular pauses keep
   await world.survivesCrash();
 });
 
-Deno.test("A removed WAL folder harms no log that has been written back since", async () => {
+Deno.test("Removing the WAL folder loses no record that has since been written back to its segment", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
   await world.disk.remove("/data/.wal@kaas", { recursive: true });

@@ -120,7 +120,7 @@ Deno.test("A successor reads a WAL once for all its partitions, closes it, and k
   assert.equal(world.disk.openHandles, 0);
 });
 
-Deno.test("A successor that is deposed during its replay, or whose WAL is swept meanwhile, does no harm", async () => {
+Deno.test("No record is lost if a new leader is deposed, or the WAL is cleaned up, during a WAL replay", async () => {
   for (const hungCall of [/^write .*log$/, /^read .*wal$/]) {
     const { world } = await withLoggedRecords();
     await world.crash();
@@ -137,7 +137,7 @@ Deno.test("A successor that is deposed during its replay, or whose WAL is swept 
   }
 });
 
-Deno.test("A deposed leader's commits, write-backs and removals change nothing", async () => {
+Deno.test("A deposed leader acknowledges nothing, and its WAL write-back and cleanup lose no record", async () => {
   const { world, leader } = await withLoggedRecords();
   await leader.logs[0].flush();
   await leader.write();

@@ -35,7 +35,7 @@ Deno.test("A request, or a transaction's markers, take one sync however many par
   }
 });
 
-Deno.test("Batches that arrive during a sync share the next, also in the partitions of that sync", async () => {
+Deno.test("Batches that arrive during a WAL sync share the next sync, whatever their partition", async () => {
   const { leader } = await WalWorld.create({ partitions: 2 });
   await leader.write();
   leader.disk.calls = [];
@@ -116,7 +116,7 @@ for (const trouble of ["hung", "failing", "abandoned"]) {
 }
 
 for (const trouble of ["hangs", "fails", "is removed"]) {
-  Deno.test(`While the WAL ${trouble}, partitions sync by themselves; later they use it again`, async () => {
+  Deno.test(`While the WAL ${trouble}, partitions sync their own segments, and later use the WAL again`, async () => {
     const { world, leader } = await WalWorld.create();
     await leader.write();
     await world.pass(1000);
@@ -195,7 +195,7 @@ Deno.test("A planned move reads no WAL, and a clean stop leaves none", async () 
   await world.survivesCrash();
 });
 
-Deno.test("Maintenance opens an unused partition that depends on a WAL, whatever its retention", async () => {
+Deno.test("An unopened partition with records in a WAL is due for a retention check, whatever its config", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write([0]);
   await world.crash();

@@ -50,7 +50,7 @@ async function raceAll(flaw: Flaw = () => ({})): Promise<void> {
   }
 }
 
-Deno.test("After a successor has acquired the fence, the former owner changes nothing", () => raceAll());
+Deno.test("A folder's former owner cannot change its files once a successor has fenced it", () => raceAll());
 
 const canaries: Record<string, Flaw> = {
   "revokes by rename": (disk) => ({
@@ -74,7 +74,7 @@ for (const [name, flaw] of Object.entries(canaries)) {
   Deno.test(`The simulation detects a fence that ${name}`, () => assert.rejects(raceAll(flaw), /late change of/));
 }
 
-Deno.test("Fences of different roles share a folder, an equal epoch deposes the owner, and a release leaves only the files", async () => {
+Deno.test("Fence.acquire() fences only the same role, even at an equal epoch, and release() cleans up", async () => {
   const disk = new SimulatedDisk({ random: new SeededRandom(1) });
   await disk.makeFolder("/t");
   const acquire = (role: string, epoch: number) => Fence.acquire(disk, "/t", { role, epoch });

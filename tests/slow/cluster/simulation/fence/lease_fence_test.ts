@@ -41,7 +41,7 @@ const operations: Record<string, (lease: HeldLease, disk: Disk) => Promise<unkno
 };
 
 for (const [name, operation] of Object.entries(operations)) {
-  Deno.test(`A late ${name} changes nothing once the lease has another holder`, () =>
+  Deno.test(`A deposed controller's late ${name} changes no file once the lease has another holder`, () =>
     assertFenced(async ({ ownerDisk, rivalDisk, clock }) => {
       await ownerDisk.makeFolder(FOLDER);
       const lease = await acquire(ownerDisk, clock, "owner");
@@ -53,7 +53,7 @@ for (const [name, operation] of Object.entries(operations)) {
     }));
 }
 
-Deno.test("A late candidate does not replace the lease of the winner", () =>
+Deno.test("A delayed controller candidate does not overwrite the lease of the election's winner", () =>
   assertFenced(async ({ ownerDisk, rivalDisk, clock }) => {
     await ownerDisk.makeFolder(FOLDER);
     let winner: HeldLease;

@@ -114,7 +114,7 @@ const rivals: Record<string, (rival: Broker, owner: Broker) => Promise<unknown>>
       await rival.partition.relinquish();
     }
   },
-  async "the next topic of its name"(rival) {
+  async "a recreated topic"(rival) {
     // The old files stay, as they do while a broker has them open.
     await rival.store.locked("t", (fence) => rival.store.deleteTopic(fence, OLD, () => new Promise(() => {})));
     await rival.store.createTopic(NEW);
@@ -124,7 +124,7 @@ const rivals: Record<string, (rival: Broker, owner: Broker) => Promise<unknown>>
 
 for (const [operation, steps] of Object.entries(operations)) {
   for (const [who, depose] of Object.entries(rivals)) {
-    Deno.test(`A late ${operation} changes nothing for ${who}`, () =>
+    Deno.test(`A deposed leader's late ${operation} changes no file of ${who}`, () =>
       assertFenced(async ({ ownerDisk, rivalDisk, clock }) => {
         const owner = await startBroker(ownerDisk, clock, 1);
         const rival = await startBroker(rivalDisk, clock, 2);
