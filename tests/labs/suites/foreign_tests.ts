@@ -11,10 +11,10 @@ export interface Outcome {
 /** The tests mostly wait. */
 const AT_A_TIME = 6;
 
-/**
- * Reports each verdict as a step. Some tests allow a change of topics only a second, or expect that nobody else changes
- * the cluster. So a test that fails beside the others runs again alone, and only that verdict counts.
- */
+/** These tests of librdkafka and kafka-go list or change the groups, topics or ACLs of the whole cluster. */
+const ALONE = ["0019", "0081", "TestClientListGroups", "TestListRe"];
+
+/** Reports each verdict as a step. */
 export async function runForeignTests(
   t: Deno.TestContext,
   names: readonly string[],
@@ -26,17 +26,9 @@ export async function runForeignTests(
       await t.step({ name, fn, sanitizeExit: false });
     }
   };
-  const queue = names.values();
-  const disturbed: string[] = [];
+  const queue = names.filter((name) => !ALONE.includes(name)).values();
   await Promise.all(Array.from({ length: AT_A_TIME }, async () => {
-    for (const name of queue) {
-      const outcome = await run(name);
-      if (outcome.verdicts.values().every((verdict) => verdict === "PASSED")) await report(outcome);
-      else disturbed.push(name);
-    }
+    for (const name of queue) await report(await run(name));
   }));
-  for (const name of disturbed) {
-    console.log(`${name} failed beside the others, and runs again alone`);
-    await report(await run(name));
-  }
+  for (const name of names.filter((name) => ALONE.includes(name))) await report(await run(name));
 }
