@@ -119,6 +119,18 @@ async function survivesRestartAndCut(lab: KubeLab): Promise<void> {
   await verify(lab, offsets);
 }
 
+/**
+ * Waits until a broker has answered the controller's heartbeats. A broker can lead partitions before that, but the
+ * controller does not revoke a session that has never answered, and waits for its expiry instead.
+ */
+async function untilControllerReaches(lab: KubeLab, broker: number): Promise<void> {
+  const url = `/api/v1/namespaces/kaas/pods/kaas-broker-${broker}:9980/proxy/metrics`;
+  const heartbeats = /^kaas_request_duration_seconds_count\{request="BrokerHeartbeat"\} (\d+)/m;
+  // The controller sends several heartbeats a second. Other brokers send only a few, when something changes.
+  const hasAnswered = async () => Number(heartbeats.exec(await lab.kubectl("get", "--raw", url))?.[1]) >= 20;
+  await until(hasAnswered, "the controller's heartbeats", TIMEOUT_MS);
+}
+
 async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
   await lab.install({ broker, controller: { replicas: 1 } });
   await createTopics(lab, "orders");
@@ -134,6 +146,7 @@ async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
       await progress();
     };
 
+    await untilControllerReaches(lab, victim);
     await lab.killContainer(victim);
     await revokedAsOneThat("refuses connections");
     // The partitions are still even just after the revocation, so they do not show that the broker is back.
@@ -143,6 +156,7 @@ async function survivesKillAndDeadNode(lab: KubeLab): Promise<void> {
     }
     await lab.untilLed("orders", EVEN);
 
+    await untilControllerReaches(lab, victim);
     await lab.run("off", nodes[victim]);
     await revokedAsOneThat("is silent").finally(() => lab.run("on", nodes[victim]));
     await lab.untilLed("orders", EVEN);
