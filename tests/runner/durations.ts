@@ -73,14 +73,15 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/upgrade/fixture_test.ts": 61,
 };
 
-/** The other long files, and the folders of the quick suite whose files share a long process. */
+/** The other long files, at their full size if they have one, and the longest folders of the quick suite. */
 export const LONG_JOBS: Readonly<Record<string, number>> = {
   "tests/clients/backup/s3_test.ts": 187,
   "tests/clients/libraries/kafka_streams_test.ts": 147,
-  "tests/clients/tools/import_running_kafka_test.ts": 203,
+  "tests/clients/tools/import_running_kafka_test.ts": 250,
   "tests/kubernetes/election_test.ts": 135,
   "tests/kubernetes/lifecycle_test.ts": 124,
   "tests/kubernetes/operator_test.ts": 270,
+  "tests/labs/suites/librdkafka_test.ts": 678,
   "tests/quick/broker": 98,
   "tests/quick/cli": 50,
   "tests/quick/coordinator": 36,
@@ -89,10 +90,11 @@ export const LONG_JOBS: Readonly<Record<string, number>> = {
   "tests/quick/storage": 95,
   "tests/quick/wire": 170,
   "tests/slow/backup/backup_model_test.ts": 161,
-  "tests/slow/backup/lost_objects_test.ts": 213,
+  "tests/slow/backup/interrupted_switch_test.ts": 332,
+  "tests/slow/backup/lost_objects_test.ts": 587,
   "tests/slow/cli/import_cluster_test.ts": 177,
   "tests/slow/cli/import_comparison_test.ts": 169,
-  "tests/slow/limits/greedy_clients_test.ts": 186,
-  "tests/slow/limits/heavy_use_test.ts": 169,
+  "tests/slow/limits/greedy_clients_test.ts": 1315,
+  "tests/slow/limits/heavy_use_test.ts": 360,
   "tests/slow/upgrade/earlier_versions_test.ts": 192,
 };

@@ -33,13 +33,16 @@ export const SECOND_ROUND = [
 /** At its full size this test takes an hour, and little CPU time. `soak` runs it once, beside its rounds. */
 export const LONG_USE = "tests/slow/limits/long_use_test.ts";
 
-/** These labs simulate whole machines, which would miss their deadlines if other tests took the CPU. */
-const LABS_OF_MACHINES = ["tests/labs/nfs", "tests/labs/nodes"];
+/**
+ * The first two labs simulate whole machines, which would miss their deadlines if other tests took the CPU. The third may
+ * bundle with the Deno in `DENO`, and up to Deno 2.9.4 the bundler can deadlock on a busy machine.
+ */
+const RUN_ALONE = ["tests/labs/nfs", "tests/labs/nodes", "tests/labs/containers"];
 
-/** Several times as long as the longest job takes on two busy cores. */
+/** About three times as long as the longest job takes on two busy cores. */
 const LIMIT_MINUTES = 15;
 /** For jobs at their full size, and for simulations that wait for a core while the slow suites run. */
-const LONG_LIMIT_MINUTES = 45;
+const LONG_LIMIT_MINUTES = 60;
 
 /** Returns the jobs of a tier, longest first. With `paths`, returns the files under them, whatever their suite. */
 export function planJobs(tier: Tier, paths: readonly string[] = []): Job[] {
@@ -65,7 +68,7 @@ export function batchesOf(jobs: readonly Job[]): Job[][] {
 
 /** Whether `release` runs a file after the others, and alone. */
 export function needsAllCores(file: string): boolean {
-  return LABS_OF_MACHINES.some((path) => isUnder(file, path));
+  return RUN_ALONE.some((path) => isUnder(file, path));
 }
 
 /** Returns the folder of tests/ that holds a file. */
