@@ -180,7 +180,7 @@ function chaos(name: string, run: (group: Group) => Promise<void>): void {
     name,
     ignore,
     fn: async () => {
-      const group = await Group.create(name.replaceAll(/[^a-z]+/g, "-").slice(0, 60));
+      const group = await Group.create(crypto.randomUUID());
       try {
         await run(group);
         await group.end();
