@@ -5,6 +5,7 @@ import { backupBenchmark } from "./benchmarks/backup.ts";
 import { clientFailuresBenchmark } from "./benchmarks/client_failures.ts";
 import { compactionBenchmark } from "./benchmarks/compaction.ts";
 import { compareBenchmark } from "./benchmarks/compare.ts";
+import { fullPartitionsBenchmark } from "./benchmarks/full_partitions.ts";
 import { groupsBenchmark } from "./benchmarks/groups.ts";
 import { idleGroupsBenchmark } from "./benchmarks/idle_groups.ts";
 import { importBenchmark } from "./benchmarks/import.ts";
@@ -25,6 +26,7 @@ const benchmarks = [
   nfsBenchmark,
   movesBenchmark,
   partitionsBenchmark,
+  fullPartitionsBenchmark,
   lostLeadersBenchmark,
   rollingRestartBenchmark,
   clientFailuresBenchmark,

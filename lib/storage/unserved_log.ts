@@ -34,7 +34,7 @@ export function withUnservedLog<T>(
       resources: resources?.shared,
       leaderEpoch: Math.max(state.epoch, manifest.value?.epoch ?? 0) + 1,
     });
-    return await use(log).finally(() => log.abandon());
+    return await log.tidy().then(() => use(log)).finally(() => log.abandon());
   };
   const isRetriable = (error: unknown, failures: number) => error instanceof FencedError && failures < attempts;
   return retry(clock, attempt, { backoff: BACKOFF, isRetriable });

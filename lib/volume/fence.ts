@@ -89,6 +89,10 @@ export function emptyFile(path: string): NewFile {
   return { path, create: async (temporary, disk) => await (await disk.open(temporary, "create")).close() };
 }
 
+export function syncedFile(file: Replacement): NewFile {
+  return { path: file.path, create: (temporary, disk) => writeSynced(disk as Disk, temporary, file) };
+}
+
 let names = 0;
 
 /** The right to change the files of one folder. Methods take full paths, and throw {@link FencedError} or {@link DiskError}. */

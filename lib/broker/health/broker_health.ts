@@ -18,7 +18,6 @@ import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import { folderStatus } from "../metrics/folder_metrics.ts";
 import type { AssignmentView } from "../partitions/assignment_view.ts";
 import type { PartitionStorage } from "../partitions/create_storage.ts";
-import type { Leadership } from "../partitions/leadership.ts";
 import type { PartitionStatus } from "../partitions/partition_status.ts";
 
 /** A partition as `/partitions` shows it. */
@@ -38,7 +37,6 @@ export interface MonitoredNode {
   readonly membership: Membership;
   readonly controller: EmbeddedController;
   readonly assignment: AssignmentView;
-  readonly leadership: Leadership;
   readonly topics: Topics;
   readonly storage: PartitionStorage;
   readonly lostFiles: Set<string>;
@@ -149,7 +147,7 @@ export class BrokerHealth implements HealthSource {
 
   #healthState(): BrokerHealthState {
     const node = this.#node;
-    const toOpen = node?.leadership.pendingTakeovers ?? 0;
+    const toOpen = node?.storage.partitions.takeovers.size ?? 0;
     const isStarted = this.#isServing;
     if (isStarted && toOpen === 0) this.#isOpening = false;
     return {

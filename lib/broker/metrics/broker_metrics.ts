@@ -104,6 +104,11 @@ export function createBrokerMetrics(
     yield* clientLimitMetrics(memory, yielder);
     yield* traffic.metrics(maxTopics);
     for (const source of [requests, led, lag, shares, moves, prompts, states]) yield* source.metrics();
+    yield gauge(
+      "kaas_uncheckpointed_bytes",
+      "Bytes of the open logs that successors would scan after a crash.",
+      storage.checkpoints.uncheckpointedBytes,
+    );
     yield* folderMetrics(guardedDisk, resources, wals);
     const omitted = { topics: Math.max(0, traffic.size - maxTopics), partitions: led.omitted, groups: lag.omitted };
     yield metricsBy("kind", Object.entries(omitted))

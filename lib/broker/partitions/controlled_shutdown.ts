@@ -9,11 +9,7 @@ import { brokerIdOf } from "../../cluster/membership/worker_ids.ts";
 import { partitionKey } from "../../partition_state.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
 import type { AssignmentView } from "./assignment_view.ts";
-import type { Partitions } from "./partitions.ts";
 import type { WalSweeper } from "./wal_sweeper.ts";
-
-/** Long enough for another broker to become the controller. */
-const FINISH_MOVES_MS = 3000;
 
 export interface ControlledShutdownOptions {
   readonly clock: Clock;
@@ -22,7 +18,6 @@ export interface ControlledShutdownOptions {
   readonly membership: Membership;
   readonly brokers: LeaseWatch<BrokerRecord>;
   readonly assignment: AssignmentView;
-  readonly partitions: Partitions;
   readonly walSweeper: Pick<WalSweeper, "sweepNow">;
 }
 
@@ -42,35 +37,6 @@ export class ControlledShutdown {
 
   /** Hands everything over to the other brokers, if there are any. Gives up on the drain after `timeoutMs`. */
   async handOver(timeoutMs: number): Promise<void> {
-    await this.#drain(timeoutMs);
-    await this.finishMoves();
-  }
-
-  /**
-   * Waits until no partition is on its way from or to this broker. A handover leaves the manifest and the producer
-   * snapshot to the next leader, so that leader must not exit before the partition has arrived.
-   */
-  async finishMoves(): Promise<void> {
-    const { clock, logger, guardedDisk, membership, assignment } = this.options;
-    if (!this.#expectsMoves()) return;
-    void membership.report.drain(true);
-    const deadline = clock.monotonicMs() + FINISH_MOVES_MS;
-    while (this.#expectsMoves() && membership.isValid() && !guardedDisk.hang && clock.monotonicMs() < deadline) {
-      await finishesWithin(clock, LEASE_POLL_MS, assignment.nextChange());
-    }
-    if (this.#expectsMoves()) logger.info("stopping before the controller has confirmed that all moves are finished");
-  }
-
-  #expectsMoves(): boolean {
-    const { membership, assignment, partitions } = this.options;
-    if ([...partitions.all()].some(({ isLeaving }) => isLeaving)) return true;
-    const live = assignment.latest?.brokers.filter(({ health }) => health !== "dead") ?? [];
-    if (live.length <= 1 || assignment.isDrained(membership.nodeId)) return false;
-    // Once the controller knows that all brokers drain, it only finishes the moves that have begun.
-    return live.some(({ health }) => health === "alive") || assignment.partitions.moving().length > 0;
-  }
-
-  async #drain(timeoutMs: number): Promise<void> {
     const { clock, logger, guardedDisk, membership, assignment, walSweeper } = this.options;
     const total = assignment.dutyCount;
     const others = () => this.successors();

@@ -12,6 +12,7 @@ import type { Topics } from "../../cluster/topics/topic_registry.ts";
 import type { FolderTopicStore } from "../../cluster/topics/topic_store.ts";
 import type { BrokerConfig } from "../../config/broker_config.ts";
 import { bufferSizes } from "../../config/memory_plan.ts";
+import { CheckpointScheduler, SCAN_BUDGET_BYTES } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import { defaultLogConfig, type LogConfig, logConfigOf } from "../../storage/log/log_config.ts";
 import { FolderResources, type ResourceLimits } from "../../storage/log/resources.ts";
@@ -45,6 +46,7 @@ export interface CreateStorageOptions {
 export interface PartitionStorage {
   readonly partitions: Partitions;
   readonly resources: FolderResources;
+  readonly checkpoints: CheckpointScheduler;
   readonly wals: WriteAheadLogs;
   readonly moves: PartitionMoves;
   /** The partitions that wait to be healed. */
@@ -62,6 +64,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
   const resources = storageResources(clock, batchThread, yielder, { ...sizes.logs, remote });
   const maxSetBytes = sizes.walSetBytes;
   const wals = new WriteAheadLogs(platform, { guardedDisk, membership, barrier, resources, maxSetBytes });
+  const checkpoints = new CheckpointScheduler(clock, SCAN_BUDGET_BYTES / config.workers);
   const moves = new PartitionMoves(clock);
   const suspects = new Set<Partition>();
   const changes = new PartitionChanges<Partition>(clock, barrier);
@@ -76,6 +79,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     clock,
     logger,
     resources,
+    checkpoints,
     wals,
     guardedDisk,
     logConfigOf: logConfigLookup(topics, config),
@@ -85,7 +89,7 @@ export async function createStorage(platform: Platform, options: CreateStorageOp
     barrier,
     onStalled: (partition) => stalls.stalled(partition, () => membership.isValid()),
   });
-  return { partitions, resources, wals, moves, suspects, changes };
+  return { partitions, resources, checkpoints, wals, moves, suspects, changes };
 }
 
 /** Returns a function that gives the current log settings of a topic, or the defaults if it is unknown. */

@@ -32,8 +32,6 @@ import type { Arrival } from "./partition_moves.ts";
 import type { Partitions } from "./partitions.ts";
 import type { TopicPropagation } from "./topic_propagation.ts";
 
-/** Limit of concurrent takeovers of partitions that no client has requested yet. */
-const TAKEN_OVER_AT_ONCE = 32;
 /** The number of incoming handovers that are pending here is reported to the controller in steps of this size. */
 const REPORTED_TAKEOVERS = 8;
 /** Pause before an assignment is applied again after an error. */
@@ -67,11 +65,8 @@ export class Leadership implements TopicListener, MembershipListener {
   readonly #ledShards = new Map<string, { readonly epoch: number; handedOver: boolean }>();
   readonly #applying = new Mutex();
   #newest: Assignment | null = null;
-  /** The partitions to take over. Clients were using those that have been handed over, which therefore come first. */
-  #queues = { handedOver: [] as Partition[], others: [] as Partition[] };
   /** The handovers that are queued or running. */
   #handovers = 0;
-  #takingOver = 0;
   #stopped = false;
   readonly #firstApplied = Promise.withResolvers<void>();
   /** Resolves when the first assignment for this session has been applied. */
@@ -81,11 +76,6 @@ export class Leadership implements TopicListener, MembershipListener {
     options.topics.subscribe(this);
     options.membership.listen(this);
     options.membership.report.addSource(() => ({ takeovers: this.#handovers - this.#handovers % REPORTED_TAKEOVERS }));
-  }
-
-  /** Number of queued and running takeovers. */
-  get pendingTakeovers(): number {
-    return this.#queues.handedOver.length + this.#queues.others.length + this.#takingOver;
   }
 
   /** Applies an assignment after all earlier ones. */
@@ -153,8 +143,6 @@ export class Leadership implements TopicListener, MembershipListener {
     this.#led = new PartitionMap();
     this.#followed = null;
     this.#ledShards.clear();
-    this.#handovers -= this.#queues.handedOver.length;
-    this.#queues = { handedOver: [], others: [] };
     this.options.assignment.notify();
     await Promise.all(closing);
   }
@@ -252,7 +240,7 @@ export class Leadership implements TopicListener, MembershipListener {
         const led = partitions.lead({ topic, topicId, index: partition, folder, leaderEpoch: epoch, arrival });
         // A failed topic deletion makes this broker lead the same epoch again. A released epoch must stay closed.
         if (releasedEpochs.get(topic, partition)?.epoch === epoch) void led.abandon();
-        else if (arrival !== undefined || (former !== undefined && former.broker !== name)) this.#takeOverSoon(led);
+        else if (arrival !== undefined || (former && former.broker !== name)) void this.#takeOverSoon(led);
       }
       if (moveTo !== undefined) this.#handOver(entry);
     }
@@ -271,7 +259,7 @@ export class Leadership implements TopicListener, MembershipListener {
     const unused = entries.filter(({ broker, topic, partition, epoch, moveTo }) => {
       if (broker !== membership.name || moveTo !== undefined) return false;
       const led = partitions.get(topic, partition);
-      return led?.state === "unopened" && led.leaderEpoch === epoch && led.arrival?.handover === undefined;
+      return led?.state === "unopened" && led.leaderEpoch === epoch;
     });
     if (unused.length === 0) return;
     for (const { topic, partition } of unused) void partitions.get(topic, partition)!.abandon();
@@ -298,7 +286,7 @@ export class Leadership implements TopicListener, MembershipListener {
     const { partitions, membership, logger } = this.options;
     const led = partitions.get(topic, partition);
     if (led === undefined || led.leaderEpoch !== epoch || led.isLeaving) return;
-    const closing = led.relinquish({ hasSuccessor: true }).catch((error) => {
+    const closing = led.relinquish().catch((error) => {
       if (!(error instanceof DiskError)) throw error;
       logger.error("failed to close partition cleanly", { topic, partition, error: errorText(error) });
     });
@@ -336,25 +324,12 @@ export class Leadership implements TopicListener, MembershipListener {
     }
   }
 
-  #takeOverSoon(partition: Partition): void {
-    if (partition.arrival?.handover) this.#handovers++;
-    this.#queues[partition.arrival?.handover ? "handedOver" : "others"].push(partition);
-    if (this.#takingOver < TAKEN_OVER_AT_ONCE) void this.#takeOverQueued();
-  }
-
-  async #takeOverQueued(): Promise<void> {
-    this.#takingOver++;
-    try {
-      for (;;) {
-        const handedOver = this.#queues.handedOver.shift();
-        const next = handedOver ?? this.#queues.others.shift();
-        if (next === undefined) return;
-        await next.opened();
-        if (handedOver && this.#handovers-- % REPORTED_TAKEOVERS === 0) void this.options.membership.report.publish();
-      }
-    } finally {
-      this.#takingOver--;
-    }
+  async #takeOverSoon(partition: Partition): Promise<void> {
+    const { partitions, membership } = this.options;
+    const isHandover = partition.arrival?.handover !== undefined;
+    if (isHandover) this.#handovers++;
+    await partitions.takeovers.openWhenRoom(partition);
+    if (isHandover && this.#handovers-- % REPORTED_TAKEOVERS === 0) void membership.report.publish();
   }
 
   #isServedOrGone(topic: Topic, firstPartition: number): boolean {

@@ -17,6 +17,7 @@ import { errorText, type Logger } from "../../base/observability/logger.ts";
 import type { OffsetRange } from "../../base/offset_range.ts";
 import type { DataFolders } from "../../cluster/topics/data_folders.ts";
 import { segmentFileName } from "../../partition_state.ts";
+import type { CheckpointScheduler } from "../../storage/checkpoint_scheduler.ts";
 import type { CommitBarrier } from "../../storage/commit_barrier.ts";
 import type { HealingOptions } from "../../storage/image/healing.ts";
 import type { LogConfig } from "../../storage/log/log_config.ts";
@@ -30,15 +31,14 @@ import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { closedSize } from "../../storage/unopened_log.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError, ignoreDiskError, isGone } from "../../volume/disk/disk.ts";
-import { Fence, FencedError } from "../../volume/fence.ts";
+import { type Fence, FencedError } from "../../volume/fence.ts";
 import type { FolderSpace } from "../../volume/isolation/folder_space.ts";
 import type { GuardedDisk } from "../../volume/isolation/guarded_disk.ts";
-import type { DeferredCheckpoints } from "./deferred_checkpoints.ts";
 import type { PartitionChanges } from "./partition_changes.ts";
 import type { Arrival, PartitionMoves } from "./partition_moves.ts";
 import type { PartitionStateName, PartitionStatus } from "./partition_status.ts";
 import type { PartitionWatcher, ReadablePartition } from "./readable_partition.ts";
-import { TakeoverQueue } from "./takeover_queue.ts";
+import type { TakeoverQueue } from "./takeover_queue.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
 
 /** How long a request waits for a partition to open before it gets a retriable error. */
@@ -59,6 +59,7 @@ export interface PartitionsOptions {
   readonly logger: Logger;
   /** Resource limits shared by all logs. */
   readonly resources: FolderResources;
+  readonly checkpoints: CheckpointScheduler;
   readonly wals: Pick<WriteAheadLogs, "in">;
   /** Knows which partitions are hung and which data folders are full. */
   readonly guardedDisk: Pick<GuardedDisk, "isHung" | "spaceAt">;
@@ -91,9 +92,7 @@ export interface PartitionsBackup {
 export interface SharedOptions extends PartitionsOptions {
   /** When each open in progress began, in monotonic ms; oldest first. */
   readonly openings: Map<Partition, number>;
-  /** By the id of the data folder, so that a hung folder does not hold up the others. The home folder has none. */
-  readonly takeovers: Map<string | null, TakeoverQueue>;
-  readonly checkpoints: DeferredCheckpoints;
+  readonly takeovers: TakeoverQueue;
   /** Called when a request has started to open a log. */
   onFirstUse(partition: Partition): void;
   /** Called when an assertion has failed. */
@@ -317,18 +316,19 @@ export class Partition implements ReadablePartition, AssignedPartition {
     const beganMs = this.options.clock.monotonicMs();
     this.#enter({ name: "opening", log: null, failure: this.failure, beganMs }, "the takeover is running");
     this.#settled = this.#takeOver(handover);
+    void this.options.takeovers.track(this, this.unlessHung(this.#settled));
     if (user === "request") this.options.onFirstUse(this);
   }
 
   /** Runs a takeover, and enters the state that follows. Never rejects, which would fail every attempt to close. */
   async #takeOver(handover: Handover | undefined): Promise<void> {
-    const { clock, openings } = this.options;
+    const { clock, folders, openings, takeovers } = this.options;
     const beganMs = clock.monotonicMs();
     openings.set(this, beganMs);
     try {
       await this.#settled;
-      const queue = await this.#takeoverQueue();
-      const log = await queue.run(() => this.#recover(handover));
+      const folderId = await folders.recordedFolderOf(this.folder).catch(ignoreDiskError) ?? null;
+      const log = await takeovers.run(folderId, () => this.#recover(handover));
       if (this.#wantsLog) this.#serve(log, beganMs);
       else await log.abandon();
     } catch (error) {
@@ -338,13 +338,6 @@ export class Partition implements ReadablePartition, AssignedPartition {
     }
   }
 
-  async #takeoverQueue(): Promise<TakeoverQueue> {
-    const { clock, folders, takeovers } = this.options;
-    const id = await folders.recordedFolderOf(this.folder).catch(ignoreDiskError) ?? null;
-    if (!takeovers.has(id)) takeovers.set(id, new TakeoverQueue(clock));
-    return takeovers.get(id)!;
-  }
-
   /** Whether a running takeover is still wanted: the partition has been neither closed nor released. */
   get #wantsLog(): boolean {
     return this.state === "opening" || this.state === "relinquishing";
@@ -352,7 +345,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
 
   /** @throws {FencedError} if the takeover is no longer wanted, or the topic is gone @throws {DiskError} */
   async #recover(handover: Handover | undefined): Promise<PartitionLog> {
-    const { clock, logger, resources, barrier, moves } = this.options;
+    const { clock, logger, resources, checkpoints, barrier, moves } = this.options;
     this.#stepStartMs = clock.monotonicMs();
     const fence = await this.#acquireFence();
     this.#directory = fence.folder;
@@ -364,7 +357,7 @@ export class Partition implements ReadablePartition, AssignedPartition {
       resources: resources.at(fence.folder),
       handover,
       assignedMs: this.#assignedMs,
-      defersCheckpoint: true,
+      checkpoints,
       backup: this.#logBackup(),
       walAccess: this.#walAccess(fence.folder),
       barrier,
@@ -397,13 +390,12 @@ export class Partition implements ReadablePartition, AssignedPartition {
   }
 
   #serve(log: PartitionLog, beganMs: number): void {
-    const { checkpoints, guardedDisk, moves } = this.options;
+    const { guardedDisk, moves } = this.options;
     const { scannedBytes, damages } = log.report;
     if (this.state === "relinquishing") this.#enter({ name: "relinquishing", log }, this.#entered.why);
     else this.#enter({ name: "leading", log, beganMs }, `the takeover has read ${scannedBytes} bytes`);
     this.#space = guardedDisk.spaceAt(this.#directory!);
     this.#followHighWatermark(log);
-    if (log.logEndOffset > 0) checkpoints.add(() => this.unlessHung(log.checkpoint()));
     // The settings may have changed during the takeover.
     log.applyConfig(this.options.logConfigOf(this.topic));
     log.markDamaged(this.damagedSegments);
@@ -500,52 +492,35 @@ export class Partition implements ReadablePartition, AssignedPartition {
 
   // Closing.
 
-  /**
-   * Gives up leadership cleanly: makes all accepted records durable, writes the side files, closes all handles.
-   * @param hasSuccessor whether another broker waits to open it
-   */
-  async relinquish({ hasSuccessor = false } = {}): Promise<void> {
-    if (!this.isLeaving) {
-      const hasJustArrived = this.state === "unopened" && this.isArriving;
-      this.#enter({ name: "relinquishing", log: this.openLog }, "another broker takes over");
-      if (hasJustArrived) await this.#takeOverIfSideFilesAreStale();
+  /** Gives up leadership cleanly: makes all accepted records durable, writes the side files, closes all handles. */
+  async relinquish(): Promise<void> {
+    if (!this.isLeaving) this.#enter({ name: "relinquishing", log: this.openLog }, "another broker takes over");
+    await this.#settled;
+    this.#stepStartMs = this.options.clock.monotonicMs();
+    const stopServing = () => this.#stopServing("relinquished");
+    try {
+      await this.#lastLog?.relinquish(stopServing);
+    } finally {
+      stopServing();
+      this.#wake();
     }
-    if (this.openLog === null) await this.#settled;
-    // Do the slow I/O while still serving, so that the close is short.
-    if (hasSuccessor) await this.openLog?.prepareHandover();
-    await this.openLog?.flush();
-    await this.#close("relinquished", (log) => log.relinquish());
-  }
-
-  /** A handover and a crash both leave the manifest and the producer snapshot to the next takeover. */
-  async #takeOverIfSideFilesAreStale(): Promise<void> {
-    const { disk, barrier } = this.options;
-    const handover = this.arrival?.handover;
-    if (handover === undefined) {
-      const entries = await this.located().then((directory) => disk.list(directory)).catch(ignoreDiskError);
-      const hasCrashed = Fence.ownerEpoch(entries ?? [], LEADER_ROLE) !== null;
-      if (!hasCrashed) return;
-    }
-    if (await barrier.confirmSession()) this.#settled = this.#takeOver(handover);
   }
 
   /** Closes all handles without writing, because leadership was lost or the topic was deleted. */
-  abandon(): Promise<void> {
-    return this.#close("abandoned without writing", (log) => log.abandon());
+  async abandon(): Promise<void> {
+    this.#stopServing("abandoned without writing");
+    await this.#settled;
+    // This also ends a relinquish in progress, whose last sync could otherwise be acknowledged in a later session.
+    await this.#lastLog?.abandon();
+    this.#wake();
   }
 
-  async #close(why: string, end: (log: PartitionLog) => Promise<void>): Promise<void> {
-    const state = this.#state;
-    // Abandoning must also end a relinquish in progress. Otherwise its last sync could be acknowledged in a later session.
-    const log = state.name === "closed" ? state.formerLog : state.log;
-    if (state.name !== "closed") this.#enter({ name: "closed", log: null, formerLog: log }, why);
-    await this.#settled;
-    this.#stepStartMs = this.options.clock.monotonicMs();
-    try {
-      if (log !== null) await end(log);
-    } finally {
-      this.#wake();
-    }
+  #stopServing(why: string): void {
+    if (this.state !== "closed") this.#enter({ name: "closed", log: null, formerLog: this.openLog }, why);
+  }
+
+  get #lastLog(): PartitionLog | null {
+    return this.#state.name === "closed" ? this.#state.formerLog : this.#state.log;
   }
 
   // Files, watchers and damage.

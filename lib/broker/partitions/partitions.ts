@@ -1,20 +1,19 @@
 /** The partitions that this broker leads. Each is opened on first use, or just before; see `Partitions.#openAhead`. */
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { DiskError } from "../../volume/disk/disk.ts";
-import { DeferredCheckpoints } from "./deferred_checkpoints.ts";
 import { type AssignedPartition, Partition, type PartitionsOptions, type SharedOptions } from "./partition.ts";
+import { TakeoverQueue } from "./takeover_queue.ts";
 
 /** A burst is this many partitions opened by requests, each within {@link BURST_GAP_MS} of the previous one. */
 const BURST_OPENS = 8;
 const BURST_GAP_MS = 1000;
-/** How many following partitions are opened ahead. Opening ahead also stops at this many opens in progress. */
-const OPENED_AHEAD = 32;
 const RELINQUISHED_AT_ONCE = 64;
 
 /** All partitions that this broker leads, by topic and index. */
 export class Partitions {
   /** Bytes that the background verification has read. */
   verifiedBytes = 0;
+  readonly takeovers: TakeoverQueue;
   readonly #topics = new Map<string, Map<number, Partition>>();
   /** Partitions being closed, by topic and index. */
   readonly #closing = new Map<string, Promise<void>>();
@@ -23,12 +22,11 @@ export class Partitions {
   readonly #shared: SharedOptions;
 
   constructor(private readonly options: PartitionsOptions) {
-    const checkpoints = new DeferredCheckpoints(options.clock);
+    this.takeovers = new TakeoverQueue(options.clock);
     this.#shared = {
       ...options,
       openings: new Map(),
-      takeovers: new Map(),
-      checkpoints,
+      takeovers: this.takeovers,
       onFirstUse: this.#openAhead,
       onViolation: ({ topic, index }, message) => this.#violation ??= `${topic}/${index}: ${message}`,
     };
@@ -79,7 +77,8 @@ export class Partitions {
     const opens = nowMs - this.#burst.lastMs > BURST_GAP_MS ? 1 : this.#burst.opens + 1;
     this.#burst = { opens, lastMs: nowMs };
     if (opens < BURST_OPENS) return;
-    for (let ahead = 1; ahead <= OPENED_AHEAD && this.#shared.openings.size < OPENED_AHEAD; ahead++) {
+    const { room } = this.takeovers;
+    for (let ahead = 1; ahead <= room; ahead++) {
       const next = this.get(topic, index + ahead);
       if (next?.state === "unopened") void next.log("background");
     }

@@ -1,9 +1,17 @@
 /**
- * Runs a data folder's takeovers in the order in which they were asked for. If all ran at once, they would take turns at each
- * file operation, all end together, and meanwhile leave no room for requests.
+ * Paces a broker's takeovers. If all ran at once, they would take turns at each file operation, all end together, and
+ * meanwhile leave no room for requests.
+ *
+ * The takeovers that somebody waits for run in order. Other partitions are opened only while the queue has room.
  */
 
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, finishesWithin } from "../../base/clock.ts";
+import type { Arrival } from "./partition_moves.ts";
+
+interface Partition {
+  readonly arrival: Arrival | undefined;
+  opened(): Promise<void>;
+}
 
 /** Enough to keep the threads of a data folder busy. */
 const AT_ONCE = 64;
@@ -11,28 +19,56 @@ const AT_ONCE = 64;
 const SLOW_MS = 1000;
 
 export class TakeoverQueue {
-  #running = 0;
-  readonly #waiting: (() => void)[] = [];
+  /** By the id of the data folder, so that a hung folder does not hold up the others. The home folder has none. */
+  readonly #folders = new Map<string | null, { count: number; readonly waiting: (() => void)[] }>();
+  /** The partitions that are opening, unless they hang. */
+  readonly #opening = new Set<Partition>();
+  /** Clients were using the partitions that have been handed over, which therefore come first. */
+  readonly #unrequested = { handedOver: [] as (() => void)[], others: [] as (() => void)[] };
 
   constructor(private readonly clock: Clock) {}
 
-  async run<T>(takeOver: () => Promise<T>): Promise<T> {
-    if (this.#running < AT_ONCE) this.#running++;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
-    const turn = Promise.withResolvers<void>();
-    const timer = this.clock.schedule(SLOW_MS, turn.resolve);
-    void turn.promise.then(() => this.#startNext());
-    try {
-      return await takeOver();
-    } finally {
-      timer.cancel();
-      turn.resolve();
-    }
+  /** The number of queued and running takeovers. */
+  get size(): number {
+    return this.#opening.size + this.#unrequested.handedOver.length + this.#unrequested.others.length;
   }
 
-  #startNext(): void {
-    const start = this.#waiting.shift();
-    if (start === undefined) this.#running--;
-    else start();
+  /** How many takeovers that nobody waits for may begin now. */
+  get room(): number {
+    return AT_ONCE / 2 - this.#opening.size;
+  }
+
+  /** Calls {@link Partition.opened} when there is room. */
+  openWhenRoom(partition: Partition): Promise<void> {
+    return new Promise((resolve) => {
+      const queue = this.#unrequested[partition.arrival?.handover ? "handedOver" : "others"];
+      queue.push(() => resolve(this.track(partition, partition.opened())));
+      this.#fillRoom();
+    });
+  }
+
+  /** Counts a partition against the room until `opened` resolves. */
+  async track(partition: Partition, opened: Promise<unknown>): Promise<void> {
+    this.#opening.add(partition);
+    await opened.finally(() => this.#opening.delete(partition));
+    this.#fillRoom();
+  }
+
+  /** Runs a takeover in its turn. */
+  async run<T>(folderId: string | null, takeOver: () => Promise<T>): Promise<T> {
+    const folder = this.#folders.get(folderId) ?? { count: 0, waiting: [] };
+    this.#folders.set(folderId, folder);
+    if (folder.count++ >= AT_ONCE) await new Promise<void>((resolve) => folder.waiting.push(resolve));
+    const takeover = takeOver();
+    await finishesWithin(this.clock, SLOW_MS, takeover).finally(() => {
+      folder.count--;
+      folder.waiting.shift()?.();
+    });
+    return await takeover;
+  }
+
+  #fillRoom(): void {
+    const { handedOver, others } = this.#unrequested;
+    while (this.room > 0 && handedOver.length + others.length > 0) (handedOver.shift() ?? others.shift())!();
   }
 }

@@ -10,11 +10,13 @@ import { errorText } from "../../base/observability/logger.ts";
 import type { LeaseWatch } from "../../cluster/lease/lease_watch.ts";
 import type { BrokerRecord } from "../../cluster/membership/broker_record.ts";
 import type { Membership } from "../../cluster/membership/membership.ts";
-import { neededWals, partitionStateOf } from "../../partition_state.ts";
+import { neededWals } from "../../partition_state.ts";
+import { listedPartitionFolder } from "../../storage/takeover/partition_folder.ts";
+import { LEADER_ROLE } from "../../storage/takeover/takeover.ts";
 import { allFilesOf, readWalFolder, walFolderOf } from "../../storage/wal/wal_files.ts";
 import { type EntriesNeeded, WalFolder } from "../../storage/wal/wal_folder.ts";
 import { ignoreDiskError } from "../../volume/disk/disk.ts";
-import { FencedError } from "../../volume/fence.ts";
+import { Fence, FencedError } from "../../volume/fence.ts";
 import type { Partition } from "./partition.ts";
 import { walNeeds, type WalNeedsOptions } from "./wal_needs.ts";
 import type { WriteAheadLogs } from "./write_ahead_logs.ts";
@@ -58,17 +60,18 @@ export class WalSweeper {
   }
 
   /**
-   * Opens the partitions that need a WAL, so that the health shows a loss before a client meets it. For a broker that has
-   * just started. A sweep finds such partitions only if the WAL's files are still there.
+   * Opens the partitions that a crash has left, for a broker that has just started. The health then shows a loss before a
+   * client meets it, and the scans of several crashes do not add up.
    */
-  async openDependents(): Promise<void> {
+  async openCrashed(): Promise<void> {
     const { disk, partitions } = this.options;
-    const openIfDependent = async (partition: Partition) => {
+    const openIfCrashed = async (partition: Partition) => {
       if (partition.state !== "unopened" || this.#timers.length === 0) return;
-      const files = (await disk.list(await partition.located())).map(({ name }) => ({ name, size: 0 }));
-      if (neededWals(partitionStateOf(files)).length > 0) await partition.opened();
+      const entries = await disk.list(await partition.located());
+      const needsWal = neededWals(listedPartitionFolder(entries).state).length > 0;
+      if (needsWal || Fence.ownerEpoch(entries, LEADER_ROLE) !== null) await partition.opened();
     };
-    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfDependent(one).catch(ignoreDiskError));
+    await mapLimited([...partitions.all()], OPENED_AT_ONCE, (one) => openIfCrashed(one).catch(ignoreDiskError));
   }
 
   /** Sweeps once more, while partitions can still be opened. */

@@ -24,12 +24,9 @@ export function workerCoordination(
 ): Component {
   return inOrder(polling(clock, DESCRIPTOR_POLL_MS, () => descriptors.followWorkers()), {
     start: () => others?.started(),
-    async stop() {
-      if (shutdown.successors().length === 0) {
-        await shutdown.finishMoves();
-        // The controller would otherwise move partitions from stopped workers to workers that are about to stop.
-        void controller.resign();
-      }
+    stop() {
+      // The controller would otherwise move partitions from stopped workers to workers that are about to stop.
+      if (shutdown.successors().length === 0) void controller.resign();
       // `start_broker.ts` awaits the same shutdown later, and throws its failure.
       others?.stop().catch(() => {});
     },

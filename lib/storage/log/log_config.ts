@@ -53,8 +53,6 @@ export interface LogConfig {
   readonly maxCompactionLagMs: number;
   /** Dirty fraction of the log above which compaction is due (`min.cleanable.dirty.ratio`). */
   readonly minCleanableDirtyRatio: number;
-  /** Synced bytes between writes of the producer snapshot and recovery checkpoint. Bounds the recovery scan. */
-  readonly checkpointIntervalBytes: number;
 }
 
 /** Returns the log configuration for a topic's effective settings on this broker. */
@@ -85,7 +83,6 @@ export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig):
     minCompactionLagMs: Math.max(settings["min.compaction.lag.ms"], snapshotLagMs),
     maxCompactionLagMs: settings["max.compaction.lag.ms"],
     minCleanableDirtyRatio: settings["min.cleanable.dirty.ratio"],
-    checkpointIntervalBytes: 64 * 1024 * 1024,
   };
 }
 

@@ -83,10 +83,6 @@ export class LogWal implements WalLog {
     this.#segment = state.active;
   }
 
-  get hasPointer(): boolean {
-    return this.#hasPointer;
-  }
-
   get flushedOffset(): number {
     return this.#state.flushedOffset;
   }

@@ -52,6 +52,10 @@ export class OffsetIndex {
     return this.#count === 0 ? -1 : this.#positions[this.#count - 1];
   }
 
+  get lastEntry(): [relativeOffset: number, position: number] | undefined {
+    return this.#count === 0 ? undefined : [this.#offsets[this.#count - 1], this.lastPosition];
+  }
+
   /** Adds an entry. Ignores it unless both columns increase. */
   add(relativeOffset: number, position: number): void {
     const count = this.#count;

@@ -1,6 +1,6 @@
 /**
- * The first part of a takeover: reads what the former leader has left. Of the segments, only those from the checkpoint on
- * are touched, so a long log costs no more than a short log. The others are loaded when they are needed.
+ * The first part of a takeover: reads what the former leader has left, and changes nothing. Only the segments from the
+ * checkpoint on are touched, so a long log costs no more than a short log. The others are loaded when they are needed.
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -30,7 +30,7 @@ import { type CleanerCheckpoint, readCleanerCheckpoint } from "../side_files/cle
 import { type Manifest, readManifest } from "../side_files/manifest.ts";
 import { type ProducerSnapshot, readSnapshot } from "../side_files/producer_snapshot.ts";
 import { readCheckpoint, type RecoveryCheckpoint, type SegmentSizes } from "../side_files/recovery_checkpoint.ts";
-import { settleAwaitedWals, type StillAwaited } from "./awaited_wals.ts";
+import type { StillAwaited } from "./awaited_wals.ts";
 import type { StepObserver } from "./handover_steps.ts";
 import { currentSize, listedPartitionFolder, type PartitionFolder } from "./partition_folder.ts";
 import type { LogEvent } from "./recovery.ts";
@@ -56,8 +56,6 @@ export interface Takeover {
   /** See `WalSource`. */
   readonly assignedMs?: number | undefined;
   readonly backup?: LogBackup | undefined;
-  /** Whether an intact log may leave its side files to `PartitionLog.checkpoint`. */
-  readonly defersCheckpoint?: boolean | undefined;
   /** Called after each durable step. */
   readonly onStep?: StepObserver;
 }
@@ -133,50 +131,22 @@ class FoundFiles {
 }
 
 /**
- * Reads a partition's folder, write-ahead log and newest segments. The caller closes the segments.
- * @throws {FencedError} if the volume has a higher leader epoch @throws {DiskError} no handle stays open
+ * Reads a partition's write-ahead log and newest segments. The caller closes the segments.
+ * @throws {DiskError} no handle stays open
  */
-export async function readLog(takeover: Takeover): Promise<FoundLog> {
-  const { fence, clock, logger, config, assignedMs, resources: { walReader } } = takeover;
-  let folder = await readFolder(takeover);
-  // Records that an operator has put back come first, since they change what there is to read.
-  const { awaited, hasChanged } = await settleAwaitedWals({ fence, clock, walReader, state: folder.state });
-  if (hasChanged) {
-    logger.info("repaired a segment that lacked records of the write-ahead log", { folder: fence.folder });
-    folder = await readFolder(takeover);
-  }
+export async function readLog(takeover: Takeover, folder: FoundFolder, awaited: StillAwaited[]): Promise<FoundLog> {
+  const { fence, clock, config: { indexIntervalBytes }, assignedMs, resources: { walReader } } = takeover;
   const replay = await readWalReplay({ fence, clock, assignedMs, walReader, state: folder.state });
   const newlyAwaited = awaitedAfter(replay, folder);
-  if (newlyAwaited !== null) awaited.push(newlyAwaited);
+  if (newlyAwaited !== null) awaited = [...awaited, newlyAwaited];
   const syncedOffset = Math.max(folder.syncedOffset, replay.syncedOffset);
   const files = new FoundFiles(fence, replay.patches);
   const segments = segmentsOf(takeover, folder, files, awaited);
   try {
-    const { manifest, checkpoint, snapshot } = folder;
-    const { indexIntervalBytes } = config;
-    const nowMs = clock.wallMs();
-    const scan = await scanLog({
-      fence,
-      segments,
-      manifest,
-      checkpoint,
-      snapshot,
-      syncedOffset,
-      indexIntervalBytes,
-      nowMs,
-    });
-    await loadEmptyFront(fence.disk, segments);
-    return {
-      ...folder,
-      syncedOffset,
-      replay,
-      awaited,
-      newlyAwaited,
-      segments,
-      files,
-      scan,
-      hasCrashed: fence.hasDeposed,
-    };
+    const { disk, hasDeposed: hasCrashed } = fence;
+    const scan = await scanLog({ ...folder, disk, segments, syncedOffset, indexIntervalBytes, nowMs: clock.wallMs() });
+    await loadEmptyFront(disk, segments);
+    return { ...folder, syncedOffset, replay, awaited, newlyAwaited, segments, files, scan, hasCrashed };
   } catch (error) {
     await Promise.all(segments.map((segment) => segment.close()));
     throw error;
@@ -184,7 +154,7 @@ export async function readLog(takeover: Takeover): Promise<FoundLog> {
 }
 
 /** Reads the side files. @throws {FencedError} if they have a higher epoch */
-async function readFolder(
+export async function readFolder(
   { fence: { disk, folder, entries }, leaderEpoch, handover, backup }: Takeover,
 ): Promise<FoundFolder> {
   const events: LogEvent[] = [];
@@ -225,7 +195,8 @@ export function lacksLastSegment({ state, names, manifest, checkpoint }: FoundFo
   const last = state.live.at(-1);
   // kaas writes this evidence of a segment only once the segment's name is durable.
   if (last === undefined) return names.has(BEGUN_NAME);
-  return isOwn(checkpoint) && ((manifest?.epoch ?? 0) > last.epoch || checkpoint!.segmentBase > last.baseOffset);
+  if ((manifest?.epoch ?? 0) > last.epoch) return names.has(BEGUN_NAME) || isOwn(checkpoint);
+  return isOwn(checkpoint) && checkpoint!.segmentBase > last.baseOffset;
 }
 
 /** Returns the damaged WAL that the last segment has to await; null if there is none. */

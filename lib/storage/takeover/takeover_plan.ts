@@ -16,7 +16,7 @@ import {
 import { MAX_UNSYNCED_BYTES, type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
 import type { SegmentSizes } from "../side_files/recovery_checkpoint.ts";
 import { type FoundLog, type Handover, isOwn, lacksLastSegment } from "./found_log.ts";
-import { extentOf, type LogExtent } from "./recovery.ts";
+import { extentOf, firstScanned, type LogExtent } from "./recovery.ts";
 
 export interface TakeoverPlan extends LogExtent {
   /** Synced records that no segment has. Their offsets are never used again. */
@@ -27,8 +27,8 @@ export interface TakeoverPlan extends LogExtent {
   readonly kept: readonly Segment[];
   /** From where on the last segment may be unsynced, apart from what the replay writes; null if nowhere. */
   readonly unsyncedPosition: number | null;
-  /** Whether the side files are at worst behind, so that the next takeover would find the same log with them. */
-  readonly areSideFilesRight: boolean;
+  /** Whether checkpoint and producer snapshot are at worst behind, so that the next takeover would find the same log. */
+  readonly isCheckpointRight: boolean;
   /** Offsets at which records are, or may be, damaged or missing. */
   readonly suspectOffsets: readonly number[];
   readonly leftovers: readonly Leftover[];
@@ -51,7 +51,7 @@ export function planTakeover(found: FoundLog, leaderEpoch: number, handover: Han
     isEndUnknown: isEndUnknown(found),
     kept,
     unsyncedPosition: handover?.syncedOffset === logEndOffset ? null : unsyncedPositionOf(found, logEndOffset),
-    areSideFilesRight: areSideFilesRight(found, extent),
+    isCheckpointRight: isCheckpointRight(found, extent, leaderEpoch),
     suspectOffsets: suspectOffsetsOf(found, extent, kept),
     leftovers: leftoversOf(found, new Set([...stems, segmentStem(leaderEpoch, logEndOffset)])),
   };
@@ -116,13 +116,16 @@ function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: 
   return Math.max(scan.unsyncedPosition, last.sizeBytes - MAX_UNSYNCED_BYTES);
 }
 
-function areSideFilesRight(found: FoundLog, extent: LogExtent): boolean {
-  const { scan } = found;
+function isCheckpointRight(found: FoundLog, extent: LogExtent, leaderEpoch: number): boolean {
+  const { scan, state, checkpoint } = found;
+  // Under the same epoch, only the checkpoint shows that the new segment has existed. A checkpoint in a remote segment
+  // would make the next takeover depend on the object store.
+  if (state.epoch === leaderEpoch || state.live[firstScanned(state.live, checkpoint)]?.isRemote) return false;
   const foundEnd = foundEndOf(found);
   const snapshotOffset = found.snapshot === null ? 0 : found.snapshot.offset ?? -1;
-  return [found.events, found.state.orphans, scan.events, scan.damages].every(({ length }) => length === 0) &&
+  return [found.events, state.orphans, scan.events, scan.damages].every(({ length }) => length === 0) &&
     extent.logStartOffset === (found.manifest?.logStartOffset ?? 0) && extent.logEndOffset === foundEnd &&
-    extent.logStartOffset <= snapshotOffset && snapshotOffset <= foundEnd;
+    Math.max(extent.logStartOffset, checkpoint?.highWatermark ?? 0) <= snapshotOffset && snapshotOffset <= foundEnd;
 }
 
 /** Returns a test for the signs of damage in a loaded segment that cost no further read. */

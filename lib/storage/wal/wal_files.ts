@@ -3,6 +3,7 @@
  *
  *     DATA/.wal@kaas/<node id>/manifest-<WAL id>.json                     the files that must exist; has a .copy
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
+ *     DATA/.wal@kaas/<node id>/emptied.json                               in place of old manifests; has a .copy
  *
  * The files with the same WAL id and sequence number form a *set*.
  *
@@ -37,6 +38,7 @@ const manifestSchema = z.object({
   brokerEpoch: z.int().default(-1),
   files: z.array(fileSchema),
 });
+const emptiedSchema = z.object({ walIds: z.array(z.string()) });
 
 export type WalFile = Readonly<z.infer<typeof fileSchema>>;
 
@@ -47,6 +49,8 @@ export interface WalListing {
   readonly manifests: readonly WalManifest[];
   /** The files that exist, whether or not a manifest has them. */
   readonly found: readonly WalFile[];
+  /** The names of the manifests that were not read. */
+  readonly unread: ReadonlySet<string>;
 }
 
 /** Whose entries a file set has. */
@@ -82,7 +86,7 @@ export function manifestNameOf(walId: string): string {
 
 /**
  * Lists a node's folder, which may be missing, and reads its manifests.
- * @param walId the WAL whose manifest is read. Default: all WALs that still have a file, since the others accumulate.
+ * @param walId the WAL whose manifest is read. Default: all WALs that still have a file.
  * @throws {DiskError}
  */
 export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: string): Promise<WalListing> {
@@ -99,16 +103,29 @@ export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: 
     const { value } = await manifestFile(disk, folder, name).read();
     if (value !== undefined) manifests.push({ name, ...value });
   }
-  return { manifests, found };
+  if (walId !== undefined && manifests.length === 0 && (await readEmptied(disk, folder)).includes(walId)) {
+    manifests.push({ name: manifestNameOf(walId), folderId: walId, brokerEpoch: -1, files: [] });
+  }
+  return { manifests, found, unread: present.difference(wanted) };
 }
 
 /** Returns the files that exist, or that should. */
-export function allFilesOf({ manifests, found }: WalListing): WalFile[] {
+export function allFilesOf({ manifests, found }: Omit<WalListing, "unread">): WalFile[] {
   return [...manifests.flatMap(({ files }) => files), ...found];
 }
 
 export function manifestFile(disk: ReadOnlyDisk, folder: string, name: string) {
   return new JsonFile(disk, `${folder}/${name}`, manifestSchema.parse, { hasCopy: true });
+}
+
+export function emptiedFile(disk: ReadOnlyDisk, folder: string) {
+  return new JsonFile(disk, `${folder}/emptied.json`, emptiedSchema.parse, { hasCopy: true, isCompact: true });
+}
+
+/** Returns the ids of the WALs whose manifests were removed when they listed no file, oldest first. @throws {DiskError} */
+export async function readEmptied(disk: ReadOnlyDisk, folder: string): Promise<string[]> {
+  await listCurrent(disk, folder);
+  return (await emptiedFile(disk, folder).read()).value?.walIds ?? [];
 }
 
 /** See {@link scanEntries}. The file is open only meanwhile. @throws {DiskError} */

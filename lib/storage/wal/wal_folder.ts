@@ -4,8 +4,8 @@
  * Invariants:
  * - Only batches that no takeover needs are dropped, however old they are. The tables of a set, which are the evidence of
  *   damage, stay for as long as that set may concern any partition.
- * - A manifest is never removed. A partition that nobody opens keeps its pointer for any number of sessions, and only the
- *   manifest tells an emptied WAL from a lost one.
+ * - A manifest is removed only after `emptied.json` has its WAL's id. A partition that nobody opens keeps its pointer,
+ *   and only these files tell an emptied WAL from a lost one.
  * - All changes pass through the fence, whose epoch is that of the session.
  */
 
@@ -26,8 +26,10 @@ import { LANES } from "./commit_table.ts";
 import type { WalLabel } from "./wal_entry.ts";
 import {
   allFilesOf,
+  emptiedFile,
   manifestFile,
   manifestNameOf,
+  readEmptied,
   readSet,
   readWalFolder,
   scanWalFile,
@@ -35,10 +37,14 @@ import {
   setsOf,
   type WalFile,
   walFileName,
+  type WalListing,
   type WalManifest,
 } from "./wal_files.ts";
 
 const ASKED_AT_ONCE = 8;
+/** So many manifests without files stay, for brokers of 0.4.0, which do not read `emptied.json`. */
+const KEPT_MANIFESTS = 8;
+const KEPT_WAL_IDS = 10_000;
 
 /** The entries of one log in one file set. */
 export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId"> {
@@ -114,7 +120,8 @@ export class WalFolder implements AsyncDisposable {
   sweep(isChosen: (file: WalFile) => boolean, areNeeded: EntriesNeeded): Promise<boolean> {
     return this.#sweeping.run(async () => {
       const staying = new Map<string, KeptSet>();
-      for (const set of (await this.#listSets()).filter(([file]) => isChosen(file))) {
+      const listing = await readWalFolder(this.fence.disk, this.fence.folder);
+      for (const set of this.#setsIn(listing).filter(([file]) => isChosen(file))) {
         const [{ walId, sequence }] = set;
         const kept = await this.#read(set);
         // The first commit of a set closes the set before, in case a crash has prevented that.
@@ -126,6 +133,7 @@ export class WalFolder implements AsyncDisposable {
           await this.#changing.run(() => this.#replace(set, []));
         }
       }
+      if (listing.unread.size >= 2 * KEPT_MANIFESTS) await this.#removeOldManifests(listing.unread);
       return staying.size > 0;
     });
   }
@@ -179,10 +187,20 @@ export class WalFolder implements AsyncDisposable {
   }
 
   /** Returns the file sets, including those that were put back or that a crash has left outside the manifests. */
-  async #listSets(): Promise<WalFile[][]> {
-    const { manifests, found } = await readWalFolder(this.fence.disk, this.fence.folder);
+  #setsIn({ manifests, found }: WalListing): WalFile[][] {
     this.#others = manifests.filter(({ name }) => name !== this.own?.name);
     return setsOf(allFilesOf({ manifests: this.#manifests, found }));
+  }
+
+  async #removeOldManifests(names: ReadonlySet<string>): Promise<void> {
+    const { fence, fence: { disk, folder } } = this;
+    const read = await Array.fromAsync(names, (name) => manifestFile(disk, folder, name).read());
+    const emptied = read.flatMap(({ value }) => value?.files.length === 0 ? value : []);
+    const old = emptied.sort((a, b) => a.brokerEpoch - b.brokerEpoch).slice(0, -KEPT_MANIFESTS);
+    const ids = old.map(({ folderId }) => folderId).filter((id) => id !== this.own?.folderId);
+    const walIds = [...await readEmptied(disk, folder), ...ids].slice(-KEPT_WAL_IDS);
+    await emptiedFile(disk, folder).write(fence, { walIds });
+    await fence.remove(ids.flatMap((id) => manifestFile(disk, folder, manifestNameOf(id)).paths));
   }
 
   get #manifests(): WalManifest[] {

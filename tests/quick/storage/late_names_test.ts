@@ -81,6 +81,7 @@ storageTest("Old segments are loaded a few at a time", async (bench) => {
   let most = 0;
   bench.hooked.hook = () => void (most = Math.max(most, bench.registry.openCount));
   const second = await bench.takeOver(1);
+  await second.tidy();
   assert.equal(second.sizeBytes, first.sizeBytes);
   assert.ok(most <= 8, `${most} were open`);
   await second.relinquish();

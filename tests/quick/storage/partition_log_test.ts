@@ -319,7 +319,7 @@ storageTest("Records do not become readable if the session ends while they are w
 });
 
 storageTest("A deposed leader's late writes and new segments never become visible", async (bench) => {
-  const config = { segmentBytes: 900, checkpointIntervalBytes: 1 };
+  const config = { segmentBytes: 900 };
   const zombie = await bench.takeOver(1, config);
   await produce(zombie, batchOf(2));
   await bench.hooked.settled();
@@ -329,6 +329,7 @@ storageTest("A deposed leader's late writes and new segments never become visibl
     const outcome = zombie.append(batchOfBytes(400), 0);
     if (outcome.kind === "appended") await zombie.durable(outcome.ticket);
   }
+  await zombie.checkpoint();
   await zombie.abandon();
   assert.deepEqual((await consume(leader)).map((record) => record.value), ["value 0", "value 1", "value 0"]);
   await bench.kill(leader);
@@ -437,10 +438,11 @@ storageTest("The active segment's existence is checked periodically, not at each
 });
 
 storageTest("A checkpoint or a roll that finds no folder stalls the log", async (bench) => {
-  const checkpointing = await bench.takeOver(1, { checkpointIntervalBytes: 1 });
+  const checkpointing = await bench.takeOver(1);
   bench.hooked.hook = failing("list", /./, "not-found");
   append(checkpointing, batchOf(1));
-  await until(() => checkpointing.stalled?.kind === "superseded", "the checkpoint to find no folder");
+  await checkpointing.checkpoint();
+  assert.equal(checkpointing.stalled?.kind, "superseded");
   await checkpointing.abandon();
 
   bench.hooked.hook = () => {};

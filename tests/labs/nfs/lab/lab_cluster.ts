@@ -48,6 +48,7 @@ export class LabBroker {
   isServing = false;
   /** Of the next start. */
   dataFolder = DATA;
+  command = kaasInGuest();
   #exit = Promise.resolve(0);
 
   constructor(readonly guest: Guest, readonly nodeId: number, private readonly settings: Settings) {
@@ -58,7 +59,7 @@ export class LabBroker {
   /** Resolves when the broker serves. Its process ID is in the guest's `/run/kaas.pid`. `wrapper` must `exec` the broker. */
   async start(wrapper: readonly string[] = []): Promise<void> {
     const child = this.guest.spawn(
-      ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...wrapper, ...kaasInGuest(), "broker"],
+      ...["sh", "-c", 'echo $$ >/run/kaas.pid; exec "$@" 2>&1', "-", ...wrapper, ...this.command, "broker"],
       ...[`--data=${this.dataFolder}`, `--node-id=${this.nodeId}`, `--listen=${this.host}:${this.port}`],
       ...[
         `--health-listen=${this.host}:${HEALTH_PORT}`,

@@ -116,11 +116,11 @@ Deno.test("A partition's creation, first use and write-back make exactly the doc
 Deno.test("A handover makes exactly the documented file operations", async () => {
   const world = new World();
   const former = (await world.busyBroker()).first();
-  await world.assertBudget("Handover: the former leader", () => former.relinquish({ hasSuccessor: true }));
+  await world.assertBudget("Relinquish", () => former.relinquish());
   const next = await world.broker();
   next.lead("t", 0, 2, { arrival: { from: "kaas-1", vacancy: undefined, handover: { syncedOffset: 2 } } });
-  await world.assertBudget("Handover: the successor", next.open);
-  await world.assertBudget("After a takeover", () => next.first().openLog!.checkpoint());
+  await world.assertBudget("Takeover after a relinquish", next.open);
+  assert.deepEqual(await world.operationsOf(() => next.first().openLog!.tidy()), []);
 });
 
 Deno.test("A failover makes exactly the documented file operations, and reads the WAL only once", async () => {
@@ -131,18 +131,19 @@ Deno.test("A failover makes exactly the documented file operations, and reads th
   world.clock.advance(1);
   await earliest.opened();
   await world.assertBudget("Failover", next.open);
-  await next.write();
   assert.deepEqual(world.calls.filter((call) => call.includes("wal@kaas/1")), []);
+  await world.assertBudget("After a failover", () => next.first().openLog!.tidy());
+  await next.write();
   assert.deepEqual(await offsetsOf(next.first().openLog!), [0, 1, 2]);
 });
 
 Deno.test("A stop and a restart make exactly the documented file operations", async () => {
   const world = new World();
   const former = await world.busyBroker();
-  await world.assertBudget("Stop", () => former.partitions.relinquishAll());
+  await world.assertBudget("Relinquish", () => former.partitions.relinquishAll());
   const next = await world.broker();
   next.leadAll();
-  await world.assertBudget("Restart", next.open);
+  await world.assertBudget("Takeover after a relinquish", next.open);
 });
 
 for (const isCompacted of [false, true]) {
@@ -161,10 +162,8 @@ for (const isCompacted of [false, true]) {
       leader.leadAll();
       await leader.write();
       const costs = [];
-      for (const ending of ["stop", "handover", "crash"]) {
-        await (ending === "crash"
-          ? leader.crash()
-          : leader.first().relinquish({ hasSuccessor: ending === "handover" }));
+      for (const ending of ["stop", "stop", "crash"]) {
+        await (ending === "crash" ? leader.crash() : leader.first().relinquish());
         leader = await world.broker();
         leader.leadAll();
         costs.push(await world.operationsOf(leader.write));

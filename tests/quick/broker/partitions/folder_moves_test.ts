@@ -238,7 +238,7 @@ Deno.test("A folder move is cancelled when leadership is lost, and keeps the nex
     await appendTo(partition);
     disk.hook = once("open-create", /other\/.*\.log/, async () => {
       await appendTo(remote.lead(2));
-      await partition.openLog!.checkpoint();
+      await partition.openLog!.deleteRecords(-1);
       assert.ok(partition.release());
     });
     await tryMove("other");
@@ -368,7 +368,7 @@ Deno.test("A partition that is being handed over to another broker stays in its 
     const partition = lead(4);
     await partition.opened();
     assert.equal(await moves.request("t", 0, `${root}/other`), ErrorCode.NONE);
-    await partition.relinquish({ hasSuccessor: true });
+    await partition.relinquish();
     await until(() => [...moves.to(`${root}/other`)].length === 0, "the end of the move");
     assert.deepEqual([await leadershipOf(0), resumed], [`${root}/base/t/0`, []]);
   });

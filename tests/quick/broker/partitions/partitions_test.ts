@@ -491,34 +491,19 @@ Deno.test("A leader that is unaware that its topic was recreated does not serve 
   });
 });
 
-Deno.test("A stop writes the manifest and producer snapshot of a handed-over partition that is not open yet", async () => {
+Deno.test("The manifest and producer snapshot are current after a handover, also if the successor stops at once", async () => {
   await withPartitions(async (world) => {
     const { partitions, disk, folder } = world;
     const former = world.lead(0);
     await produce(await opened(former), batchOf(1));
-    await former.relinquish({ hasSuccessor: true });
+    await former.relinquish();
     const syncedOffset = former.syncedOffset!;
     world.lead(0, 2, { arrival: { ...ARRIVAL, handover: { syncedOffset } } });
 
     assert.deepEqual(await partitions.relinquishAll(), []);
     const { value: manifest } = await readManifest(disk, `${folder}/0`);
-    assert.deepEqual([manifest?.epoch, manifest?.highWatermark], [2, syncedOffset]);
+    assert.deepEqual([manifest?.epoch, manifest?.highWatermark], [former.leaderEpoch, syncedOffset]);
     assert.equal((await readSnapshot(disk, `${folder}/0`)).value?.offset, syncedOffset);
-  });
-});
-
-Deno.test("A stop opens a newly assigned partition only if its former leader has crashed", async () => {
-  await withPartitions(async (world) => {
-    const { partitions, disk, folder } = world;
-    const [crashed, stopped] = [0, 1].map((index) => world.lead(index));
-    for (const former of [crashed, stopped]) await produce(await opened(former), batchOf(1));
-    await crashed.abandon();
-    await stopped.relinquish();
-    for (const index of [0, 1]) world.lead(index, 2, { arrival: ARRIVAL });
-
-    assert.deepEqual(await partitions.relinquishAll(), []);
-    assert.equal((await readManifest(disk, `${folder}/0`)).value?.epoch, 2);
-    assert.equal((await readManifest(disk, `${folder}/1`)).value?.epoch, stopped.leaderEpoch);
   });
 });
 

@@ -24,12 +24,12 @@ Deno.test("A successor neither syncs the old leader's records again nor opens it
     const [leader] = world.leaders("orders", 0);
     const log = await leader.node!.storage.partitions.get("orders", 0)!.log();
     assert.ok(typeof log === "object" && log.leaderEpoch === epoch);
-    // A record arrives after the last checkpoint.
-    const prepare = log.prepareHandover.bind(log);
-    log.prepareHandover = async () => {
-      await prepare();
+    // A record arrives just before the log closes.
+    const relinquish = log.relinquish.bind(log);
+    log.relinquish = async (onClosing) => {
       world.produce(leader, "orders", 0);
       await sleep(world.clock, 100);
+      await relinquish(onClosing);
       opened.length = 0;
     };
     world.produce(leader, "orders", 0);

@@ -593,12 +593,13 @@ storageTest("A coordinator stays fenced after its successor's marker is compacte
 storageTest("A takeover ignores checkpointed segment sizes after an interrupted compaction", async (bench) => {
   const log = await bench.takeOver(1, compacting);
   await put(log, "a", "b", "a", "c", "d");
-  await log.prepareHandover();
+  await log.checkpoint();
   bench.hooked.operations.length = 0;
   const isSwapped = () => bench.hooked.operations.includes(`rename ${segmentStem(1, 0)}.log`);
   assert.equal((await log.clean({ ...options, mayChange: () => !isSwapped() })).kind, "interrupted");
   await log.relinquish();
   const next = await bench.takeOver(2, compacting, { handover: { syncedOffset: 5 } });
+  await next.tidy();
   assert.deepEqual([next.sizeBytes, await offsetsOf(next)], [log.sizeBytes, [1, 2, 3, 4]]);
   await next.relinquish();
 });

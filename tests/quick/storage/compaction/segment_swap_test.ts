@@ -140,7 +140,8 @@ storageTest("A deposed leader's segment swap during a takeover is interrupted, a
   };
   const cleaning = deposed.clean(options);
   await isSwapping.promise;
-  // The takeover has the size of the segment before it reads the records.
+  // The takeover scans the segment, and has its size before it reads the records.
+  Deno.removeSync(bench.path("recovery-checkpoint.json"));
   bench.hooked.hook = async (operation, path) => {
     if (operation !== "read" || !path.endsWith(`${segmentStem(1, 0)}.log`)) return;
     maySwap.resolve();

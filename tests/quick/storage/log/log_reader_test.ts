@@ -127,6 +127,9 @@ storageTest("A read scans at most one index interval more than it returns", asyn
   assert.deepEqual(rangesOf(last.bytes), [[1_999, 1_999]]);
   // The interval, the least that is read at a time, and the batch itself if it was cut.
   assert.ok(taken() <= 4_096 + 4_096 + 2_000);
+  // The first read before the scanned end loads and checks the indexes.
+  await read(again, { offset: 0, maxBytes: 1 });
+  taken();
   const middle = await read(again, { offset: 777, maxBytes: 100_000 });
   assert.equal(baseOffset(middle.bytes), 777);
   assert.ok(taken() <= middle.bytes.byteLength + 4_096 + 2_000);

@@ -87,6 +87,7 @@ storageTest("A takeover removes segments that a crash left below the log start o
   bench.hooked.hook = () => {};
   await bench.kill(log);
   const again = await bench.takeOver(2, config);
+  await again.tidy();
   assert.deepEqual(bench.names().filter((name) => /0000[0-5]\.log/.test(name)), []);
   assert.deepEqual(await offsetsOf(again), numbers(6, 4));
   await again.relinquish();

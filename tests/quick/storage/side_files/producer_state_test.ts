@@ -174,8 +174,11 @@ storageTest("A batch whose write failed leaves no trace in producer state", asyn
 
 for (const ending of ["kill", "relinquish", "kill without snapshot"] as const) {
   storageTest(`A producer's last five batches are still deduplicated after a ${ending}`, async (bench) => {
-    const log = await bench.takeOver(1, { checkpointIntervalBytes: 300, segmentBytes: 1_000 });
-    for (let i = 0; i < 20; i++) await produce(log, idempotent(i));
+    const log = await bench.takeOver(1, { segmentBytes: 1_000 });
+    for (let i = 0; i < 20; i++) {
+      await produce(log, idempotent(i));
+      if (i === 17) await log.checkpoint();
+    }
     if (ending === "relinquish") await log.relinquish();
     else await bench.kill(log);
     if (ending === "kill without snapshot") Deno.removeSync(bench.path("producer-state.snapshot"));

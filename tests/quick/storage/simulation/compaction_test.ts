@@ -31,7 +31,6 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
     compacts: true,
     segmentBytes: random.pick([600, 2000, 10_000]),
     indexIntervalBytes: random.pick([1, 200, 4096]),
-    checkpointIntervalBytes: 2000,
     deleteRetentionMs: DELETE_RETENTION_MS,
     minCleanableDirtyRatio: 0,
   };
@@ -42,7 +41,6 @@ async function runHistory(seed: number): Promise<{ passes: number; removed: numb
     PartitionLog.takeOver(disk, FOLDER, {
       barrier: noSession,
       leaderEpoch: ++epoch,
-      defersCheckpoint: epoch % 3 > 0,
       config,
       clock,
       logger,

@@ -4,11 +4,17 @@
  */
 
 import assert from "node:assert/strict";
+import { SNAPSHOT_NAME } from "../../../../lib/partition_state.ts";
+import { crc32c } from "../../../../lib/protocol/records/crc32c.ts";
+import { SMALL_SEGMENT_BYTES } from "../../../../lib/storage/segment/segment.ts";
+import { readManifest } from "../../../../lib/storage/side_files/manifest.ts";
 import { type HandoverStep, relinquishSteps, takeoverSteps } from "../../../../lib/storage/takeover/handover_steps.ts";
+import { readPartitionFolder } from "../../../../lib/storage/takeover/partition_folder.ts";
 import { seeds } from "../../../support/seeds.ts";
 import { SeededRandom } from "../../../support/simulation/seeded_random.ts";
+import { intercept } from "../../../support/volumes/intercept.ts";
 import { demand } from "./storage_history.ts";
-import { World } from "./storage_world.ts";
+import { PARTITION_FOLDER, World, type WorldOptions } from "./storage_world.ts";
 
 /** Survivals of the unsynced that are tried for each crash point. */
 const SURVIVALS = 3;
@@ -19,6 +25,9 @@ interface Operation {
   readonly run: (world: World) => Promise<void>;
   /** Fewer calls than this are a sign that the operation did not happen. */
   readonly calls: number;
+  readonly options?: Omit<WorldOptions, "random">;
+  /** Set if all files of the partition are durable when the operation ends, and each of its syncs is needed. */
+  readonly isDurable?: true;
 }
 
 /** A led partition with some batches in several segments, all durable. */
@@ -35,8 +44,15 @@ async function crashedWithBatches(world: World): Promise<void> {
   await world.crash();
 }
 
+async function takeOverAndTidy(world: World): Promise<void> {
+  if (await world.takeOver()) await world.leader!.log.tidy();
+}
+
+const WITH_WAL = { walSetBytes: 1_000_000, config: { segmentBytes: 1_000_000 } };
+
 const operations: Readonly<Record<string, Operation>> = {
   "the first takeover of an empty folder": {
+    isDurable: true,
     before: () => Promise.resolve(),
     run: async (world) => void await world.takeOver(),
     calls: 4,
@@ -71,6 +87,7 @@ const operations: Readonly<Record<string, Operation>> = {
     calls: 20,
   },
   "a takeover after a clean end": {
+    isDurable: true,
     before: async (world) => {
       await ledWithBatches(world);
       await world.relinquish();
@@ -80,7 +97,7 @@ const operations: Readonly<Record<string, Operation>> = {
   },
   "a takeover after a crash": {
     before: crashedWithBatches,
-    run: async (world) => void await world.takeOver(),
+    run: takeOverAndTidy,
     calls: 20,
   },
   "a takeover of an empty active segment": {
@@ -89,7 +106,7 @@ const operations: Readonly<Record<string, Operation>> = {
       await world.takeOver();
       await world.crash();
     },
-    run: async (world) => void await world.takeOver(),
+    run: takeOverAndTidy,
     calls: 10,
   },
   "a takeover with the epoch that is there": {
@@ -100,12 +117,67 @@ const operations: Readonly<Record<string, Operation>> = {
   "a takeover from a leader that goes on": {
     before: ledWithBatches,
     run: async (world) => {
-      await world.takeOver();
+      await takeOverAndTidy(world);
       for (const zombie of world.zombies) world.append(zombie);
       if (world.leader !== null) world.append(world.leader);
       await world.settle();
     },
     calls: 15,
+  },
+  "a takeover that replays the write-ahead log": {
+    isDurable: true,
+    options: WITH_WAL,
+    before: crashedWithBatches,
+    run: async (world) => void await world.takeOver(),
+    calls: 20,
+  },
+  "a takeover of unsynced records": {
+    isDurable: true,
+    options: { config: { segmentBytes: 1_000_000, flushMessages: 1000 } },
+    before: async (world) => {
+      await ledWithBatches(world);
+      await world.kill();
+    },
+    run: async (world) => void await world.takeOver(),
+    calls: 20,
+  },
+  "a takeover that replaces a lost producer snapshot": {
+    isDurable: true,
+    options: WITH_WAL,
+    before: async (world) => {
+      await ledWithBatches(world);
+      await world.leader!.log.checkpoint();
+      world.append(world.leader!);
+      await world.settle();
+      await world.crash();
+      await world.disk.remove(`${PARTITION_FOLDER}/${SNAPSHOT_NAME}`);
+    },
+    run: async (world) => void await world.takeOver(),
+    calls: 20,
+  },
+  "a checkpoint, with appends before and during it": {
+    options: WITH_WAL,
+    before: ledWithBatches,
+    run: async (world) => {
+      const leader = world.leader!;
+      world.produce(leader);
+      world.endTransaction(leader);
+      const checkpointing = leader.log.checkpoint();
+      for (let turn = 0; turn < 200; turn++) await (turn % 40 === 0 ? world.produce(leader) : null);
+      await checkpointing;
+    },
+    calls: 15,
+  },
+  "relinquishing with indexes, and with records in the write-ahead log": {
+    isDurable: true,
+    options: WITH_WAL,
+    before: async (world) => {
+      await ledWithBatches(world);
+      while (world.leader!.log.sizeBytes <= SMALL_SEGMENT_BYTES) world.append(world.leader!);
+      await world.settle();
+    },
+    run: async (world) => await world.relinquish(),
+    calls: 25,
   },
   "relinquishing": {
     before: async (world) => {
@@ -155,29 +227,61 @@ const operations: Readonly<Record<string, Operation>> = {
       world.append(world.leader!);
       await world.crash();
     },
-    run: async (world) => void await world.takeOver(),
+    run: takeOverAndTidy,
     calls: 10,
   },
 };
 
-/**
- * Runs one crash point: after so many calls of the operation, or after a step by its name. Answers how many calls the
- * operation made.
- */
-async function crashAt(operation: Operation, point: number | HandoverStep, seed: number): Promise<number> {
-  const world = await World.create({ random: new SeededRandom(seed) });
+/** Returns a checksum of each file of the partition, by name. */
+async function filesOf({ disk }: World): Promise<string[]> {
+  const files = (await disk.list(PARTITION_FOLDER)).filter(({ isFile }) => isFile);
+  return await Array.fromAsync(files, async ({ name }) => {
+    const bytes = await disk.readFile(`${PARTITION_FOLDER}/${name}`);
+    return `${name} ${crc32c(bytes, 0, bytes.length)}`;
+  });
+}
+
+/** Counts the syncs in the partition's folder during an operation, and skips the one with the number `skipped`. */
+class SyncSkipper {
+  readonly syncs: string[] = [];
+  isOn = false;
+
+  constructor(readonly skipped = 0) {}
+
+  wrapDisk<T extends object>(target: T): T {
+    return intercept(target, async ({ name, args, proceed }) => {
+      const call = `${name} ${"path" in target ? target.path : args[0]}`;
+      const isSync = this.isOn && name.startsWith("sync") && call.includes(PARTITION_FOLDER);
+      if (isSync && this.syncs.push(call) === this.skipped) return;
+      return name === "open" ? this.wrapDisk(await proceed() as object) : await proceed();
+    });
+  }
+}
+
+/** Crashes after so many calls of the operation, or after a named step. Returns how many calls the operation made. */
+async function crashAt(operation: Operation, point: number | HandoverStep, seed: number, skipper?: SyncSkipper) {
+  const world = await World.create({ ...operation.options, random: new SeededRandom(seed), flaws: skipper });
   try {
     await operation.before(world);
     const { disk } = world;
     const first = disk.operations;
     if (typeof point === "number") disk.crashAfter(first + point);
     else world.onStep = (done) => done === point && disk.crash();
+    if (skipper) skipper.isOn = true;
     await operation.run(world);
+    if (skipper) skipper.isOn = false;
     demand(typeof point === "number" || disk.crashed, `"${point}" was never done`);
     world.onStep = () => {};
     await disk.settle();
     const calls = disk.operations - first;
+    const durable = operation.isDurable && point === Infinity ? await filesOf(world) : [];
     await world.crash();
+    const survivors = durable.length > 0 ? await filesOf(world) : [];
+    for (const file of durable) demand(survivors.includes(file), `${file} was not durable`);
+    const { state } = await readPartitionFolder(world.disk, PARTITION_FOLDER);
+    const manifest = await readManifest(world.disk, PARTITION_FOLDER);
+    demand((manifest.value?.epoch ?? -1) <= state.epoch, "the manifest has an epoch that no segment has");
+    world.errors.length = 0;
     for (let again = 0; again < 2; again++) {
       demand(await world.takeOver(), "the partition cannot be taken over");
       demand(world.append(world.leader!) !== null, "the new leader refuses a batch");
@@ -185,8 +289,10 @@ async function crashAt(operation: Operation, point: number | HandoverStep, seed:
       await world.settle();
       await world.crash();
     }
+    demand(world.errors.length === 0, `a crash looks like damage: ${world.errors}`);
     return calls;
   } catch (error) {
+    if (skipper?.skipped) throw error;
     console.error(`${world.log}\n\nafter ${typeof point === "number" ? `call ${point}` : point}, seed ${seed}`);
     throw error;
   }
@@ -200,6 +306,32 @@ for (const [name, operation] of Object.entries(operations)) {
       for (let point = 1; point <= calls; point++) await crashAt(operation, point, seed);
     }
     assert.ok(calls >= operation.calls, `only ${calls} calls: the operation did not happen`);
+  });
+}
+
+/** Returns whether any crash point shows that a sync is skipped. */
+async function isSkipDetected(operation: Operation, skipped: number): Promise<boolean> {
+  try {
+    for (let seed = 0; seed < 10; seed++) await crashAt(operation, Infinity, seed, new SyncSkipper(skipped));
+    for (let seed = 0; seed < 30; seed++) {
+      const calls = await crashAt(operation, Infinity, seed, new SyncSkipper(skipped));
+      for (let point = calls; point > 0; point--) await crashAt(operation, point, seed, new SyncSkipper(skipped));
+    }
+    return false;
+  } catch (error) {
+    if (error instanceof Error && error.name === "Violation") return true;
+    throw error;
+  }
+}
+
+for (const [name, operation] of Object.entries(operations).filter(([, { isDurable }]) => isDurable)) {
+  Deno.test(`The crash points of ${name} fail if any one of its syncs is skipped`, async () => {
+    const counter = new SyncSkipper();
+    await crashAt(operation, Infinity, 0, counter);
+    assert.ok(counter.syncs.length >= 3);
+    for (const [at, sync] of counter.syncs.entries()) {
+      assert.ok(await isSkipDetected(operation, at + 1), `nothing needs sync ${at + 1}: ${sync}`);
+    }
   });
 }
 

@@ -48,7 +48,6 @@ class DamagedLog {
     return PartitionLog.takeOver(this.disk, FOLDER, {
       barrier: noSession,
       leaderEpoch: this.#epoch,
-      defersCheckpoint: this.random.chance(0.5),
       config: { ...this.#config, ...changes },
       clock: this.clock,
     });

@@ -65,7 +65,9 @@ const EVENTS: Readonly<Record<string, Event>> = {
   zombieRetains: zombie(async (world, leader) => await world.retain(leader, 0)),
   zombieDeletes: zombie(async (world, leader) => await world.deleteRecords(leader, -1)),
   checkpoint: led((_, leader) => void leader.log.checkpoint()),
+  tidy: led((_, leader) => void leader.log.tidy()),
   sweep: led((world, leader) => world.sweep(leader)),
+  zombieCheckpoints: zombie((_, leader) => void leader.log.checkpoint()),
   zombieSweeps: zombie((world, leader) => world.sweep(leader)),
   crash: async (world) => await world.crash(),
   crashSoon: (world, random) => world.disk.crashAfter(world.disk.operations + random.between(1, 40)),
@@ -112,7 +114,9 @@ const WEIGHTS: Readonly<Record<string, number>> = {
   zombieRelinquishes: 1,
   zombieDeletes: 0.7,
   zombieRetains: 0.5,
-  checkpoint: 1,
+  checkpoint: 5,
+  tidy: 2,
+  zombieCheckpoints: 1,
   sweep: 1.5,
   zombieSweeps: 0.7,
   crash: 1,
@@ -143,7 +147,6 @@ export async function runSchedule(
   const config = {
     segmentBytes: random.pick([900, 1500, 4000, 1_000_000]),
     indexIntervalBytes: random.pick([1, 200, 4096]),
-    checkpointIntervalBytes: random.pick([300, 2000, 1_000_000]),
     segmentMs: random.pick([3000, 604_800_000]),
     flushMessages: random.chance(0.1) ? random.between(2, 40) : null,
   };

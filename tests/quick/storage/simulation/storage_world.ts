@@ -58,6 +58,8 @@ export interface WorldOptions {
 
 export class World {
   readonly history = new History();
+  /** The messages that the logs have reported as errors. */
+  readonly errors: string[] = [];
   readonly clock = new SimulatedClock();
   readonly #random: SeededRandom;
   readonly #config: LogConfig;
@@ -87,7 +89,6 @@ export class World {
       ...defaultLogConfig,
       segmentBytes: 1500,
       indexIntervalBytes: 200,
-      checkpointIntervalBytes: 1000,
       ...config,
     };
     this.#flaws = flaws;
@@ -136,7 +137,7 @@ export class World {
         clock: this.clock,
         resources: this.#resources,
         handover,
-        defersCheckpoint: this.#walSetBytes !== undefined && this.#random.chance(0.7),
+        logger: { info() {}, warn() {}, error: (message) => this.errors.push(message) },
         walAccess: wal && { wal, label: { topic: "topic", topicId: "id", index: 0 } },
         onStep: (step) => {
           this.note(`step: ${step}`);
@@ -289,18 +290,16 @@ export class World {
     await acting;
   }
 
-  /** A planned move. The leader prepares while batches keep coming. Answers whether the takeover succeeded. */
+  /** A planned move. The leader relinquishes while batches keep coming. Answers whether the takeover succeeded. */
   async handOver(): Promise<boolean> {
     const { leader } = this;
     if (leader === null) return await this.takeOver();
-    this.note("prepare a handover");
-    const preparing = leader.log.prepareHandover();
+    const relinquishing = this.relinquish();
     for (let batches = this.#random.below(8); batches > 0; batches--) {
       for (let turns = this.#random.below(30); turns > 0; turns--) await null;
       this.#random.pick([() => this.produce(leader), () => this.append(leader), () => this.endTransaction(leader)])();
     }
-    await preparing;
-    await this.relinquish();
+    await relinquishing;
     const handover = { syncedOffset: leader.log.durableOffset };
     return await this.takeOver({ handover });
   }

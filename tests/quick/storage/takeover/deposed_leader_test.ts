@@ -5,8 +5,7 @@ import { segmentStem } from "../../../../lib/partition_state.ts";
 import { buildEndTransactionMarker } from "../../../../lib/protocol/records/control.ts";
 import type { PartitionLog } from "../../../../lib/storage/partition_log.ts";
 import { AbortedTransactions } from "../../../../lib/storage/segment/aborted_transactions.ts";
-import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";
-import { batchOf, batchOfBytes, Bench, offsetsOf, produce, storageTest } from "../support.ts";
+import { batchOf, Bench, offsetsOf, produce, storageTest } from "../support.ts";
 
 storageTest("A deposed leader's resumed takeover hides no record that its successor has served", async (bench) => {
   const segment = bench.path(`${segmentStem(1, 0)}.log`);
@@ -83,12 +82,11 @@ storageTest("A deposed leader's late .txnindex write does not replace its succes
   const slow = new Bench(bench.folder);
   const deposed = await slow.takeOver(1);
   await abort(deposed, 7);
-  await produce(deposed, batchOfBytes(SHORT_SCAN_BYTES));
   const paused = Promise.withResolvers<void>();
   const resumed = Promise.withResolvers<void>();
   slow.hooked.hook = (operation, path) =>
     operation === "open-create" && path.includes(".txnindex.") ? (paused.resolve(), resumed.promise) : undefined;
-  const checkpoint = deposed.prepareHandover();
+  const checkpoint = deposed.checkpoint();
   await paused.promise;
   await abort(deposed, 8);
   await (await bench.takeOver(2)).relinquish();

@@ -1,5 +1,5 @@
 /**
- * What a handover skips, and that nothing is lost by it. Syncs take most of the time between two leaders, so they are
+ * What a handover writes, and what it costs. Syncs take most of the time between two leaders, so they are
  * counted; those that run side by side count as one.
  */
 import assert from "node:assert/strict";
@@ -7,7 +7,6 @@ import { ErrorCode } from "../../../../lib/base/errors.ts";
 import { segmentStem } from "../../../../lib/partition_state.ts";
 import { defaultLogConfig } from "../../../../lib/storage/log/log_config.ts";
 import { PartitionLog } from "../../../../lib/storage/partition_log.ts";
-import { SHORT_SCAN_BYTES } from "../../../../lib/storage/side_files/recovery_checkpoint.ts";
 import type { Handover } from "../../../../lib/storage/takeover/found_log.ts";
 import type { Disk } from "../../../../lib/volume/disk/disk.ts";
 import { intercept } from "../../../support/volumes/intercept.ts";
@@ -75,13 +74,13 @@ function takeOver(bench: Bench, disk: Disk, leaderEpoch: number, handover?: Hand
   });
 }
 
-storageTest("Closing and opening a partition each take two rounds of syncs", async (bench) => {
+storageTest("Opening a partition takes three rounds of syncs, and closing it takes two", async (bench) => {
   const counter = new SyncCounter(bench.disk);
   const first = await takeOver(bench, bench.disk, 0);
   for (let i = 0; i < 5; i++) await produce(first, batchOf(3));
   await first.relinquish();
   const opening = takeOver(bench, counter.disk, 1);
-  assert.equal(await counter.roundsOf(opening), 2);
+  assert.equal(await counter.roundsOf(opening), 3);
   const second = await opening;
   const appended = append(second, batchOf(3));
   assert.equal(await counter.roundsOf(second.durable(appended.ticket)), 1);
@@ -98,12 +97,11 @@ storageTest("A partition that nobody wrote to is closed without a sync", async (
   assert.equal(log.ending, "clean");
 });
 
-/** Returns a log that has taken one more batch, of producer 7, since it prepared a handover. */
-async function prepared(bench: Bench): Promise<PartitionLog> {
+/** Returns a log that has taken one more batch, of producer 7, since its checkpoint. */
+async function checkpointed(bench: Bench): Promise<PartitionLog> {
   const log = await bench.takeOver(0);
   await produce(log, batchOf(3));
   await log.checkpoint();
-  await log.prepareHandover();
   await produce(log, lastBatch());
   return log;
 }
@@ -112,28 +110,43 @@ function lastBatch(): Uint8Array {
   return batchOf(2, { producerId: 7, producerEpoch: 0, baseSequence: 0 });
 }
 
-storageTest(
-  "After a prepared handover, the old leader writes nothing and the new one needs two rounds of syncs",
-  async (bench) => {
-    const first = await prepared(bench);
-    bench.hooked.operations.length = 0;
-    await first.relinquish();
-    assert.match(bench.hooked.operations.join(), /^remove \.owner\.[^,]*$/);
-    assert.equal(first.ending, "clean");
-    const counter = new SyncCounter(bench.disk);
-    const handover = { syncedOffset: first.durableOffset };
-    const opening = takeOver(bench, counter.disk, 1, handover);
-    assert.equal(await counter.roundsOf(opening), 2);
-    const second = await opening;
-    assert.equal(second.append(lastBatch(), 5000).kind, "duplicate");
-    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 3);
-    await counter.roundsOf(second.relinquish());
-    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 5, "the next clean end catches up");
-  },
-);
+storageTest("A relinquish accepts appends until it closes, and its side files cover them", async (bench) => {
+  const log = await checkpointed(bench);
+  const relinquishing = log.relinquish();
+  await produce(log, batchOf(1));
+  await relinquishing;
+  assert.deepEqual(bench.json("manifest.json"), { epoch: 0, highWatermark: 6, logStartOffset: 0 });
+  assert.equal(bench.json("producer-state.snapshot").offset, 6);
+});
+
+storageTest("A takeover needs no side files of a handover, which 0.4.0 does not write", async (bench) => {
+  await bench.kill(await checkpointed(bench));
+  await (await bench.fence()).release();
+  const second = await bench.takeOver(1, {}, { handover: { syncedOffset: 5 } });
+  assert.deepEqual(bench.json("manifest.json"), { epoch: 1, highWatermark: 5, logStartOffset: 0 });
+  assert.equal(second.append(lastBatch(), 5000).kind, "duplicate");
+  await second.relinquish();
+  assert.equal(bench.json("producer-state.snapshot").offset, 5);
+});
+
+storageTest("A read that meets a relinquish gets NOT_LEADER_OR_FOLLOWER, and logs nothing", async (bench) => {
+  await (await checkpointed(bench)).relinquish();
+  const log = await bench.takeOver(1);
+  const request = { offset: 4, maxBytes: 100, minOneBatch: true, limit: "highWatermark" } as const;
+  const resumed = Promise.withResolvers<void>();
+  bench.hooked.hook = (operation) => operation === "read" ? resumed.promise : undefined;
+  const slowRead = log.read(request);
+  await bench.hooked.settled();
+  const relinquishing = log.relinquish();
+  await bench.hooked.settled();
+  assert.deepEqual(await log.read(request), { kind: "refused", errorCode: ErrorCode.NOT_LEADER_OR_FOLLOWER });
+  resumed.resolve();
+  await Promise.all([slowRead, relinquishing]);
+  assert.deepEqual(bench.messages, []);
+});
 
 storageTest("Records that the old leader could not sync are synced by the new one", async (bench) => {
-  const first = await prepared(bench);
+  const first = await checkpointed(bench);
   bench.hooked.hook = failing("sync", /\.log$/);
   append(first, batchOf(1));
   await first.relinquish();
@@ -157,29 +170,22 @@ storageTest("A stalled log does not report an offset past its end as out of rang
 });
 
 storageTest(
-  "An old leader writes another checkpoint if it appended much data after preparing the handover",
+  "A relinquish that cannot write the producer snapshot fails, but closes the log and loses nothing",
   async (bench) => {
-    const log = await prepared(bench);
-    for (let i = 0; i < 2; i++) await produce(log, batchOfBytes(SHORT_SCAN_BYTES / 2));
-    await log.relinquish();
-    assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 7);
+    bench.hooked.hook = failing("rename", /snapshot/, "no-space");
+    const first = await bench.takeOver(0);
+    for (let i = 0; i < 5; i++) await produce(first, batchOf(1));
+    await assert.rejects(first.relinquish(), { kind: "no-space" });
+    bench.assertClosed();
+    bench.hooked.hook = () => {};
+    const second = await bench.takeOver(1, {}, { handover: { syncedOffset: first.durableOffset } });
+    assert.deepEqual(await offsetsOf(second), numbers(0, 5));
+    await second.relinquish();
   },
 );
 
-storageTest("A checkpoint that cannot be written does not stop a handover", async (bench) => {
-  bench.hooked.hook = failing("rename", /snapshot/, "no-space");
-  const first = await bench.takeOver(0);
-  for (let i = 0; i < 5; i++) await produce(first, batchOfBytes(SHORT_SCAN_BYTES / 4));
-  await first.prepareHandover();
-  await first.relinquish();
-  bench.hooked.hook = () => {};
-  const second = await bench.takeOver(1, {}, { handover: { syncedOffset: first.durableOffset } });
-  assert.deepEqual(await offsetsOf(second), numbers(0, 5));
-  await second.relinquish();
-});
-
-storageTest("A producer's last batch is remembered when it is deleted just after a handover", async (bench) => {
-  await (await prepared(bench)).relinquish();
+storageTest("A producer's last batch is remembered when it is deleted just after a takeover", async (bench) => {
+  await bench.kill(await checkpointed(bench));
   const second = await bench.takeOver(1);
   await second.deleteRecords(-1);
   await bench.kill(second);
@@ -201,7 +207,7 @@ async function succeed(bench: Bench, previous: PartitionLog): Promise<[Partition
 storageTest("A takeover opens only the segments that were not sealed at the handover's checkpoint", async (bench) => {
   const first = await bench.takeOver(0, { segmentBytes: 700 });
   for (let i = 0; i < 7; i++) await produce(first, batchOfBytes(200));
-  await first.prepareHandover();
+  await first.checkpoint();
   for (let i = 0; i < 2; i++) await produce(first, batchOfBytes(200));
   const [second, opened] = await succeed(bench, first);
   assert.deepEqual(opened, [segmentStem(0, 8)]);
@@ -217,7 +223,6 @@ storageTest(
     for (let i = 0; i < 20; i++) await produce(first, batchOfBytes(200));
     await first.relinquish();
     const idle = await bench.takeOver(1);
-    await idle.prepareHandover();
     const [third, opened] = await succeed(bench, idle);
     assert.deepEqual([opened, third.sizeBytes], [[segmentStem(0, 19), segmentStem(1, 20)], first.sizeBytes]);
     await third.relinquish();
@@ -232,39 +237,40 @@ for (
   storageTest(`A takeover ignores checkpointed segment sizes if the log was ${what}`, async (bench) => {
     const first = await bench.takeOver(0, { segmentBytes: 700 });
     for (let i = 0; i < 3; i++) await produce(first, batchOfBytes(200));
-    await first.prepareHandover();
+    await first.checkpoint();
     await bench.kill(first);
     const { length } = batchOfBytes(200);
     Deno.truncateSync(bench.path(`${segmentStem(0, 0)}.log`), length);
     const second = await bench.takeOver(epoch, {}, { handover });
+    await second.tidy();
     assert.equal(second.sizeBytes, first.sizeBytes - length);
     await second.relinquish();
   });
 }
 
-storageTest("A corrupt batch after a handover's checkpoint does not lose the records that follow it", async (bench) => {
-  const first = await prepared(bench);
+storageTest("A corrupt batch after the checkpoint does not lose the records that follow it", async (bench) => {
+  const first = await checkpointed(bench);
   const position = first.sizeBytes - 1;
   await produce(first, batchOf(1));
-  await first.relinquish();
+  await bench.kill(first);
   damage(bench.path(`${segmentStem(0, 0)}.log`), position);
   const second = await bench.takeOver(1, {}, { handover: { syncedOffset: first.durableOffset } });
   assert.deepEqual([second.report.damages.map(({ repair }) => repair), await offsetsOf(second, 5)], [["leave"], [5]]);
   await second.relinquish();
 });
 
-storageTest("Preparing a handover does not overwrite the newer checkpoint of a concurrent roll", async (bench) => {
-  const log = await bench.takeOver(0, { segmentBytes: 3 * SHORT_SCAN_BYTES });
-  append(log, batchOfBytes(SHORT_SCAN_BYTES));
-  const preparing = log.prepareHandover();
-  for (let i = 0; i < 2; i++) append(log, batchOfBytes(SHORT_SCAN_BYTES));
-  await preparing;
+storageTest("A checkpoint does not overwrite the newer checkpoint of a concurrent roll", async (bench) => {
+  const log = await bench.takeOver(0, { segmentBytes: 3000 });
+  append(log, batchOfBytes(1000));
+  const checkpointing = log.checkpoint();
+  for (let i = 0; i < 2; i++) append(log, batchOfBytes(1000));
+  await checkpointing;
   await bench.kill(log);
   assert.equal(bench.json("recovery-checkpoint.json").highWatermark, 2);
 });
 
 storageTest("A takeover that deletes records past the producer snapshot keeps their producer state", async (bench) => {
-  await (await prepared(bench)).relinquish();
+  await bench.kill(await checkpointed(bench));
   bench.writeJson("manifest.json", { epoch: 0, highWatermark: 5, logStartOffset: 5 });
   await bench.kill(await bench.takeOver(1));
   const third = await bench.takeOver(2);
@@ -272,12 +278,12 @@ storageTest("A takeover that deletes records past the producer snapshot keeps th
   await third.relinquish();
 });
 
-storageTest("A deposed leader that prepares a handover stalls, and writes no checkpoint", async (bench) => {
+storageTest("A deposed leader that tries a checkpoint stalls, and writes nothing", async (bench) => {
   const deposed = await bench.takeOver(0);
-  await produce(deposed, batchOfBytes(SHORT_SCAN_BYTES));
-  await (await bench.takeOver(1)).abandon();
+  await produce(deposed, batchOfBytes(1000));
+  await (await bench.takeOver(1)).relinquish();
   const checkpoint = bench.json("recovery-checkpoint.json");
-  await deposed.prepareHandover();
+  await deposed.checkpoint();
   await deposed.relinquish();
   assert.deepEqual([deposed.ending, bench.json("recovery-checkpoint.json")], ["superseded", checkpoint]);
 });

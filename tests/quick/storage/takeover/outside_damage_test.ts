@@ -1,6 +1,7 @@
 /** Damage that leaves a partition's folder plausible: changed digits and removed files. */
 
 import assert from "node:assert/strict";
+import { logFileName } from "../../../../lib/partition_state.ts";
 import { batchOf, type Bench, offsetsOf, produce, storageTest } from "../support.ts";
 
 function change(bench: Bench, name: string, from: string, to: string): void {
@@ -67,4 +68,23 @@ for (const [ending, endOffset] of [["a clean stop", 6], ["a crash", 5]] as const
     await (await bench.takeOver(2)).relinquish();
     assert.ok(bench.messages.join().includes(`"firstOffset":0,"endOffset":${endOffset}`), bench.messages.join());
   });
+}
+
+for (const [ending, epoch] of [["a clean stop", 2], ["a crash", 2], ["a clean stop", 1]] as const) {
+  storageTest(
+    `A segment that is lost right after a takeover with epoch ${epoch} after ${ending} is reported, and keeps its offsets`,
+    async (bench) => {
+      const first = await bench.takeOver(1);
+      await produce(first, batchOf(20));
+      await (ending === "a crash" ? bench.kill(first) : first.relinquish());
+      const second = await bench.takeOver(epoch);
+      await produce(second, batchOf(20));
+      await bench.kill(second);
+      Deno.removeSync(bench.path(logFileName(epoch, 20)));
+      const third = await bench.takeOver(3);
+      assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":20/);
+      assert.ok(third.logEndOffset >= 40);
+      await third.relinquish();
+    },
+  );
 }

@@ -143,6 +143,7 @@ storageTest(
     bench.writeJson("manifest.json", { epoch: 0, highWatermark: 1500, logStartOffset: 0 });
     const log = await bench.takeOver(1);
     assert.deepEqual([log.logStartOffset, log.highWatermark, log.logEndOffset], [1500, 1500, 1500]);
+    await log.tidy();
     assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(1, 1500)]);
     assert.equal((await produce(log, batchOf(1))).baseOffset, 1500);
     await bench.kill(log);
@@ -182,6 +183,7 @@ storageTest("A log start past all records empties the log and reuses no offset",
   bench.writeJson("manifest.json", { epoch: 1, highWatermark: 40, logStartOffset: 40 });
   const log = await bench.takeOver(1);
   assert.deepEqual([log.logStartOffset, log.logEndOffset], [40, 40]);
+  await log.tidy();
   assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(1, 40)]);
   await log.relinquish();
 });
@@ -298,11 +300,13 @@ storageTest(
 storageTest("An empty active segment of a lower epoch is replaced", async (bench) => {
   await (await bench.takeOver(1)).relinquish();
   const log = await bench.takeOver(2);
+  await log.tidy();
   assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(2, 0)]);
   await produce(log, batchOf(3));
   await log.relinquish();
   await (await bench.takeOver(3)).relinquish();
   const last = await bench.takeOver(4);
+  await last.tidy();
   assert.deepEqual(bench.names().filter((entry) => entry.endsWith(".log")), [segmentName(2, 0), segmentName(4, 3)]);
   await last.relinquish();
 });
@@ -320,6 +324,7 @@ storageTest(
     }
     Deno.writeTextFileSync(bench.path("notes.txt"), "mine");
     const again = await bench.takeOver(4);
+    await again.tidy();
     assert.deepEqual(await offsetsOf(again), numbers(0, 4));
     const names = bench.names();
     assert.ok(names.includes("notes.txt"));
@@ -352,14 +357,19 @@ storageTest("A takeover that fails on a disk error leaks no handle and can be re
 });
 
 storageTest(
-  "A takeover syncs the existing segments and their folder before it creates its own segment",
+  "A takeover makes the last segment durable before its own segment, and that before the manifest",
   async (bench) => {
     await killedLog(bench, 5);
     const before = bench.hooked.operations.length;
     const log = await bench.takeOver(2);
     const operations = bench.hooked.operations.slice(before);
     const folder = bench.folder.slice(bench.folder.lastIndexOf("/") + 1);
-    const order = [`sync ${segmentName(1, 0)}`, `syncFolder ${folder}`, `rename ${segmentName(2, 5)}`];
+    const order = [
+      `sync ${segmentName(1, 0)}`,
+      `rename ${segmentName(2, 5)}`,
+      `syncFolder ${folder}`,
+      "rename manifest.json",
+    ];
     const places = order.map((operation) => operations.indexOf(operation));
     assert.ok(!places.includes(-1));
     assert.deepEqual(places, [...places].sort((a, b) => a - b));
@@ -481,10 +491,10 @@ storageTest("Leader epoch lookups cover the former leader's segments after a tak
 storageTest(
   "A takeover scans nothing after a clean close, and only data past the checkpoint after a kill",
   async (bench) => {
-    const log = await bench.takeOver(1, { checkpointIntervalBytes: 20_000 });
+    const log = await bench.takeOver(1);
     for (let i = 0; i < 50; i++) {
       await produce(log, batchOfBytes(1_000));
-      await bench.hooked.settled();
+      if (i === 30) await log.checkpoint();
     }
     await bench.kill(log);
     const killed = await bench.takeOver(2);
@@ -497,6 +507,19 @@ storageTest(
     await clean.relinquish();
   },
 );
+
+storageTest("The scan of a takeover changes no file, even without a checkpoint and indexes", async (bench) => {
+  const log = await bench.takeOver(1, { segmentBytes: 100_000 });
+  for (let i = 0; i < 10; i++) await produce(log, batchOfBytes(30_000));
+  await log.relinquish();
+  for (const name of bench.names()) if (!name.endsWith(".log")) Deno.removeSync(bench.path(name));
+  const operationsOf = new Map<string, string[]>();
+  const next = await bench.takeOver(2, {}, {
+    onStep: (step) => operationsOf.set(step, bench.hooked.operations.splice(0)),
+  });
+  assert.deepEqual(operationsOf.get("log scanned")!.filter((one) => !/^(open-read|read|stat)/.test(one)), []);
+  await next.relinquish();
+});
 
 storageTest("A takeover yields to the event loop while it scans a long log", async (bench) => {
   const log = await bench.takeOver(1);
@@ -516,12 +539,12 @@ storageTest("A takeover yields to the event loop while it scans a long log", asy
   await next.relinquish();
 });
 
-storageTest("An empty partition's first takeover needs one sync, and later ones two", async (bench) => {
+storageTest("A takeover of an empty partition needs three syncs", async (bench) => {
   for (let epoch = 1; epoch <= 3; epoch++) {
     bench.hooked.operations.length = 0;
     const log = await bench.takeOver(epoch);
     const syncs = bench.hooked.operations.filter((operation) => operation.startsWith("sync"));
-    assert.equal(syncs.length, epoch === 1 ? 1 : 2, syncs.join(", "));
+    assert.equal(syncs.length, 3, syncs.join(", "));
     if (epoch < 3) await (epoch === 1 ? log.relinquish() : bench.kill(log));
     else {
       await produce(log, batchOfBytes(10));

@@ -40,7 +40,6 @@ class CompactedWorld {
       compacts: true,
       segmentBytes: random.pick([900, 2500]),
       indexIntervalBytes: 200,
-      checkpointIntervalBytes: random.pick([500, 1_000_000]),
       minCleanableDirtyRatio: 0,
       // Delete marks and markers are due at once in every second world.
       deleteRetentionMs: random.chance(0.5) ? 0 : 86_400_000,

@@ -61,7 +61,7 @@ const operations: Record<string, (world: WalWorld, leader: WalNode) => Promise<u
 
 for (const [name, operation] of Object.entries(operations)) {
   Deno.test(`A crash after any disk call of ${name} loses nothing, and looks like no damage`, async () => {
-    const options = { partitions: 2, setBytes: 1500, config: { segmentBytes: 1500, checkpointIntervalBytes: 500 } };
+    const options = { partitions: 2, setBytes: 1500, config: { segmentBytes: 1500 } };
     await forEachSeed(1, async (seed) => {
       for (let point = 1, hasCrashed = true; hasCrashed; point++) {
         const { world, leader } = await withLoggedRecords({ ...options, seed });

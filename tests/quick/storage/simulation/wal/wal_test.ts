@@ -5,6 +5,7 @@ import { sleep } from "../../../../../lib/base/clock.ts";
 import { buildEndTransactionMarker } from "../../../../../lib/protocol/records/control.ts";
 import { inspectPartition } from "../../../../../lib/storage/inspection/partition_inspection.ts";
 import { defaultLogConfig } from "../../../../../lib/storage/log/log_config.ts";
+import { readPartitionFolder } from "../../../../../lib/storage/takeover/partition_folder.ts";
 import { closedExtent, retentionDueMs } from "../../../../../lib/storage/unopened_log.ts";
 import { laneOf, LANES } from "../../../../../lib/storage/wal/commit_table.ts";
 import { WAL_LIMITS } from "../../../../../lib/storage/wal/write_ahead_log.ts";
@@ -181,9 +182,7 @@ Deno.test("Consumers and lookups by time see records once the WAL has synced the
 Deno.test("A planned move reads no WAL, and a clean stop leaves none", async () => {
   const { world, leader } = await WalWorld.create();
   await leader.write();
-  await Promise.all([leader.logs[0].prepareHandover(), leader.write()]);
-  await leader.write();
-  await leader.logs[0].relinquish();
+  await Promise.all([leader.logs[0].relinquish(), leader.write()]);
   const successor = await world.node(1).lead([0]);
   await successor.check([0]);
   assert.deepEqual(successor.disk.matching(/wal/), []);
@@ -217,4 +216,23 @@ Deno.test("An inspection opens no segment, and says when the newest records may 
   assert.equal(await closedExtent(world.disk, folderOfPartition(0)), null);
   await leader.stop();
   assert.equal((await inspectPartition(world.disk, folderOfPartition(0))).wal, null);
+});
+
+Deno.test("The manifests of ended sessions do not pile up, and a pointer to the oldest is still no damage", async () => {
+  const { world, leader } = await WalWorld.create({ partitions: 2 });
+  await leader.write();
+  await leader.logs[0].flush();
+  await leader.logs[0].abandon();
+  await leader.stop();
+  for (let session = 0; session < 40; session++) {
+    await world.crash();
+    const node = await world.node(0).lead([1]);
+    await node.write([1]);
+    await node.wal.sweep(world.areNeeded);
+  }
+  const names = (await world.disk.list("/data/.wal@kaas/0")).map(({ name }) => name);
+  assert.ok(names.length < 45, names.join());
+  const [{ walId }] = (await readPartitionFolder(world.disk, folderOfPartition(0))).state.walPointers;
+  assert.ok(!names.join().includes(walId));
+  await world.survivesCrash();
 });

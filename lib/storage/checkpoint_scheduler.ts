@@ -1,0 +1,128 @@
+/**
+ * Decides when a broker's logs write checkpoints, and so bounds what its successors scan after a crash. PostgreSQL's
+ * `max_wal_size` is a budget of the same kind.
+ *
+ * Example: 50 logs grow evenly. At 192 MiB, each has 3.8 MiB after its checkpoint, and the log with the most goes first.
+ * The logs then take turns, each after about 7.7 MiB.
+ */
+
+import { mapLimited } from "../base/async/map_limited.ts";
+import { type Clock, finishesWithin, repeat, type Timer } from "../base/clock.ts";
+
+const MIB = 1024 * 1024;
+/** For all logs of a broker. One log gets a third at most, because a successor scans each log sequentially. */
+export const SCAN_BUDGET_BYTES = 192 * MIB;
+/** A shorter scan is a single read, which no checkpoint saves. */
+const MIN_BYTES = 64 * 1024;
+/** Checkpoints that save less are rationed, because thousands of busy logs would write them all the time. */
+const WORTHWHILE_BYTES = MIB;
+const RATIONED_PER_ROUND = 2;
+/** A busy log grows by this multiple of its producer snapshot between checkpoints. Encoding one blocks the event loop. */
+const MIN_GAIN = 16;
+const AT_ONCE = 8;
+const ROUND_MS = 100;
+/** A log that takes longer no longer holds up the others. */
+const SLOW_MS = 1000;
+/** A log is quiet after this long without an append. A failed checkpoint is repeated after as long. */
+const QUIET_MS = 30_000;
+/** A burst of takeovers is over after this long without one. */
+const CALM_MS = 1000;
+
+/** See `PartitionLog`. */
+export interface ScheduledLog {
+  readonly uncheckpointedBytes: number;
+  readonly checkpointBytes: number;
+  checkpoint(): Promise<boolean>;
+  tidy(): Promise<void>;
+}
+
+/** Times are monotonic ms. */
+interface Candidate {
+  readonly log: ScheduledLog;
+  bytes: number;
+  changedMs: number;
+  notBeforeMs: number;
+}
+
+export class CheckpointScheduler {
+  /** The sum over all open logs. */
+  uncheckpointedBytes = 0;
+  readonly #candidates = new Map<ScheduledLog, Candidate>();
+  /** When each log that is still to be tidied was taken over; oldest first. */
+  readonly #untidy = new Map<ScheduledLog, number>();
+  #lastTakeoverMs = 0;
+  #timer: Timer | null = null;
+
+  constructor(private readonly clock: Clock, private readonly budgetBytes = SCAN_BUDGET_BYTES) {}
+
+  /** Has a log tidied once no clients wait for other takeovers. */
+  tidyLater(log: ScheduledLog): void {
+    this.#lastTakeoverMs = this.clock.monotonicMs();
+    this.#untidy.set(log, this.#lastTakeoverMs);
+    this.#updateTimer();
+  }
+
+  /** Notes that a log's `uncheckpointedBytes` have changed by `deltaBytes`. */
+  count(log: ScheduledLog, deltaBytes: number): void {
+    this.uncheckpointedBytes += deltaBytes;
+    if (log.uncheckpointedBytes < MIN_BYTES) this.#candidates.delete(log);
+    else if (!this.#candidates.has(log)) this.#candidates.set(log, { log, bytes: 0, changedMs: 0, notBeforeMs: 0 });
+    this.#updateTimer();
+  }
+
+  /** Forgets a closed log. */
+  remove(log: ScheduledLog): void {
+    this.uncheckpointedBytes -= log.uncheckpointedBytes;
+    this.#candidates.delete(log);
+    this.#untidy.delete(log);
+    this.#updateTimer();
+  }
+
+  #updateTimer(): void {
+    const hasWork = this.#candidates.size + this.#untidy.size > 0;
+    if (!hasWork) this.#timer?.cancel();
+    this.#timer = hasWork ? this.#timer ?? repeat(this.clock, ROUND_MS, this.#round) : null;
+  }
+
+  readonly #round = async (): Promise<void> => {
+    const { clock } = this;
+    await mapLimited(this.#due(), AT_ONCE, (candidate) => finishesWithin(clock, SLOW_MS, this.#checkpoint(candidate)));
+    const untilMs = clock.monotonicMs() + ROUND_MS;
+    for (const [log, takeoverMs] of this.#untidy) {
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= untilMs || nowMs < Math.min(this.#lastTakeoverMs + CALM_MS, takeoverMs + QUIET_MS)) break;
+      this.#untidy.delete(log);
+      await finishesWithin(clock, ROUND_MS, log.tidy());
+    }
+    this.#updateTimer();
+  };
+
+  #due(): Candidate[] {
+    const nowMs = this.clock.monotonicMs();
+    let excessBytes = this.uncheckpointedBytes - this.budgetBytes;
+    const isQuiet = ({ changedMs }: Candidate) => nowMs - changedMs >= QUIET_MS;
+    const isOverBudget = ({ bytes, log }: Candidate) =>
+      (excessBytes > 0 || bytes >= this.budgetBytes / 3) && bytes >= MIN_GAIN * log.checkpointBytes;
+    const wanted: Candidate[] = [];
+    for (const candidate of this.#candidates.values()) {
+      if (candidate.bytes !== candidate.log.uncheckpointedBytes) candidate.changedMs = nowMs;
+      candidate.bytes = candidate.log.uncheckpointedBytes;
+      if (nowMs >= candidate.notBeforeMs && (isOverBudget(candidate) || isQuiet(candidate))) wanted.push(candidate);
+    }
+    const due: Candidate[] = [];
+    for (const candidate of wanted.sort((a, b) => b.bytes - a.bytes)) {
+      const isUrgent = isOverBudget(candidate) && candidate.bytes >= WORTHWHILE_BYTES;
+      const hasRation = due.length < RATIONED_PER_ROUND && (isOverBudget(candidate) || isQuiet(candidate));
+      if (!isUrgent && !hasRation) continue;
+      due.push(candidate);
+      excessBytes -= candidate.bytes;
+    }
+    return due;
+  }
+
+  async #checkpoint(candidate: Candidate): Promise<void> {
+    candidate.notBeforeMs = Infinity;
+    const isWritten = await candidate.log.checkpoint();
+    candidate.notBeforeMs = isWritten ? 0 : this.clock.monotonicMs() + QUIET_MS;
+  }
+}
