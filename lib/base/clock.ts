@@ -219,6 +219,11 @@ export async function yieldToEventLoop(): Promise<void> {
   for (let turn = 0; turn < TURNS_PER_SOCKET_POLL && performance.now() < deadlineMs; turn++) await nextTurn();
 }
 
+/** Resolves when the runtime has polled its sockets. That takes seconds in a process that is short of CPU. */
+export async function nextSocketPoll(): Promise<void> {
+  for (let turn = 0; turn < TURNS_PER_SOCKET_POLL; turn++) await nextTurn();
+}
+
 /** With a longer delay, `setTimeout` fires at once. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 

@@ -10,6 +10,9 @@
  *     reached by a majority   no                                   if that has served no client since
  *     not reached either      yes                                  if that has served none since, and was once reached
  *     not reached either      no                                   never
+ *
+ * A shortage of CPU looks like a network fault. A busy process may look at its sockets only once a second, and the first
+ * heartbeat to a broker that has just started needs a connection and a login. So such waits do not count as silence.
  */
 
 import type { Clock } from "../../base/clock.ts";
@@ -29,6 +32,8 @@ const AFTERMATH = 0.3;
 const CONFIRMED = 0.4;
 /** How long a drained broker must be free of suspicion, so that a flapping link keeps it drained. */
 const HEALED = 3;
+/** How often each side looks at its sockets for a connection, a login and a heartbeat, with one retry. */
+const POLLS_PER_CONTACT = 10;
 
 export class UnreachableBrokers {
   /** The latest renewal of each broker, and when that was first seen. All times are monotonic ms. */
@@ -94,7 +99,10 @@ function withWorkers(first: BrokerRecord, live: readonly BrokerRecord[]): Broker
 function isBetterOff(other: Silence, own: Silence, sessionMs: number): boolean {
   const isReached = ({ brokersMs }: Silence) => brokersMs < SILENT * sessionMs;
   const hasServed = ({ clientsMs }: Silence) => clientsMs < own.brokersMs - AFTERMATH * sessionMs;
-  if (isReached(own)) return false;
+  const [ownDelayMs, otherDelayMs] = [own, other].map(({ pollMs = 0 }) => POLLS_PER_CONTACT * pollMs);
+  if (own.brokersMs < SILENT * sessionMs + ownDelayMs + otherDelayMs) return false;
+  // All logins at an overloaded broker may time out. Draining it would only overload the next.
+  if (ownDelayMs > SILENT * sessionMs && hasServed(own)) return false;
   if (isReached(other) && other.wasReached) return hasServed(other) || !hasServed(own);
   return hasServed(other) && !hasServed(own) && own.wasReached;
 }

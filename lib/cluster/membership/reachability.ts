@@ -23,6 +23,8 @@ export interface ReachabilityOptions {
   readonly heartbeats: Heartbeats;
   /** Returns a number that grows while clients write or read. */
   clientActivity(): number;
+  /** Resolves when this process has looked at its sockets. */
+  nextSocketPoll(): Promise<void>;
 }
 
 /** A broker's first worker probes for all. The other workers measure only their clients. */
@@ -32,6 +34,8 @@ export class Reachability implements Component {
   #servedAtMs = 0;
   #wasReached = false;
   #activity = 0;
+  /** The waits for a socket poll that began in the last session timeout. */
+  #polls: { readonly beganMs: number; endedMs?: number }[] = [];
   #timer: Timer | null = null;
 
   constructor(private readonly options: ReachabilityOptions) {}
@@ -42,6 +46,7 @@ export class Reachability implements Component {
     membership.report.addSource(() => ({ silence: this.#measure() }));
     this.#timer = onTicks(clock, sessionMs / PROBES_PER_SESSION, () => {
       this.#measure();
+      void this.#timeSocketPoll();
       for (const nodeId of this.#peers()) heartbeats.probe(nodeId);
     });
   }
@@ -56,6 +61,14 @@ export class Reachability implements Component {
     if (workerOf(membership.nodeId) > 0) return [];
     const live = brokers.observations().filter(({ alive, record }) => alive && workerOf(record.nodeId) === 0);
     return live.map(({ record }) => record.nodeId).filter((nodeId) => nodeId !== membership.nodeId);
+  }
+
+  async #timeSocketPoll(): Promise<void> {
+    const { clock, nextSocketPoll } = this.options;
+    this.#polls = [...this.#polls, { beganMs: clock.monotonicMs() }].slice(-PROBES_PER_SESSION);
+    const poll = this.#polls.at(-1)!;
+    await nextSocketPoll();
+    poll.endedMs = clock.monotonicMs();
   }
 
   #measure(): Silence {
@@ -74,6 +87,7 @@ export class Reachability implements Component {
       brokersMs: Math.round(nowMs - this.#reachedAtMs),
       clientsMs: Math.round(nowMs - this.#servedAtMs),
       wasReached: this.#wasReached,
+      pollMs: Math.round(Math.max(0, ...this.#polls.map(({ beganMs, endedMs = nowMs }) => endedMs - beganMs))),
     };
   }
 }

@@ -206,6 +206,7 @@ export class ClusterWorld {
           remote: connectObjectStores(platform, config, null).reader,
           healthUrl: null,
           network: { connect: () => this.#connectionsOf(process) },
+          nextSocketPoll: () => Promise.resolve(),
           clientActivity: () => process.requests,
           cleaning: inlineCleaner(paceOf(gate.clock)),
           memory: memoryBudget(),
