@@ -5,7 +5,7 @@ import { Lab } from "../../tests/labs/nfs/lab/lab.ts";
 import { DATA, LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { bootstrapOf, type Brokers, kaasCommand, withBrokers } from "../support/brokers.ts";
 import { baselineFlag, numberFlag, roundsFlag } from "../support/flags.ts";
-import { findTools, kload, output, pause, type Tools } from "../support/tools.ts";
+import { findTools, kload, output, pause, secondsOf, type Tools } from "../support/tools.ts";
 
 const RECORDS_PER_MB = 10;
 const TIMEOUT_SECONDS = 900;
@@ -36,7 +36,7 @@ export const fullPartitionsBenchmark = new Command("full-partitions")
   .action(async (flags) => {
     const tools = await findTools();
     console.log(
-      "| broker | written MB/s | read by the successor, with its start, MB | longest wait ms |\n|---|---|---|---|",
+      "| broker | written MB/s | read by the successor, with its start, MB | until all are served, ms |\n|---|---|---|---|",
     );
     for (let round = 0; round < flags.rounds; round++) {
       for (const baseline of flags.baseline ? [undefined, flags.baseline] : [undefined]) {
@@ -57,9 +57,9 @@ async function measure(tools: Tools, site: Site, { partitions, megabytes, rest }
   const { mb_s } = await run(`produce --size ${1e6 / RECORDS_PER_MB} --records ${records} --linger 100ms`);
   await pause(rest * 1000);
   await site.replace();
-  const { ack_ms } = await run(`latency --rate ${4 * partitions} --duration 1s`);
+  const seconds = await secondsOf(() => run(`latency --rate ${10 * partitions} --duration 200ms`));
   const [, readBytes] = /rchar: (\d+)/.exec(await site.ioCounters())!;
-  return [mb_s, Number(readBytes) / 1e6, ack_ms.max];
+  return [mb_s, Number(readBytes) / 1e6, seconds * 1000];
 }
 
 async function localSite(brokers: Brokers, baseline?: string): Promise<Site> {

@@ -113,6 +113,7 @@ function assertAtMost(bytes: number, limit: number): void {
 siteTest("A failover after large batches reads only the budget, also in two crashes in a row", 50, async (site) => {
   for (const totalBytes of [600 * MB, 150 * MB, 0]) {
     await site.write({ totalBytes, batchBytes: MB / 2 });
+    assertAtMost(site.broker.checkpoints.uncheckpointedBytes, SCAN_BUDGET_BYTES);
     // The last write of each log is read twice, to be synced again.
     assertAtMost(await site.failOver(), SCAN_BUDGET_BYTES + 30 * MB);
   }

@@ -243,16 +243,17 @@ async function filesOf({ disk }: World): Promise<string[]> {
 
 /** Counts the syncs in the partition's folder during an operation, and skips the one with the number `skipped`. */
 class SyncSkipper {
-  readonly syncs: string[] = [];
-  isOn = false;
+  readonly syncs: { call: string; point: number }[] = [];
+  /** Returns the disk calls of the operation so far; null outside the operation. */
+  point: (() => number) | null = null;
 
   constructor(readonly skipped = 0) {}
 
   wrapDisk<T extends object>(target: T): T {
     return intercept(target, async ({ name, args, proceed }) => {
       const call = `${name} ${"path" in target ? target.path : args[0]}`;
-      const isSync = this.isOn && name.startsWith("sync") && call.includes(PARTITION_FOLDER);
-      if (isSync && this.syncs.push(call) === this.skipped) return;
+      const isSync = name.startsWith("sync") && call.includes(PARTITION_FOLDER);
+      if (isSync && this.point && this.syncs.push({ call, point: this.point() }) === this.skipped) return;
       return name === "open" ? this.wrapDisk(await proceed() as object) : await proceed();
     });
   }
@@ -267,9 +268,9 @@ async function crashAt(operation: Operation, point: number | HandoverStep, seed:
     const first = disk.operations;
     if (typeof point === "number") disk.crashAfter(first + point);
     else world.onStep = (done) => done === point && disk.crash();
-    if (skipper) skipper.isOn = true;
+    if (skipper) skipper.point = () => disk.operations - first;
     await operation.run(world);
-    if (skipper) skipper.isOn = false;
+    if (skipper) skipper.point = null;
     demand(typeof point === "number" || disk.crashed, `"${point}" was never done`);
     world.onStep = () => {};
     await disk.settle();
@@ -312,10 +313,13 @@ for (const [name, operation] of Object.entries(operations)) {
 /** Returns whether any crash point shows that a sync is skipped. */
 async function isSkipDetected(operation: Operation, skipped: number): Promise<boolean> {
   try {
-    for (let seed = 0; seed < 10; seed++) await crashAt(operation, Infinity, seed, new SyncSkipper(skipped));
-    for (let seed = 0; seed < 30; seed++) {
-      const calls = await crashAt(operation, Infinity, seed, new SyncSkipper(skipped));
-      for (let point = calls; point > 0; point--) await crashAt(operation, point, seed, new SyncSkipper(skipped));
+    for (let seed = 0; seed < 300; seed++) {
+      const skipper = new SyncSkipper(skipped);
+      await crashAt(operation, Infinity, seed, skipper);
+      // The most is unsynced just before a later sync.
+      for (const { point } of skipper.syncs.slice(skipped)) {
+        await crashAt(operation, point, seed, new SyncSkipper(skipped));
+      }
     }
     return false;
   } catch (error) {
@@ -330,7 +334,7 @@ for (const [name, operation] of Object.entries(operations).filter(([, { isDurabl
     await crashAt(operation, Infinity, 0, counter);
     assert.ok(counter.syncs.length >= 3);
     for (const [at, sync] of counter.syncs.entries()) {
-      assert.ok(await isSkipDetected(operation, at + 1), `nothing needs sync ${at + 1}: ${sync}`);
+      assert.ok(await isSkipDetected(operation, at + 1), `nothing needs sync ${at + 1}: ${sync.call}`);
     }
   });
 }
