@@ -99,23 +99,29 @@ export class CheckpointScheduler {
 
   #due(): Candidate[] {
     const nowMs = this.clock.monotonicMs();
+    const thirdBytes = this.budgetBytes / 3;
     let excessBytes = this.uncheckpointedBytes - this.budgetBytes;
-    const isQuiet = ({ changedMs }: Candidate) => nowMs - changedMs >= QUIET_MS;
-    const isOverBudget = ({ bytes, log }: Candidate) =>
-      (excessBytes > 0 || bytes >= this.budgetBytes / 3) && bytes >= MIN_GAIN * log.checkpointBytes;
-    const wanted: Candidate[] = [];
+    const quiet: Candidate[] = [];
+    const busy: Candidate[] = [];
     for (const candidate of this.#candidates.values()) {
-      if (candidate.bytes !== candidate.log.uncheckpointedBytes) candidate.changedMs = nowMs;
-      candidate.bytes = candidate.log.uncheckpointedBytes;
-      if (nowMs >= candidate.notBeforeMs && (isOverBudget(candidate) || isQuiet(candidate))) wanted.push(candidate);
+      const { uncheckpointedBytes: bytes, checkpointBytes } = candidate.log;
+      if (candidate.bytes !== bytes) candidate.changedMs = nowMs;
+      candidate.bytes = bytes;
+      if (nowMs < candidate.notBeforeMs) continue;
+      if (nowMs - candidate.changedMs >= QUIET_MS) quiet.push(candidate);
+      else if ((excessBytes > 0 || bytes >= thirdBytes) && bytes >= MIN_GAIN * checkpointBytes) busy.push(candidate);
     }
-    const due: Candidate[] = [];
-    for (const candidate of wanted.sort((a, b) => b.bytes - a.bytes)) {
-      const isUrgent = isOverBudget(candidate) && candidate.bytes >= WORTHWHILE_BYTES;
-      const hasRation = due.length < RATIONED_PER_ROUND && (isOverBudget(candidate) || isQuiet(candidate));
-      if (!isUrgent && !hasRation) continue;
+    const due = quiet.slice(0, RATIONED_PER_ROUND);
+    let ration = RATIONED_PER_ROUND;
+    // The large logs keep a third of the budget, or thousands of small logs would make them write at each MiB.
+    let largeBytes = busy.reduce((sum, { bytes }) => bytes >= WORTHWHILE_BYTES ? sum + bytes : sum, 0);
+    for (const candidate of busy.sort((a, b) => b.bytes - a.bytes)) {
+      const { bytes } = candidate;
+      if (excessBytes <= 0 && bytes < thirdBytes) break;
+      if (bytes >= WORTHWHILE_BYTES ? largeBytes < thirdBytes : ration-- <= 0) continue;
       due.push(candidate);
-      excessBytes -= candidate.bytes;
+      excessBytes -= bytes;
+      largeBytes -= bytes;
     }
     return due;
   }

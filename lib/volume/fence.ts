@@ -135,7 +135,8 @@ export class Fence implements AsyncDisposable {
       });
       return fence;
     } catch (error) {
-      await fence.release();
+      // After a fault of the volume, the next candidate must still see that an owner has not released its fence.
+      if (error instanceof FencedError || !fence.#hasDeposed) await fence.release();
       throw error;
     }
   }

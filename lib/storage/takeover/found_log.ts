@@ -11,6 +11,7 @@ import {
   BEGUN_NAME,
   CHECKPOINT_NAME,
   CLEANER_CHECKPOINT_NAME,
+  logFileName,
   MANIFEST_NAME,
   segmentFileName,
   SNAPSHOT_NAME,
@@ -70,7 +71,7 @@ interface FoundFolder extends PartitionFolder {
   readonly syncedOffset: number;
   /** What the latest backup has. */
   readonly backedUp: OffsetRange | undefined;
-  /** The sizes that sealed segments should have. Compaction makes the checkpoint's list useless. */
+  /** The sizes that segments have at least. Compaction makes the checkpoint's list useless. */
   readonly expectedSizes: SegmentSizes;
   /** The side files that were ignored. */
   readonly events: readonly LogEvent[];
@@ -174,8 +175,14 @@ export async function readFolder(
   const recorded = isOwn(checkpoint) ? [checkpoint!.highWatermark, manifest?.highWatermark ?? 0] : [];
   const backedUp = backup && await backup.offsets();
   const syncedOffset = Math.max(handover?.syncedOffset ?? 0, backedUp?.endOffset ?? 0, ...recorded);
-  const expectedSizes = (listed.names.has(CLEANER_CHECKPOINT_NAME) ? null : checkpoint?.sealedSizes) ?? new Map();
+  const expectedSizes = leastSizesBy(listed.names.has(CLEANER_CHECKPOINT_NAME) ? null : checkpoint);
   return { ...listed, expectedSizes, manifest, checkpoint, snapshot, cleaner, syncedOffset, backedUp, events };
+}
+
+function leastSizesBy(checkpoint: RecoveryCheckpoint | null): SegmentSizes {
+  if (checkpoint?.sealedSizes === undefined) return new Map();
+  const { sealedSizes, leaderEpoch, segmentBase, position } = checkpoint;
+  return new Map(sealedSizes).set(logFileName(leaderEpoch ?? 0, segmentBase), position);
 }
 
 /** Returns a side file's content, or null if it is missing or damaged. Damage is added to `events`. */
@@ -186,16 +193,22 @@ function contentOf<T>(file: Content<T>, name: string, events: LogEvent[]): T | n
 }
 
 /** Whether kaas wrote the side files. Those of other writers may be ahead of their segments, or behind retention. */
-export function isOwn(checkpoint: RecoveryCheckpoint | null): boolean {
+function isOwn(checkpoint: RecoveryCheckpoint | null): boolean {
   return checkpoint?.logStartOffset !== undefined;
 }
 
+/** Like {@link isOwn}, also for a log that has a manifest but no checkpoint yet. */
+export function hasOwnSideFiles({ checkpoint, manifest, names }: FoundFolder): boolean {
+  return isOwn(checkpoint) || (manifest !== null && names.has(BEGUN_NAME));
+}
+
 /** Whether other files show that a later segment has existed. */
-export function lacksLastSegment({ state, names, manifest, checkpoint }: FoundFolder): boolean {
+export function lacksLastSegment(folder: FoundFolder): boolean {
+  const { state, names, manifest, checkpoint } = folder;
   const last = state.live.at(-1);
   // kaas writes this evidence of a segment only once the segment's name is durable.
   if (last === undefined) return names.has(BEGUN_NAME);
-  if ((manifest?.epoch ?? 0) > last.epoch) return names.has(BEGUN_NAME) || isOwn(checkpoint);
+  if ((manifest?.epoch ?? 0) > last.epoch) return hasOwnSideFiles(folder);
   return isOwn(checkpoint) && checkpoint!.segmentBase > last.baseOffset;
 }
 

@@ -15,7 +15,7 @@ import {
 } from "../../partition_state.ts";
 import { MAX_UNSYNCED_BYTES, type Segment, SKIPPED_OFFSETS } from "../segment/segment.ts";
 import type { SegmentSizes } from "../side_files/recovery_checkpoint.ts";
-import { type FoundLog, type Handover, isOwn, lacksLastSegment } from "./found_log.ts";
+import { type FoundLog, type Handover, hasOwnSideFiles, lacksLastSegment } from "./found_log.ts";
 import { extentOf, firstScanned, type LogExtent } from "./recovery.ts";
 
 export interface TakeoverPlan extends LogExtent {
@@ -78,7 +78,7 @@ function extentFound(found: FoundLog): LogExtent & Pick<TakeoverPlan, "missing">
     if (firstOffset < endOffset) missing.push({ firstOffset, endOffset });
   };
   const isStartKnown = manifest !== null || !names.has(MANIFEST_NAME);
-  if (isStartKnown && (isOwn(checkpoint) || logStartOffset === logEndOffset)) {
+  if (isStartKnown && (hasOwnSideFiles(found) || logStartOffset === logEndOffset)) {
     noteMissing(formerStart, logStartOffset);
   }
   const end = Math.max(logEndOffset, syncedOffset) + (isEndUnknown(found) ? SKIPPED_OFFSETS : 0);

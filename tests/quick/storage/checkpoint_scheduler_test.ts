@@ -55,6 +55,12 @@ Deno.test("A hung checkpoint does not stop the others, and a failed one is repea
   const { logs, attemptsAfter } = scheduled(15, 15, 5);
   logs[0].outcome = new Promise(() => {});
   logs[1].outcome = Promise.resolve(false);
-  assert.deepEqual(await attemptsAfter(2000), [1, 1, 1]);
+  assert.deepEqual(await attemptsAfter(2000), [1, 1, 0]);
   assert.deepEqual(await attemptsAfter(30_000), [1, 2, 1]);
+});
+
+Deno.test("Small logs beyond the budget do not hurry a large log, and large logs do not take their turns", async () => {
+  const small = Array(400).fill(0.9);
+  assert.deepEqual((await scheduled(2, ...small).attemptsAfter(100)).slice(0, 4), [0, 1, 1, 0]);
+  assert.deepEqual((await scheduled(11, 11, ...small).attemptsAfter(100)).slice(0, 5), [1, 1, 1, 1, 0]);
 });

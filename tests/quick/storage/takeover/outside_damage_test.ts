@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { logFileName } from "../../../../lib/partition_state.ts";
-import { batchOf, type Bench, offsetsOf, produce, storageTest } from "../support.ts";
+import { batchOf, type Bench, failing, offsetsOf, produce, storageTest } from "../support.ts";
 
 function change(bench: Bench, name: string, from: string, to: string): void {
   const text = Deno.readTextFileSync(bench.path(name));
@@ -81,6 +81,10 @@ for (const [ending, epoch] of [["a clean stop", 2], ["a crash", 2], ["a clean st
       await produce(second, batchOf(20));
       await bench.kill(second);
       Deno.removeSync(bench.path(logFileName(epoch, 20)));
+      // Failed attempts must not hide that the leader has crashed.
+      bench.hooked.hook = failing("readFile", /./);
+      await assert.rejects(bench.takeOver(3));
+      bench.hooked.hook = () => {};
       const third = await bench.takeOver(3);
       assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":20/);
       assert.ok(third.logEndOffset >= 40);
@@ -88,3 +92,30 @@ for (const [ending, epoch] of [["a clean stop", 2], ["a crash", 2], ["a clean st
     },
   );
 }
+
+storageTest("The loss of the oldest segment is reported before the log has a checkpoint", async (bench) => {
+  for (const epoch of [1, 2]) {
+    const log = await bench.takeOver(epoch);
+    await produce(log, batchOf(20));
+    await bench.kill(log);
+  }
+  Deno.removeSync(bench.path(logFileName(1, 0)));
+  await (await bench.takeOver(3)).relinquish();
+  assert.match(bench.messages.join(), /synced records are missing .*"firstOffset":0,"endOffset":20/);
+});
+
+storageTest("A takeover asks for healing if the segment of the checkpoint is lost", async (bench) => {
+  for (const epoch of [1, 2, 3]) {
+    const log = await bench.takeOver(epoch);
+    await produce(log, batchOf(20));
+    await (epoch < 3 ? log.relinquish() : bench.kill(log));
+  }
+  Deno.removeSync(bench.path(logFileName(2, 20)));
+  let isSuspect = false;
+  const backup = {
+    offsets: () => Promise.resolve({ firstOffset: 0, endOffset: 60 }),
+    onSuspect: () => isSuspect = true,
+  };
+  await (await bench.takeOver(4, {}, { backup })).relinquish();
+  assert.ok(isSuspect);
+});
