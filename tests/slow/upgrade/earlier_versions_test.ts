@@ -13,8 +13,10 @@ const COMMITS = { "0.1.0": "cb908dcd", "0.2.0": "7fda2066" };
 /** With more partitions, 0.2.0 would use its WAL, and the folder would be refused; see `fixture_test.ts`. */
 const PARTITIONS = 8;
 
-/** The first version that can be upgraded one broker at a time. */
-const ROLLING = { version: "0.3.0", commit: "387aa5e5", partitions: 60 };
+/** The versions that can be upgraded one broker at a time. */
+const ROLLING_COMMITS = { "0.3.0": "387aa5e5", "0.4.0": "98166ea5" };
+/** Enough partitions for each of three brokers to use its WAL. */
+const ROLLING_PARTITIONS = 60;
 
 function lacks(version: string, commit: string): boolean {
   return !isAvailable(`the Git history of ${version}`, succeeds("git", "cat-file", "-e", commit));
@@ -78,47 +80,49 @@ for (const [version, commit] of Object.entries(COMMITS)) {
   });
 }
 
-Deno.test(
-  `${ROLLING.version} is upgraded under load, one broker at a time, and each version recovers the other's crash`,
-  { ignore: lacks(ROLLING.version, ROLLING.commit) },
-  async () => {
-    await using cleanup = new AsyncDisposableStack();
-    const folder = cleanup.use(temporaryFolder()).path;
-    const oldBroker = [...unpack(ROLLING.commit, folder), "broker"];
-    const cluster = new Cluster<BrokerProcess>();
-    const { brokers } = cluster;
-    const start = async (nodeId: number, command?: string[]) => {
-      const settings = { "node.id": `${nodeId}`, ...longSessions };
-      const broker = await startBroker({
-        dataFolder: `${folder}/data`,
-        port: brokers[nodeId]?.port,
-        settings,
-        command,
-      });
-      brokers[nodeId] = cleanup.adopt(broker, () => broker.stop());
-    };
-    for (const nodeId of [0, 1, 2]) await start(nodeId, oldBroker);
-    await cluster.createTopic("orders", ROLLING.partitions);
-    const load = new KeyedLoad(cluster, "orders", ROLLING.partitions);
-    const settle = () => cluster.spread("orders", brokers).then(() => load.progress());
-    await settle();
+for (const [version, commit] of Object.entries(ROLLING_COMMITS)) {
+  Deno.test(
+    `${version} is upgraded under load, one broker at a time, and each version recovers the other's crash`,
+    { ignore: lacks(version, commit) },
+    async () => {
+      await using cleanup = new AsyncDisposableStack();
+      const folder = cleanup.use(temporaryFolder()).path;
+      const oldBroker = [...unpack(commit, folder), "broker"];
+      const cluster = new Cluster<BrokerProcess>();
+      const { brokers } = cluster;
+      const start = async (nodeId: number, command?: string[]) => {
+        const settings = { "node.id": `${nodeId}`, ...longSessions };
+        const broker = await startBroker({
+          dataFolder: `${folder}/data`,
+          port: brokers[nodeId]?.port,
+          settings,
+          command,
+        });
+        brokers[nodeId] = cleanup.adopt(broker, () => broker.stop());
+      };
+      for (const nodeId of [0, 1, 2]) await start(nodeId, oldBroker);
+      await cluster.createTopic("orders", ROLLING_PARTITIONS);
+      const load = new KeyedLoad(cluster, "orders", ROLLING_PARTITIONS);
+      const settle = () => cluster.spread("orders", brokers).then(() => load.progress());
+      await settle();
 
-    for (const nodeId of [1, 0]) {
-      assert.equal(await brokers[nodeId].terminate(), 0);
-      await load.progress();
-      await start(nodeId);
+      for (const nodeId of [1, 0]) {
+        assert.equal(await brokers[nodeId].terminate(), 0);
+        await load.progress();
+        await start(nodeId);
+        await settle();
+      }
+      for (const nodeId of [0, 2]) {
+        await brokers[nodeId].kill();
+        await load.progress();
+        await start(nodeId);
+        await settle();
+      }
+      // Both versions have the same data format, so the upgrade can be rolled back.
+      assert.equal(await brokers[1].terminate(), 0);
+      await start(1, oldBroker);
       await settle();
-    }
-    for (const nodeId of [0, 2]) {
-      await brokers[nodeId].kill();
-      await load.progress();
-      await start(nodeId);
-      await settle();
-    }
-    // Both versions have the same data format, so the upgrade can be rolled back.
-    assert.equal(await brokers[1].terminate(), 0);
-    await start(1, oldBroker);
-    await settle();
-    await load.verify();
-  },
-);
+      await load.verify();
+    },
+  );
+}

@@ -92,6 +92,7 @@ async function assertRecovers(world: WalWorld): Promise<WalNode> {
   const successor = await world.node(0).lead();
   await successor.check();
   for (const log of successor.logs) assert.deepEqual([await consume(log), log.awaitsWal], [ErrorCode.NONE, false]);
+  for (const log of successor.logs) await log.tidy();
   await successor.wal.sweep(world.areNeeded);
   assert.deepEqual(await world.walFiles(), []);
   await successor.stop();
