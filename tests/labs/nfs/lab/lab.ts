@@ -18,6 +18,12 @@ export interface LabOptions {
   readonly memory?: string;
   /** The server's lease and grace time. Default: 90. */
   readonly leaseSeconds?: number;
+  /** Gives all guests the kernel of Debian unstable, instead of that of this machine's Debian. */
+  readonly kernel?: "current";
+  /** Default: Linux's server. */
+  readonly server?: "ganesha";
+  /** For Linux's server, which grants delegations by default. */
+  readonly delegations?: "off";
 }
 
 type Environment = Record<string, string>;
@@ -63,7 +69,8 @@ export class Lab implements AsyncDisposable {
     private readonly reaper: Deno.ChildProcess,
   ) {}
 
-  static async up({ clients = 3, mount, disk, memory, leaseSeconds }: LabOptions = {}): Promise<Lab> {
+  static async up(options: LabOptions = {}): Promise<Lab> {
+const { clients = 3, mount, disk, memory, leaseSeconds, kernel, server, delegations } = options;
     const env = {
       NFS_LAB: crypto.randomUUID().slice(0, 8),
       // Hides the guests from the test runner's signals: a guest's kernel traces its processes, and they must not stop.
@@ -71,6 +78,9 @@ export class Lab implements AsyncDisposable {
       ...mount && { NFS_LAB_MOUNT: mount },
       ...disk && { NFS_LAB_DISK: disk },
       ...memory && { NFS_LAB_MEMORY: memory },
+      ...kernel && { NFS_LAB_KERNEL: kernel },
+      ...server && { NFS_LAB_SERVER: server },
+      ...delegations && { NFS_LAB_DELEGATIONS: "0" },
       ...leaseSeconds && { NFS_LAB_LEASE: String(leaseSeconds) },
     };
     const args = ["sh", "-c", 'cat; "$0" down', script];
