@@ -19,9 +19,8 @@ const ADVICE: readonly Advice[] = [
   { on: ["nfs"], text: "Mount with nfsvers=4.1 or later and hard, and export with sync." },
   {
     on: ["nfs"],
-    text:
-      "A dead machine's delegations block files for 90 s or more. kaas keeps none on NFS 4.1 and later. With NFS 4.0, " +
-      "or if other programs read the files, turn delegations off on the server (Linux: sysctl fs.leases-enable=0).",
+    text: "Keep delegations off on the server (Linux: fs.leases-enable=0 in /etc/sysctl.conf), or mount with NFS 3. " +
+      "A dead machine's delegations block files for 90 s or more.",
   },
   {
     on: ["nfs"],

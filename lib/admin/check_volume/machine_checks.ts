@@ -4,6 +4,7 @@
  */
 
 import { unreachable } from "../../base/errors.ts";
+import { DELEGATIONS_PROBLEM, probeDelegations } from "../../volume/disk/delegation_probe.ts";
 import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import type { LockFinding } from "../../volume/disk/machine.ts";
 import {
@@ -169,3 +170,20 @@ export function lockCheck(probe: (path: string, otherPath: string) => Promise<Lo
     },
   };
 }
+
+const DELEGATION_OUTCOMES = {
+  granted: { verdict: "fail", finding: DELEGATIONS_PROBLEM },
+  none: { verdict: "pass", finding: "the server grants no write delegations" },
+  unclear: {
+    verdict: "not-tested",
+    finding: "the times of opening a file do not show whether the server delegates it",
+  },
+} as const;
+
+/** For NFS only. */
+export const delegationsCheck: Check = {
+  name: "delegations",
+  meaning: "The partitions of a dead machine would be unavailable until its NFS lease has expired.",
+  timeFraction: 0,
+  run: async ({ own }) => DELEGATION_OUTCOMES[await probeDelegations(own.folder)],
+};

@@ -20,7 +20,7 @@ import {
 import { exclusiveCheck } from "./exclusive_check.ts";
 import { appendCheck, linksCheck, namesCheck, syncCheck } from "./file_checks.ts";
 import { failedLatency, type Latency, measure, type Measurement, measurements } from "./latency.ts";
-import { deletionCheck, freeSpaceCheck, lockCheck, replacementCheck } from "./machine_checks.ts";
+import { delegationsCheck, deletionCheck, freeSpaceCheck, lockCheck, replacementCheck } from "./machine_checks.ts";
 import { renameCheck } from "./rename_check.ts";
 import {
   closeToOpenCheck,
@@ -97,6 +97,7 @@ export async function checkVolume(options: VolumeCheckOptions): Promise<VolumeRe
   const own: MountView = { disk, folder: `${folder}/${base}` };
   const other: MountView = second === null ? own : { disk: second.disk, folder: `${second.folder}/${base}` };
   const checks = [
+    ...options.fileSystem === "nfs" ? [delegationsCheck] : [],
     waitsCheck,
     renameCheck,
     exclusiveCheck,

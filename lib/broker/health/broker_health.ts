@@ -42,6 +42,7 @@ export interface MonitoredNode {
   readonly lostFiles: Set<string>;
   /** What the settings give up, in a sentence each. */
   readonly risks: readonly string[];
+  readonly delegations: readonly { readonly problem: string | null }[];
 }
 
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
@@ -140,6 +141,9 @@ export class BrokerHealth implements HealthSource {
         isOutage: true,
         text: "another site is being promoted, so no writes are acknowledged",
       });
+    }
+    for (const { problem } of this.#node!.delegations) {
+      if (problem !== null) problems.push({ check: "volume", isOutage: false, text: problem });
     }
     for (const text of risks) problems.push({ check: "settings", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };

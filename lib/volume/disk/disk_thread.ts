@@ -32,7 +32,10 @@ const COMMITTED_TO = /\.(log|wal)$/;
 export interface DiskCall {
   readonly id: number;
   readonly handle?: number;
-  readonly method: Exclude<keyof Disk | keyof FileHandle | keyof MachineLocks, "writerId" | "path"> | "start";
+  readonly method:
+    | Exclude<keyof Disk | keyof FileHandle | keyof MachineLocks, "writerId" | "path">
+    | "probeDelegations"
+    | "start";
   readonly args: unknown[];
 }
 

@@ -1,6 +1,7 @@
 /** The thread of `disk_thread.ts`. */
 
 import { serveCalls } from "../../base/async/thread.ts";
+import { probeDelegations } from "./delegation_probe.ts";
 import { DiskError, type FileHandle, type OpenHints, type OpenMode } from "./disk.ts";
 import type { DiskCall, DiskFailure } from "./disk_thread.ts";
 import { fileSystemOf } from "./file_system.ts";
@@ -8,7 +9,7 @@ import { machineLocks } from "./machine.ts";
 import { openFile, realDisk } from "./real_disk.ts";
 import { asDiskError } from "./system_errors.ts";
 
-const volume = { ...realDisk, ...machineLocks };
+const volume = { ...realDisk, ...machineLocks, probeDelegations };
 const files = new Map<number, FileHandle>();
 /** A thread serves one data folder. */
 let isOnNfs: boolean | undefined;

@@ -10,6 +10,8 @@
  * - Reads use O_DIRECT, for which Linux's client declines the delegation (NFS 4.1 and later). `Deno.open` has no O_DIRECT,
  *   so these opens use `node:fs`. Writes cannot do the same: `node:fs` would block its thread until the server has synced.
  * - Consumers read a sealed segment, which no takeover changes, through the page cache. A chmod returns its delegation.
+ *
+ * A server that grants write delegations defeats the first rule; `delegation_probe.ts` detects that.
  */
 
 import { constants, type FileHandle as NodeFile, open } from "node:fs/promises";

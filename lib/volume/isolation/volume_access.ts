@@ -7,6 +7,7 @@
 
 import { within } from "../../base/clock.ts";
 import { dataFoldersOf } from "../../config/data_folder_settings.ts";
+import type { WriteDelegations } from "../disk/delegation_probe.ts";
 import { DiskThread, threadDisk, threadLocks } from "../disk/disk_thread.ts";
 import { fileSystemOf } from "../disk/file_system.ts";
 import { type MachineLocks, machineLocks } from "../disk/machine.ts";
@@ -16,6 +17,13 @@ import { GuardedDisk, type GuardedDiskOptions } from "./guarded_disk.ts";
 const STATFS_TIMEOUT_MS = 1000;
 const SPARE_IDLE_MS = 10_000;
 
+interface VolumeAccess {
+  readonly disk: GuardedDisk;
+  readonly locks: MachineLocks;
+  /** For each data folder that may be on a network. */
+  readonly delegationProbes: { readonly folder: string; probe(): Promise<WriteDelegations> }[];
+}
+
 /**
  * Returns the disk and the file locks of a process that serves clients. Its disk threads last until the process ends.
  * @param module the program's main module, or null to start no threads
@@ -23,8 +31,10 @@ const SPARE_IDLE_MS = 10_000;
 export async function accessVolume(
   { disk, clock, logger, config }: Omit<GuardedDiskOptions, "pools" | "sparePool">,
   module: string | null,
-): Promise<{ disk: GuardedDisk; locks: MachineLocks }> {
-  if (module === null) return { disk: new GuardedDisk({ disk, clock, logger, config }), locks: machineLocks };
+): Promise<VolumeAccess> {
+  if (module === null) {
+    return { disk: new GuardedDisk({ disk, clock, logger, config }), locks: machineLocks, delegationProbes: [] };
+  }
   const areLocal = await localFolders({ clock, config });
   const starts: Promise<unknown>[] = [];
   const startThread = () => {
@@ -33,15 +43,20 @@ export async function accessVolume(
     return thread;
   };
   const control = areLocal[0] ? undefined : startThread();
+  const threads = areLocal.map((local) => local ? undefined : startThread());
   const pools = {
     ...control && { control: threadDisk(control), leases: threadDisk(startThread()) },
-    folders: areLocal.map((local) => local ? undefined : threadDisk(startThread(), startThread())),
+    folders: threads.map((thread) => thread && threadDisk(thread, startThread())),
   };
   await Promise.all(starts);
   const sparePool = () => threadDisk(new DiskThread(module, clock, SPARE_IDLE_MS));
   return {
     disk: new GuardedDisk({ disk, clock, logger, config, pools, sparePool }),
     locks: control ? threadLocks(control) : machineLocks,
+    delegationProbes: dataFoldersOf(config).flatMap((folder, at) => {
+      const thread = threads[at];
+      return thread ? { folder, probe: () => thread.insist<WriteDelegations>("probeDelegations", folder) } : [];
+    }),
   };
 }
 

@@ -64,6 +64,10 @@ export function labTest(name: string, options: LabOptions, cases: Cases, more = 
         await cluster.start();
         await labCase(cluster);
         for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /unexpected failure|cannot be accepted/);
+        const hasWriteDelegations = options.kernel && !options.server && !options.delegations;
+        if (!hasWriteDelegations) {
+          for (const { logs } of cluster.brokers) assert.doesNotMatch(logs, /write delegations/);
+        }
       },
       printLogs: (cluster) => cluster.printLogs(),
     }));

@@ -1,0 +1,36 @@
+/** A current Linux kernel as server and client, and NFS-Ganesha, with the cases in which servers can differ. */
+
+import assert from "node:assert/strict";
+import { tryAdmin } from "../../support/processes/admin.ts";
+import { until } from "../../support/processes/broker_process.ts";
+import { survivesServerReboots } from "./failure_cases.ts";
+import { checkAsPair } from "./healthy_cases.ts";
+import { TIMEOUT_MS } from "./lab/lab_cluster.ts";
+import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
+
+const current = { kernel: "current", leaseSeconds: LONG_LEASE_SECONDS } as const;
+const cases = {
+  ...checkVolumeOnVersion4,
+  ...openHandles,
+  ...staleCaches,
+  ...powerCut,
+  "no acknowledged record is lost when the server loses power twice": survivesServerReboots,
+};
+
+labTest("A current Linux server with its defaults", { ...current, clients: 2 }, {
+  async "check-volume, the log and health report write delegations, until they are turned off"({ lab, brokers }) {
+    const { usable, checks } = await checkAsPair(lab);
+    const { verdict, finding } = checks.find(({ name }) => name === "delegations")!;
+    assert.deepEqual([usable, verdict], [false, "fail"]);
+    const isReported = async () => /write delegations/.test((await tryAdmin("health", brokers[0])).out);
+    await until(isReported, "health to report the delegations", TIMEOUT_MS);
+    await until(() => brokers.every(({ logs }) => logs.includes("write delegations")), "a warning", TIMEOUT_MS);
+    await lab.server.sh(/"(sysctl .*)"/.exec(finding)![1]);
+    await until(async () => !await isReported(), "health to recover", TIMEOUT_MS);
+  },
+});
+
+labTest("A current Linux server without delegations", { ...current, delegations: "off" }, cases);
+
+// Ganesha allows no longer lease.
+labTest("NFS-Ganesha", { kernel: "current", server: "ganesha", leaseSeconds: 60 }, cases);
