@@ -29,6 +29,7 @@ import { isControllerOnly, type StartSettings } from "./broker_settings.ts";
 import { type CommandContext, type SetExitCode, unlessStopped } from "./command_context.ts";
 import { runController } from "./controller.ts";
 import { exitCode } from "./exit.ts";
+import { warnOfLostRecords } from "./kafka/image_volumes.ts";
 import { refuseIfSecured } from "./secure/settings.ts";
 import { shortNames } from "./setting_names.ts";
 import { gatherSettings, reportKafkaSettings, withSettingOptions } from "./start_options.ts";
@@ -60,7 +61,7 @@ SIGTERM or SIGINT stops the broker cleanly; another signal, a second or more lat
       const readFormer = (dataFolder: string) => formerSettingsIn(dataFolder, nextStopSignal());
       const settings = await gatherSettings({ ...flags, secure }, context, readFormer);
       if (isControllerOnly(settings.config)) return await runController(settings, null, context);
-      const clean = await serve(settings, { ...context, nextStopSignal });
+      const clean = await serve(settings, { ...context, nextStopSignal }, flags.container === true);
       if (!clean) endWith(exitCode.failure);
     });
 }
@@ -75,18 +76,21 @@ async function formerSettingsIn(dataFolder: string, stopSignal: Promise<string>)
 }
 
 /** Runs the broker until it receives a stop signal or is superseded. Returns whether it stopped cleanly. */
-async function serve(settings: StartSettings, context: CommandContext): Promise<boolean> {
+async function serve(settings: StartSettings, context: CommandContext, isContainer: boolean): Promise<boolean> {
   const { terminal, nextStopSignal, giveUp, reportUnhandled } = context;
   const log = { level: settings.logLevel, format: settings.logFormat ?? (terminal.outIsTerminal ? "text" : "json") };
   const logger = createLogger({ ...log, clock: systemClock, write: terminal.out });
   const stopSignal = nextStopSignal();
   reportUnhandled((error) => logger.error("unexpected failure; please report it", { error }));
   const { startBroker } = await import("../lib/broker/start_broker.ts");
+  const { requireCluster } = await import("../lib/cluster/controller/startup_checks.ts");
   await giveUp("env");
   reportInherited(logger, settings.inherited);
   let broker: RunningBroker;
   try {
     const { healthAddress, savedSettings } = settings;
+    // `secured` already writes to the folder.
+    await unlessStopped(requireCluster({ disk: realDisk, config: settings.config }), stopSignal);
     const config = await fitted(await unlessStopped(secured(settings, context), stopSignal));
     const setup = { module: Deno.mainModule, log, environment: context.environment, savedSettings };
     const workers = config.workers > 1 ? await loadWorkers(config, setup) : undefined;
@@ -105,6 +109,7 @@ async function serve(settings: StartSettings, context: CommandContext): Promise<
     const advice = adviceIfTaken(error) || adviceIfFull(error, dataFoldersOf(settings.config)[0]);
     throw new CommandFailure(`cannot start: ${errorText(error, { forPeople: true })}${advice}`);
   }
+  if (isContainer) await warnOfLostRecords(context, logger, dataFoldersOf(settings.config), broker.isNewCluster);
   const webConsole = startConsole(broker, settings, logger);
   const registry = startRegistry(broker, settings, logger);
   sayStarted(broker, settings, logger, { console: webConsole?.url, registry: registry?.url });

@@ -25,6 +25,8 @@ x-settings: &settings
   KAAS_LISTEN: INTERNAL=0.0.0.0:19092,HOST=0.0.0.0:9092
   KAAS_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAAS_CONSOLE_LISTEN: 0.0.0.0:9080
+  # A broker that does not find the cluster on its volume exits, and is restarted.
+  KAAS_CLUSTER_CREATE_ENABLE: "false"
 
 services:
   kaas-0:
@@ -34,10 +36,13 @@ services:
     environment:
       <<: *settings
       KAAS_NODE_ID: "0"
+      # Remove this line after the first start.
+      KAAS_CLUSTER_CREATE_ENABLE: "true"
       KAAS_ADVERTISE: INTERNAL=kaas-0:19092,HOST=127.0.0.1:9092
   kaas-1:
     <<: *broker
     hostname: kaas-1
+    depends_on: [kaas-0]
     ports: ["127.0.0.1:9093:9092", "127.0.0.1:9081:9080", "127.0.0.1:8082:8081"]
     environment:
       <<: *settings
@@ -46,6 +51,7 @@ services:
   kaas-2:
     <<: *broker
     hostname: kaas-2
+    depends_on: [kaas-0]
     ports: ["127.0.0.1:9094:9092", "127.0.0.1:9082:9080", "127.0.0.1:8083:8081"]
     environment:
       <<: *settings

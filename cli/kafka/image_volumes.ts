@@ -1,10 +1,11 @@
 /**
- * Compose files mount a volume where the image of Confluent, Apache or Bitnami keeps its data, and often do not name that
- * folder. Records in any other folder would be lost with the container.
+ * Compose files mount a volume where the image of Confluent, Apache, Bitnami or wurstmeister keeps its data, and often do
+ * not name that folder. Records in any other folder would be lost with the container.
  */
 
 import { resolve } from "node:path";
 import { UsageError } from "../../lib/base/command_errors.ts";
+import type { Logger } from "../../lib/base/observability/logger.ts";
 import { clusterFolderOf } from "../../lib/volume/layout.ts";
 import type { CommandContext } from "../command_context.ts";
 
@@ -16,6 +17,7 @@ const IMAGE_FOLDERS: Readonly<Record<string, readonly string[]>> = {
   "/tmp/kraft-combined-logs": ["/tmp/kraft-combined-logs"],
   "/tmp/kafka-logs": ["/tmp/kafka-logs"],
   "/bitnami/kafka/data": ["/bitnami/kafka/data", "/bitnami/kafka", "/bitnami"],
+  "/kafka/kafka-logs": ["/kafka"],
 };
 
 type Machine = Pick<CommandContext, "deviceOf">;
@@ -42,6 +44,25 @@ export async function containerFolder(machine: Machine): Promise<string> {
   if (candidates.length === 1 && candidates[0] !== OWN_FOLDER) return candidates[0];
   const folders = [...new Set([...used, ...volumes])].map((one) => used.includes(one) ? `${one} (has a cluster)` : one);
   throw new UsageError([`the data folder could be ${folders.join(" or ")}; name it in KAFKA_LOG_DIRS`]);
+}
+
+/** Warns of the data folders whose records the next container will not have, or may not have. */
+export async function warnOfLostRecords(
+  machine: Machine,
+  logger: Pick<Logger, "warn">,
+  folders: readonly string[],
+  isNewCluster: boolean,
+): Promise<void> {
+  for (const folder of folders) {
+    if (await deviceAbove(machine, folder) === await machine.deviceOf("/")) {
+      logger.warn("the data folder is not on a volume, so its records are lost with the container", { folder });
+    } else if (isNewCluster && folder === OWN_FOLDER) {
+      // Docker gives this folder an anonymous volume, which looks like any other from inside.
+      logger.warn("the new cluster outlives this container only if you have mounted a volume at its folder", {
+        folder,
+      });
+    }
+  }
 }
 
 async function mountedFolders(machine: Machine): Promise<string[]> {

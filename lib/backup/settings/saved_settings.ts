@@ -30,6 +30,7 @@ const LOCAL: ReadonlySet<string> = new Set([
   "broker.id",
   "broker.rack",
   "broker.rejoin.delay.ms",
+  "cluster.create.enable",
   "cluster.id",
   "controller.quorum.bootstrap.servers",
   "controller.quorum.voters",

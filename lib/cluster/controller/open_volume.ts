@@ -12,7 +12,7 @@ import { brokersFolder } from "../membership/membership.ts";
 import { DataFolders } from "../topics/data_folders.ts";
 import { requireReadableVolume } from "../topics/readable_volume.ts";
 import { raiseFormat } from "./format_upgrade.ts";
-import { refuseKafkaFolders, requireSharedFolder } from "./startup_checks.ts";
+import { refuseKafkaFolders, requireCluster, requireSharedFolder } from "./startup_checks.ts";
 
 /** An opened volume. */
 export interface Volume {
@@ -28,7 +28,7 @@ export interface Volume {
  * @throws {UnknownFormatError}
  * @throws {LegacyWalError}
  * @throws {OlderVersionError} if a process of an earlier version is running
- * @throws {Error} if a folder belongs to Kafka, is in the wrong position, or should be shared and is not
+ * @throws {Error} if a folder belongs to Kafka, lacks its cluster, is in the wrong position, or should be shared and is not
  */
 export async function openVolume(
   options: { disk: GuardedDisk; clock: Clock; random: Random; logger: Logger; config: BrokerConfig },
@@ -37,6 +37,7 @@ export async function openVolume(
   const paths = dataFoldersOf(config);
   const [dataFolder] = paths;
   const clusterFolder = clusterFolderOf(dataFolder);
+  await requireCluster(options);
   await requireReadableVolume(disk, paths);
   await refuseKafkaFolders(options);
   await DataFolders.assertOrder(disk, paths);

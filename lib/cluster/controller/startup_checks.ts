@@ -1,4 +1,4 @@
-/** Refuses two setups that are right for Apache Kafka, and with which kaas would only seem to work. */
+/** Refuses the data folders with which kaas would only seem to work. */
 
 import { type Clock, until } from "../../base/clock.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -17,6 +17,7 @@ import {
   UNFINISHED_IMPORT,
   UNFINISHED_RESTORE,
 } from "../../volume/layout.ts";
+import { readClusterId } from "../membership/cluster_id.ts";
 import { brokerIdOf } from "../membership/worker_ids.ts";
 
 /** The fence role under which an import owns its folder, while it publishes topics without a broker. */
@@ -33,6 +34,22 @@ interface Setup {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly config: BrokerConfig;
+}
+
+/**
+ * An unmounted volume looks like an empty folder. Clients would write to a second cluster there. Writes nothing.
+ * @throws {CommandFailure} if the folder has no cluster, and none may be created
+ */
+export async function requireCluster({ disk, config }: Pick<Setup, "disk" | "config">): Promise<void> {
+  if (config.get("cluster.create.enable")) return;
+  const [folder] = dataFoldersOf(config);
+  await refuseForeignFolder(disk, folder);
+  const { inFile, inName, isFileDamaged } = await readClusterId(disk, clusterFolderOf(folder));
+  if (inFile !== null || inName !== null || isFileDamaged) return;
+  throw new CommandFailure(
+    `${folder} has no cluster; check that the volume is mounted. To create a new cluster there, start once with ` +
+      "cluster.create.enable=true",
+  );
 }
 
 /**

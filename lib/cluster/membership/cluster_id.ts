@@ -7,7 +7,7 @@ import * as z from "zod";
 import { repairAdviceAt } from "../../base/advice.ts";
 import type { Random } from "../../base/clock.ts";
 import type { Logger } from "../../base/observability/logger.ts";
-import { temporaryPath } from "../../volume/disk/atomic_replace.ts";
+import { folderOf, temporaryPath } from "../../volume/disk/atomic_replace.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { JsonFile, unfenced } from "../../volume/disk/json_file.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
@@ -55,6 +55,7 @@ export async function clusterIdOf(
   if (inFile !== null) return inFile;
   await file.write(unfenced(disk), { formatVersion: FORMAT_VERSION, clusterId });
   if (isFileDamaged) logger.warn("replaced a damaged file", { file: file.path });
+  if (inName === null) logger.info("created a new cluster", { clusterId, folder: folderOf(clusterFolder) });
   return clusterId;
 }
 

@@ -125,8 +125,9 @@ Deno.test(
       "config",
       "--format=json",
     ]);
-    const [bootstrap] = await Promise.all(
-      Object.entries(JSON.parse(`${config}`).services).map(async ([name, service]) => {
+    const [bootstrap] = await Array.fromAsync(
+      Object.entries(JSON.parse(`${config}`).services),
+      async ([name, service]) => {
         const { ports: [{ target, published }] } = service as { ports: { target: number; published: string }[] };
         const [inner, outer] = [freePort(), freePort()].map((port) => `127.0.0.1:${port}`);
         const { environment, healthcheck } = JSON.parse(
@@ -139,7 +140,7 @@ Deno.test(
         await project.start({ ...environment, KAAS_DATA: project.folder });
         assert.equal((await run(healthcheck.test.slice(2), { environment: { KAAS_DATA: project.folder } })).code, 0);
         return outer;
-      }),
+      },
     );
     await until(
       async () => (await run(["health", "-b", bootstrap])).out.match(/ up +\d+\./g)?.length === 3,

@@ -75,6 +75,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            # The controller creates the cluster.
+            - name: KAFKA_CLUSTER_CREATE_ENABLE
+              value: "false"
           ports:
             - name: kafka
               containerPort: 9092
