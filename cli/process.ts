@@ -44,6 +44,9 @@ function nextStopSignal(parentPid: number): Promise<string> {
     if (parentPid) {
       setInterval(() => Deno.ppid !== parentPid && resolve("the exit of its parent process"), PARENT_CHECK_MS);
     }
+    // The runtime does not keep a signal ignored, as nohup asks. But nohup also takes the output off the terminal.
+    const hasTerminal = Deno.stdout.isTerminal() || Deno.stderr.isTerminal();
+    if (Deno.build.os !== "windows") Deno.addSignalListener("SIGHUP", () => hasTerminal && resolve("SIGHUP"));
     for (const signal of stopSignals) {
       Deno.addSignalListener(signal, () => {
         firstMs ??= performance.now();

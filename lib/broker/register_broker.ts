@@ -7,6 +7,7 @@ import { Membership } from "../cluster/membership/membership.ts";
 import { awaitRejoin } from "../cluster/membership/rejoin_delay.ts";
 import { workerOf } from "../cluster/membership/worker_ids.ts";
 import type { BrokerConfig } from "../config/broker_config.ts";
+import { dataFoldersOf } from "../config/data_folder_settings.ts";
 import { listenerSecurities } from "../config/listener_security.ts";
 import type { Authorizer } from "../security/authorization/authorizer.ts";
 import type { MachineIdentity, MachineLocks } from "../volume/disk/machine.ts";
@@ -46,6 +47,7 @@ export async function registerBroker(
     clock,
     logger,
     dataFolder,
+    dataFolders: dataFoldersOf(config),
     machine,
     locks,
     nodeId,

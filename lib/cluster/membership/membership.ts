@@ -7,6 +7,7 @@
  */
 import { type Clock, finishesWithin, sleep } from "../../base/clock.ts";
 import { errorText, type Logger } from "../../base/observability/logger.ts";
+import { walOwnerEpoch } from "../../storage/wal/wal_folder.ts";
 import { type Disk, DiskError } from "../../volume/disk/disk.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { JsonFile } from "../../volume/disk/json_file.ts";
@@ -46,6 +47,8 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly dataFolder: string;
+  /** All data folders. Default: `dataFolder` alone. */
+  readonly dataFolders?: readonly string[];
   readonly machine: MachineIdentity;
   readonly locks: MachineLocks;
   /** The requested node id. If null, {@link Membership.join} chooses one. */
@@ -215,8 +218,7 @@ export class Membership implements Session {
         locked: this.locked,
       },
       durationMs,
-      recordedEpoch: async () =>
-        (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name)?.brokerEpoch ?? 0,
+      recordedEpoch: () => this.#recordedEpoch(),
       onRepaired: (file) => logger.warn("replaced a damaged file", { file }),
       extraFields: () => this.#extraFields(),
       afterWrite: () => requireKnownFormat(disk, dataFolder, this.options.formatVersion),
@@ -228,6 +230,14 @@ export class Membership implements Session {
 
   get #path(): string {
     return `${brokersFolder(this.options.dataFolder)}/${this.nodeId}.json`;
+  }
+
+  /** The write-ahead log of a removed cluster survives `rm -r data/*`, and its fence would refuse a lower epoch. */
+  async #recordedEpoch(): Promise<number> {
+    const { disk, dataFolder, dataFolders = [dataFolder] } = this.options;
+    const assigned = (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name);
+    const walEpochs = await Array.fromAsync(dataFolders, (folder) => walOwnerEpoch(disk, folder, this.nodeId));
+    return Math.max(assigned?.brokerEpoch ?? 0, ...walEpochs);
   }
 
   #extraFields(): BrokerRegistration {

@@ -15,7 +15,7 @@ import { Mutex } from "../../base/async/mutex.ts";
 import { settleAll } from "../../base/async/settle_all.ts";
 import { neededWals, partitionStateOf, type WalPointer } from "../../partition_state.ts";
 import { folderOf } from "../../volume/disk/atomic_replace.ts";
-import { DiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
+import { DiskError, ignoreDiskError, type ReadOnlyDisk } from "../../volume/disk/disk.ts";
 import { listIfExists } from "../../volume/disk/list_if_exists.ts";
 import { Fence } from "../../volume/fence.ts";
 import { DELETED_FOLDER } from "../../volume/layout.ts";
@@ -37,10 +37,12 @@ import {
   setsOf,
   type WalFile,
   walFileName,
+  walFolderOf,
   type WalListing,
   type WalManifest,
 } from "./wal_files.ts";
 
+const WAL_ROLE = "wal";
 const ASKED_AT_ONCE = 8;
 /** So many manifests without files stay, for brokers of 0.4.0, which do not read `emptied.json`. */
 const KEPT_MANIFESTS = 8;
@@ -86,7 +88,7 @@ export class WalFolder implements AsyncDisposable {
       });
       await disk.syncFolder(folderOf(path));
     }
-    const fence = await Fence.acquire(disk, folder, { role: "wal", epoch: brokerEpoch });
+    const fence = await Fence.acquire(disk, folder, { role: WAL_ROLE, epoch: brokerEpoch });
     return new WalFolder(
       fence,
       walId ? { name: manifestNameOf(walId), folderId: walId, brokerEpoch, files: [] } : null,
@@ -227,6 +229,12 @@ export class WalFolder implements AsyncDisposable {
     await manifestFile(fence.disk, fence.folder, name).write(fence, { folderId, brokerEpoch, files });
     manifest.files = files;
   }
+}
+
+/** Returns the epoch of the session that has not released a node's WAL folder; 0 if there is none, or in doubt. */
+export async function walOwnerEpoch(disk: ReadOnlyDisk, dataFolder: string, nodeId: number): Promise<number> {
+  const entries = await disk.list(walFolderOf(dataFolder, nodeId)).catch(ignoreDiskError);
+  return Fence.ownerEpoch(entries ?? [], WAL_ROLE) ?? 0;
 }
 
 function keyOf([{ walId, sequence }]: readonly WalFile[]): string {
