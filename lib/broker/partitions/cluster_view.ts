@@ -35,6 +35,8 @@ export interface Cluster {
   addresses(listener: string, among?: "live" | "registered"): BrokerAddress[];
   /** Returns the node ids of the live brokers, ascending. */
   nodeIds(): number[];
+  /** Like {@link nodeIds}, with those that are down. As in Kafka, these are the brokers that a topic may use. */
+  registeredIds(): number[];
   isAlive(nodeId: number): boolean;
   /** Returns whether clients are told of a broker. They would wait in vain for a broker that is dead or cut off. */
   isListed(nodeId: number): boolean;
@@ -91,6 +93,10 @@ export class ClusterView implements Cluster {
 
   nodeIds(): number[] {
     return this.#liveBrokers().map(({ nodeId }) => nodeId);
+  }
+
+  registeredIds(): number[] {
+    return this.registered().map(({ record }) => record.nodeId).sort((a, b) => a - b);
   }
 
   isAlive(nodeId: number): boolean {

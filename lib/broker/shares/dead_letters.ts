@@ -119,7 +119,7 @@ export class DeadLetters {
       const namesLike = (key: string) => topics.namesLike(key);
       const created = await topics.create(
         name,
-        () => planTopic(spec, { namesLike, brokerIds: cluster.nodeIds(), config }),
+        () => planTopic(spec, { namesLike, brokerIds: cluster.registeredIds(), config }),
       );
       if (isRefusal(created) && topics.get(name) === undefined) throw refused(`cannot be created: ${created.message}`);
     }

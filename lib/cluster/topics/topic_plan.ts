@@ -55,7 +55,7 @@ export interface TopicPlan {
 export interface PlanContext {
   /** Returns the names of existing topics with this collision key. */
   namesLike(key: string): readonly string[];
-  /** Ids of the brokers that are alive. */
+  /** Ids of the registered brokers, whether or not they are up. */
   readonly brokerIds: readonly number[];
   readonly config: BrokerConfig;
 }
@@ -125,7 +125,7 @@ function shapeByNumbers(spec: TopicSpec, cluster: PlanContext): Shape | Refusal 
     return refuse(ErrorCode.INVALID_PARTITIONS, problem);
   }
   if (replicationFactor > cluster.brokerIds.length) {
-    const problem = `replication factor ${replicationFactor} is more than the ${cluster.brokerIds.length} live brokers`;
+    const problem = `replication factor ${replicationFactor} is more than the ${cluster.brokerIds.length} brokers`;
     return refuse(ErrorCode.INVALID_REPLICATION_FACTOR, problem);
   }
   const partitionCount = requestedPartitions(spec, cluster.config);

@@ -405,7 +405,7 @@ export class TopicRecovery {
     }
     const namesLike = (key: string) => topics.namesLike(key).filter((other) => other !== replaces?.name);
     const spec = { name, numPartitions: 1, replicationFactor: 1, assignments: [], configs: [] };
-    const plan = planTopic(spec, { namesLike, brokerIds: cluster.nodeIds(), config });
+    const plan = planTopic(spec, { namesLike, brokerIds: cluster.registeredIds(), config });
     if (isRefusal(plan)) throw new KafkaError(plan.errorCode, plan.message);
     return plan;
   }

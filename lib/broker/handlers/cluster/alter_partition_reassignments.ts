@@ -88,7 +88,7 @@ function choose(
     if (target !== null) return { topic, partition, replicas: [leadership.nodeId, ...others] };
     return refuse(ErrorCode.NO_REASSIGNMENT_IN_PROGRESS, `partition ${partition} of topic ${topic} is not moving`);
   }
-  const refusal = replicasRefusal(replicas, [...cluster.nodeIds(), ...leadership.replicas ?? []]);
+  const refusal = replicasRefusal(replicas, [...cluster.registeredIds(), ...leadership.replicas ?? []]);
   if (refusal !== null) return refusal;
   if (mayChangeFactor || replicas.length === present.length) return { topic, partition, replicas };
   const problem = `the replication factor would change from ${present.length} to ${replicas.length}`;

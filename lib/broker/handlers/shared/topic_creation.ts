@@ -15,7 +15,7 @@ const MIN_CHANGE_MS = 10 * 60_000;
 export function planContext(broker: Pick<Broker, "cluster" | "config" | "topics">): PlanContext {
   return {
     namesLike: (key) => broker.topics.namesLike(key),
-    brokerIds: broker.cluster.nodeIds(),
+    brokerIds: broker.cluster.registeredIds(),
     config: broker.config,
   };
 }
