@@ -187,7 +187,7 @@ export function brokerProblems(
     "store",
     storeFailures.length > 0 &&
       `${counted(storeFailures.length, "partition")} cannot get records from the object ` +
-        `store${withDetails ? `; ${storeFailures[0]}` : ""}`,
+        `store or the volume${withDetails ? `; ${storeFailures[0]}` : ""}`,
   );
   for (const folder of state.folders) {
     const word = stateOfFolder(folder);

@@ -129,9 +129,10 @@ export class BrokerHealth implements HealthSource {
       lostFiles: lostFiles.size + topics.lostConfigCount,
       damagedSegments: [...partitions.all()].reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0),
       awaitingWal: [...partitions.all()].filter(({ openLog }) => openLog?.awaitsWal).length,
-      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
-        openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
-      ),
+      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog, unreadableSegments }) => {
+        const [failure = openLog?.storeFailure] = unreadableSegments.values();
+        return failure ? `${topic}/${index}: ${failure}` : [];
+      }),
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });

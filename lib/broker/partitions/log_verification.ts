@@ -18,27 +18,42 @@ export interface VerificationOptions {
   paced(bytes: number): Promise<void>;
 }
 
-/** Verifies each sealed segment once, and updates `partition.damagedSegments`. @throws {DiskError} */
-export async function verifyLog(partition: Partition, options: VerificationOptions): Promise<void> {
+/** Verifies sealed segments once, and updates what the partition knows of damage. @throws {DiskError} */
+export async function verifyLog(
+  partition: Partition,
+  options: VerificationOptions,
+  which: "all" | "unreadable",
+): Promise<void> {
   const { disk, logger, random, paced } = options;
-  const { topic, index, damagedSegments } = partition;
+  const { topic, index, damagedSegments, unreadableSegments } = partition;
   const segments = partition.openLog?.sealedSegments() ?? await listSealed(partition, options);
-  for (const path of damagedSegments) {
-    if (!segments.some(({ logPath }) => logPath === path)) damagedSegments.delete(path);
+  for (const known of [damagedSegments, unreadableSegments]) {
+    for (const path of known.keys()) if (!segments.some(({ logPath }) => logPath === path)) known.delete(path);
   }
   for (const segment of rotateRandomly(segments, random)) {
     const file = segment.logPath;
+    if (which === "unreadable" && !unreadableSegments.has(file)) continue;
     let damage: OffsetRange & { readonly error?: string } | null;
     try {
       damage = await verifySealed(disk, segment, paced);
     } catch (error) {
       if (!(error instanceof DiskError)) throw error;
       if (error.kind === "closed") continue;
-      // A file system with checksums reports rot as an I/O error. Without its folder, the topic has been deleted.
-      const isLost = error.kind === "not-found" && await exists(disk, partition.folder);
-      if (error.kind !== "io" && !isLost) throw error;
+      if (error.kind === "io") {
+        if (!unreadableSegments.has(file)) {
+          logger.error("read failed", { topic, partition: index, error: error.message });
+        }
+        unreadableSegments.set(file, error.message);
+        // The error may pass. But a file system with checksums reports rot in this way too, which the backup can heal.
+        await partition.opened();
+        partition.openLog?.suspect(segment.baseOffset);
+        continue;
+      }
+      // Without its folder, the topic has been deleted.
+      if (error.kind !== "not-found" || !await exists(disk, partition.folder)) throw error;
       damage = { firstOffset: segment.baseOffset, endOffset: segment.endOffset, error: error.message };
     }
+    unreadableSegments.delete(file);
     if (damage === null || damage.endOffset <= await logStartOf(partition, disk)) damagedSegments.delete(file);
     else if (!damagedSegments.has(file)) {
       partition.markDamaged(file);

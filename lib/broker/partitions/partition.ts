@@ -162,6 +162,8 @@ export class Partition implements ReadablePartition, AssignedPartition {
   #appendedAtMove = 0;
   /** The paths of the segments in which a takeover or the background verification has found damage. */
   readonly damagedSegments = new Set<string>();
+  /** The errors of the segments that the background verification cannot read, by path. */
+  readonly unreadableSegments = new Map<string, string>();
   /** Only {@link #enter} changes these two. */
   #state: State;
   #entered: Pick<PartitionStatus, "sinceMs" | "why">;

@@ -70,6 +70,8 @@ export interface HealingOptions {
 
 /** The offsets of a sealed segment, or those in front of the first segment, and what the volume has of them. */
 interface Region extends OffsetRange {
+  /** Gets the latest error of reading `file`. */
+  readonly readErrors?: readonly DiskError[];
   readonly segment?: Segment;
   readonly gaps: readonly OffsetRange[];
   /** The .log file; empty if there is none. */
@@ -111,6 +113,7 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
     await parts.exclusively(({ flush }) => flush());
     const healing = await planHealing(parts, suspects, options);
     const healed = await healing.apply(options);
+    if (healing.readError !== undefined && !healing.helps) throw healing.readError;
     for (const segment of suspects) damage.suspects.delete(segment);
     damage.healingFailure = null;
     return healed;
@@ -140,6 +143,8 @@ async function planHealing(
 }
 
 class Healing {
+  /** Set if the plan leaves out a region that the volume cannot read now, and that the backup cannot replace. */
+  readError: DiskError | undefined;
   readonly #state: LogState;
   readonly #copies: readonly BoundedSegment[];
   /** Both in log order. */
@@ -249,14 +254,18 @@ class Healing {
     }
     const fileBytes = await segment.lend(() => currentSize(this.#state, segment.logPath));
     if (fileBytes === 0) return { ...offsets, ...NO_FILE, segment, gaps: [offsets] };
-    const file: ScanSource = { read: (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into)) };
+    const readErrors: DiskError[] = [];
+    const noteError = (error: DiskError) => Promise.reject(readErrors[0] = error);
+    const file: ScanSource = {
+      read: (at, into) => segment.lend(() => readAt(disk, segment.logPath, at, into)).catch(noteError),
+    };
     const backupEnd = this.backup?.image.logEndOffset ?? 0;
     let youngerPosition = 0;
     const { gaps } = await checkRecords(pastBadSectors(file), wholeSegment(segment, fileBytes), (bytes, start, at) => {
       if (nextOffset(bytes, start) <= backupEnd) youngerPosition = at + sizeInBytes(bytes, start);
       else if (baseOffset(bytes, start) === backupEnd) youngerPosition = at;
     });
-    return { ...offsets, segment, gaps, file, fileBytes, youngerPosition };
+    return { ...offsets, segment, gaps, file, fileBytes, youngerPosition, readErrors };
   }
 
   /** Adds the segments that would improve a region, and notes what stays unreadable. */
@@ -278,9 +287,12 @@ class Healing {
     const undoesChange = changedOffset < Infinity && healed.every(({ isCopyWhole }) => isCopyWhole);
     const isBetter = difference(gapsAfter, gaps).length === 0 &&
       (undoesChange || difference(gaps, gapsAfter).length > 0);
+    const remaining = isBetter ? gapsAfter : gaps;
+    // The error may pass, so those records are neither reported as lost, nor left out of a healed file.
+    if (remaining.length > 0 && region.readErrors?.length) return void (this.readError = region.readErrors[0]);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
-    this.#beyondRepair = [...difference(this.#beyondRepair, [region]), ...isBetter ? gapsAfter : gaps];
+    this.#beyondRepair = [...difference(this.#beyondRepair, [region]), ...remaining];
   }
 
   /** Returns the backup's segments that would be live inside a region. */
@@ -317,7 +329,9 @@ class Healing {
     const stored = concatenated(blocks, async (block) => {
       if (state.refusal() !== null) throw new DiskError("closed", "heal", state.folder);
       const local = new Uint8Array(block.length);
-      if (hasName) await pastBadSectors(region.file).read(block.start, local);
+      if (hasName) {
+        await (isChecked && lostBlocks.has(block) ? region.file : pastBadSectors(region.file)).read(block.start, local);
+      }
       if (matchesExtent(block, local) || lostBlocks.has(block)) return local;
       const remote = await backup.extent(block);
       if (remote !== undefined) return remote;
