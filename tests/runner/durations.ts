@@ -70,6 +70,7 @@ export const CI_FILES: Readonly<Record<string, number>> = {
   "tests/slow/cli/check_volume_test.ts": 29,
   "tests/slow/cluster/folder_moves_test.ts": 30,
   "tests/slow/cluster/quotas_test.ts": 6,
+  "tests/slow/cluster/real_sites_test.ts": 40,
   "tests/slow/limits/broker_fuzz_test.ts": 24,
   "tests/slow/upgrade/fixture_test.ts": 61,
 };

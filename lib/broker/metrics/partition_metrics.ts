@@ -60,8 +60,12 @@ export class PartitionMetrics {
     const byState = Map.groupBy(all, ({ status }) => status.state);
     yield metricBuilders(SHOWN_STATES, (state) => ({ state }))
       .gauge("kaas_partitions", "Partitions assigned to this broker.", (state) => byState.get(state)?.length ?? 0);
-    const damaged = all.reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0);
-    yield gauge("kaas_damaged_segments", "Segments in which synced records were found damaged or missing.", damaged);
+    const damaged = all.reduce((sum, one) => sum + one.damagedSegmentCount + one.unreadableSegments.size, 0);
+    yield gauge(
+      "kaas_damaged_segments",
+      "Segments in which synced records were found damaged, missing or unreadable.",
+      damaged,
+    );
     yield counter(
       "kaas_verified_bytes_total",
       "Bytes of sealed segments read to check them for corruption.",

@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import type { StartSettings } from "../../../cli/broker_settings.ts";
 import type { CommandContext } from "../../../cli/command_context.ts";
+import { warnOfLostRecords } from "../../../cli/kafka/image_volumes.ts";
 import { gatherSettings } from "../../../cli/start_options.ts";
 import { UsageError } from "../../../lib/base/command_errors.ts";
 import { listenerSecurities, ListenerSecurity } from "../../../lib/config/listener_security.ts";
@@ -178,6 +179,7 @@ Deno.test("The image uses a volume mounted at another Kafka image's data path, a
     [["/tmp/kraft-combined-logs"], {}, "", "/tmp/kraft-combined-logs"],
     [["/tmp/kafka-logs"], {}, "", "/tmp/kafka-logs"],
     [["/bitnami/kafka"], {}, "", "/bitnami/kafka/data"],
+    [["/kafka"], {}, "", "/kafka/kafka-logs"],
     [[confluent, "/bitnami"], {}, "", /could be .* or /],
     [[confluent, "/bitnami"], {}, confluent, confluent],
     [[confluent], {}, "/data", /could be \/data \(has a cluster\) or/],
@@ -378,4 +380,16 @@ Deno.test("Kafka's stock settings of the share coordinator are accepted in YAML"
     "share.coordinator.state.topic.replication.factor: 1\nshare.coordinator.state.topic.min.isr: 1",
   );
   assert.equal(config.get("share.coordinator.state.topic.replication.factor"), 1);
+});
+
+Deno.test("A container warns of a data folder without a volume, and of a new cluster in /data", async () => {
+  const warningsFor = async (folder: string, isNewCluster: boolean) => {
+    const warnings: string[] = [];
+    const deviceOf = (path: string) => Promise.resolve(["/data", "/mounted"].indexOf(path));
+    await warnOfLostRecords({ deviceOf }, { warn: (message) => warnings.push(message) }, [folder], isNewCluster);
+    return warnings.join();
+  };
+  assert.match(await warningsFor("/tmp/logs", false), /lost with the container/);
+  assert.match(await warningsFor("/data", true), /only if you have mounted/);
+  assert.deepEqual([await warningsFor("/data", false), await warningsFor("/mounted", true)], ["", ""]);
 });

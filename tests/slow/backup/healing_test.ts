@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { ErrorCode } from "../../../lib/base/errors.ts";
+import { silentLogger } from "../../../lib/base/observability/logger.ts";
 import { WAL_LIMITS } from "../../../lib/storage/wal/write_ahead_log.ts";
 import { realDisk } from "../../../lib/volume/disk/real_disk.ts";
-import { damage } from "../../quick/storage/support.ts";
+import { damage, failing, HookedDisk } from "../../quick/storage/support.ts";
 import { backupTest, eagerGc, OBJECT, onRequest } from "../../support/backup/backup_case.ts";
 import {
   assertRefused,
@@ -19,6 +20,7 @@ import { steadyClock } from "../../support/brokers/steady_clock.ts";
 import { batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
 import { admin, tryAdmin } from "../../support/processes/admin.ts";
 import { removeWhileInUse, until } from "../../support/processes/broker_process.ts";
+import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
 
 /** Two batches of 170 bytes fit into a segment. */
 const small = { "segment.bytes": "400" };
@@ -336,3 +338,29 @@ backupTest("A missing segment is healed from the backup even if __cluster/backup
   await admin("backup run", wire);
   assert.deepEqual(await valuesOf(wire, "t"), [..."abcde"]);
 });
+
+for (const reader of ["a consumer", "the background verification"]) {
+  Deno.test(`A passing read error that ${reader} meets is not reported as damage, and health recovers`, async () => {
+    using store = temporaryFolder();
+    const disk = new HookedDisk();
+    const messages: string[] = [];
+    const logger = { ...silentLogger, with: () => logger, error: (message: string) => void messages.push(message) };
+    const settings = reader === "a consumer"
+      ? { "backup.url": store.url, ...onRequest }
+      : { "log.verification.backoff.ms": 100, "log.verification.io.max.bytes.per.second": 1e9 };
+    await using wire = await WireBroker.start(settings, { disk, logger });
+    await wire.createTopic("t");
+    if (reader === "a consumer") await admin("backup run", wire);
+    await write(wire, "t", "ab", VALUE_BYTES);
+    await wire.restart();
+    await write(wire, "t", "c", VALUE_BYTES);
+    disk.hook = failing("read", /\/t\/0\/\w+-0+\.log$/);
+    if (reader === "a consumer") assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
+    const health = async () => (await tryAdmin("health", wire)).out;
+    await until(async () => /cannot get records|damaged/.test(await health()), "health to show the error");
+    assert.doesNotMatch(await health() + messages.join(), /damaged/);
+    disk.hook = () => {};
+    assert.deepEqual(await valuesOf(wire, "t"), [..."abc"]);
+    await until(async () => !/cannot get records|damaged/.test(await health()), "health to recover");
+  });
+}

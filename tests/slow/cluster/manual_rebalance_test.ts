@@ -34,4 +34,19 @@ Deno.test("A restarted broker leads again after a preferred election or kaas reb
   assert.deepEqual([await leadersOf("chosen"), await leadersOf("free")], ["1", "0000"]);
   await kaas("rebalance");
   assert.deepEqual([await leadersOf("free"), await leadersOf("__consumer_offsets")], ["0011", "000111"]);
+
+  // Partitions without a replica list return too, whether or not the election names them.
+  for (const topicPartitions of [null, [{ topic: "free", partitions: [0, 1, 2, 3] }]]) {
+    await second.terminate();
+    await second.restart();
+    await until(async () => (await kaas("rebalance --dry-run")).moves.length > 0, "the broker to be back");
+    const election = { electionType: 0, topicPartitions, timeoutMs: 30_000 };
+    const { replicaElectionResults } = await client.call(electLeadersRequest, electLeadersResponse, 2, election);
+    const { partitionResult } = replicaElectionResults.find(({ topic }) => topic === "free")!;
+    assert.equal(partitionResult.filter(({ errorCode }) => errorCode === ErrorCode.NONE).length, 2);
+    assert.deepEqual([await leadersOf("free"), await leadersOf("__consumer_offsets")], [
+      "0011",
+      topicPartitions ? "000000" : "000111",
+    ]);
+  }
 });

@@ -70,7 +70,7 @@ export class Lab implements AsyncDisposable {
   ) {}
 
   static async up(options: LabOptions = {}): Promise<Lab> {
-const { clients = 3, mount, disk, memory, leaseSeconds, kernel, server, delegations } = options;
+    const { clients = 3, mount, disk, memory, leaseSeconds, kernel, server, delegations } = options;
     const env = {
       NFS_LAB: crypto.randomUUID().slice(0, 8),
       // Hides the guests from the test runner's signals: a guest's kernel traces its processes, and they must not stop.
