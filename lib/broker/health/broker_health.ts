@@ -42,6 +42,7 @@ export interface MonitoredNode {
   readonly lostFiles: Set<string>;
   /** What the settings give up, in a sentence each. */
   readonly risks: readonly string[];
+  readonly delegations: readonly { readonly problem: string | null }[];
 }
 
 /** The broker's health. Queried from before the broker joins its cluster until the process exits. */
@@ -128,9 +129,10 @@ export class BrokerHealth implements HealthSource {
       lostFiles: lostFiles.size + topics.lostConfigCount,
       damagedSegments: [...partitions.all()].reduce((sum, { damagedSegmentCount }) => sum + damagedSegmentCount, 0),
       awaitingWal: [...partitions.all()].filter(({ openLog }) => openLog?.awaitsWal).length,
-      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog }) =>
-        openLog?.storeFailure ? `${topic}/${index}: ${openLog.storeFailure}` : []
-      ),
+      storeFailures: [...partitions.all()].flatMap(({ topic, index, openLog, unreadableSegments }) => {
+        const [failure = openLog?.storeFailure] = unreadableSegments.values();
+        return failure ? `${topic}/${index}: ${failure}` : [];
+      }),
       folders: folderStatus(this.disk, resources, wals).map((one) => ({ ...one, path: resolve(one.path) })),
     }, withDetails);
     for (const text of this.limitHits.problems(withDetails)) problems.push({ check: "limits", isOutage: false, text });
@@ -140,6 +142,9 @@ export class BrokerHealth implements HealthSource {
         isOutage: true,
         text: "another site is being promoted, so no writes are acknowledged",
       });
+    }
+    for (const { problem } of this.#node!.delegations) {
+      if (problem !== null) problems.push({ check: "volume", isOutage: false, text: problem });
     }
     for (const text of risks) problems.push({ check: "settings", isOutage: false, text });
     return { uptimeMs: Math.round(nowMs - this.#startedMs), connections: this.#connections.size, problems };
