@@ -356,7 +356,8 @@ for (const reader of ["a consumer", "the background verification"]) {
     await write(wire, "t", "c", VALUE_BYTES);
     disk.hook = failing("read", /\/t\/0\/\w+-0+\.log$/);
     if (reader === "a consumer") assert.equal((await wire.fetch("t", 0)).errorCode, ErrorCode.KAFKA_STORAGE_ERROR);
-    const health = async () => (await tryAdmin("health", wire)).out;
+    // Only the first paragraph counts: the recent warnings below it include those of other tests in this process.
+    const health = async () => (await tryAdmin("health", wire)).out.split("\n\n")[0];
     await until(async () => /cannot get records|damaged/.test(await health()), "health to show the error");
     assert.doesNotMatch(await health() + messages.join(), /damaged/);
     disk.hook = () => {};
