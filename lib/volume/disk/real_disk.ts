@@ -306,7 +306,14 @@ async function makeFolder(path: string, recursive: boolean): Promise<void> {
     if ((await Deno.stat(path).catch(() => null))?.isDirectory) return;
     if (dirname(path) !== path) await makeFolder(dirname(path), true);
   }
-  await Deno.mkdir(path, { recursive, mode: 0o770 });
+  const make = () => Deno.mkdir(path, { recursive, mode: 0o770 });
+  await make().catch(async (error) => {
+    if (!recursive || !(error instanceof Deno.errors.AlreadyExists)) throw error;
+    // Another machine may have made this folder or a parent. The NFS client of Linux 7.2 then gets EEXIST, yet keeps
+    // its cached "no such name" until the folder above is listed.
+    await makeFolder(dirname(path), true);
+    await make().catch(() => Array.fromAsync(Deno.readDir(dirname(path))).then(make));
+  });
   if (owner) await owner.adopt(path);
 }
 
