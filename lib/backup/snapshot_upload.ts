@@ -227,19 +227,22 @@ export class SnapshotUpload {
     const goodCopy = place.former && !snapshot.acceptsLosses
       ? new GoodCopy(place.former, image, snapshot.followsHealing)
       : undefined;
-    const suspects = goodCopy?.lostByLog().map(({ firstOffset }) => firstOffset) ?? [];
+    const suspect = (offset: number) =>
+      this.#suspects.push({ topic: place.topic.name, partition: place.index, offset });
+    const lost = goodCopy?.lostByLog().map(({ firstOffset }) => firstOffset) ?? [];
     let isUnreadable = false;
     const nodes = await mapLimited(boundedSegments(image), SEGMENTS_AT_ONCE, async (segment) => {
       try {
         const found = await this.#examine(place, segment, prefix);
-        suspects.push(
+        lost.push(
           ...goodCopy?.lostBySegment(segment, found).slice(0, 1).map(({ firstOffset }) => firstOffset) ?? [],
         );
-        if (suspects.length > 0 || found === undefined) return [];
+        if (lost.length > 0 || isUnreadable || found === undefined) return [];
         return [await found.store(), ...await this.#indexes(place, segment, prefix)];
       } catch (error) {
         if (error instanceof StoreError || !(error instanceof DiskError)) throw error;
-        if (error.kind === "io") suspects.push(segment.baseOffset);
+        // The error may pass, so the records do not count as lost. If a bad sector is the cause, healing mends it.
+        if (error.kind === "io") suspect(segment.baseOffset);
         isUnreadable = true;
         return [];
       } finally {
@@ -247,8 +250,8 @@ export class SnapshotUpload {
         for (const name of segment.files.filter(isLogName)) await disk.remove(prefix + name).catch(ignoreDiskError);
       }
     });
-    for (const offset of suspects) this.#suspects.push({ topic: place.topic.name, partition: place.index, offset });
-    if (suspects.length > 0) return "unhealed";
+    for (const offset of lost) suspect(offset);
+    if (lost.length > 0) return "unhealed";
     return isUnreadable ? "unreadable" : await this.#log(place, image, nodes.flat());
   }
 

@@ -17,16 +17,18 @@ import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/m
 import { checkBatch } from "../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
 import { loggedLines } from "../../quick/network/server/toy_broker.ts";
-import { damage } from "../../quick/storage/support.ts";
+import { damage, HookedDisk } from "../../quick/storage/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
-import { batchesOf, batchOf, fetchedValues, WireBroker } from "../../support/brokers/wire_broker.ts";
+import { batchesOf, batchOf, fetchedValues, WireBroker, type WireOptions } from "../../support/brokers/wire_broker.ts";
 import { TransactionalClient } from "../../support/clients/transactional_client.ts";
 import { commitOf } from "../../support/groups/group_requests.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
 
 const PARTITIONS = [0, 1];
+const ERROR_LASTS_MS = 200;
 const REFUSED = "refused";
 
 const sizeOf = (path: string) => Deno.statSync(path).size;
@@ -176,13 +178,13 @@ function oneOfEachKind(root: string): string[] {
   return [...new Map(paths.sort((a, b) => bytesOf(a) - bytesOf(b)).map((path) => [kindOf(path), path])).values()];
 }
 
-Deno.test("With any one file missing, truncated or corrupt, the broker returns no wrong data", async (test) => {
-  using root = temporaryFolder();
-  const live = `${root.path}/live`;
-  const saved = `${root.path}/saved`;
+/** Fills a broker and stops it. `reset` puts a fresh copy of its folders at `live`. */
+async function prepare(root: string) {
+  const live = `${root}/live`;
+  const saved = `${root}/saved`;
   const { logged, logger } = loggedLines();
-  const start = () => WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger });
-  const hasComplained = () => logged.some(({ level }) => level === "error");
+  const start = (options: WireOptions = {}) =>
+    WireBroker.start({ "node.id": 0, "log.dirs": [`${live}/home`, `${live}/other`] }, { logger, ...options });
   const first = await start();
   const { producerId } = (await fill(first)).identity;
   const right = await answersOf(first, producerId, () => false);
@@ -196,15 +198,24 @@ Deno.test("With any one file missing, truncated or corrupt, the broker returns n
   for (const kind of [".txnindex", ".location.json", "producer_ids"]) {
     assert.ok(paths.some((path) => path.endsWith(kind)));
   }
+  const reset = () => {
+    rmSync(live, { recursive: true, force: true });
+    cpSync(saved, live, { recursive: true });
+    logged.length = 0;
+  };
+  return { live, saved, paths, logged, producerId, right, start, reset };
+}
 
+Deno.test("With any one file missing, truncated or corrupt, the broker returns no wrong data", async (test) => {
+  using root = temporaryFolder();
+  const { live, saved, paths, logged, producerId, right, start, reset } = await prepare(root.path);
+  const hasComplained = () => logged.some(({ level }) => level === "error");
   for (const path of paths) {
     const { isFile, size } = Deno.statSync(`${saved}/${path}`);
     for (const [how, apply] of Object.entries(damages).slice(0, isFile && size > 0 ? undefined : 1)) {
       await test.step(`${path} ${how}`, async () => {
-        rmSync(live, { recursive: true, force: true });
-        cpSync(saved, live, { recursive: true });
+        reset();
         apply(`${live}/${path}`);
-        logged.length = 0;
         await using wire = await start();
         for (const [name, answer] of await answersOf(wire, producerId, hasComplained)) {
           const mayBeRefused = irreplaceable.some(([paths, answers]) => paths.test(path) && answers.test(name));
@@ -212,5 +223,30 @@ Deno.test("With any one file missing, truncated or corrupt, the broker returns n
         }
       });
     }
+  }
+});
+
+Deno.test("A passing I/O error on any one file is not reported as a loss, and health recovers", async (test) => {
+  using root = temporaryFolder();
+  const { live, paths, logged, producerId, right, start, reset } = await prepare(root.path);
+  for (const path of paths) {
+    await test.step(path, async () => {
+      reset();
+      const disk = new HookedDisk();
+      let endMs: number | undefined;
+      disk.hook = (operation, asked) => {
+        if (asked !== `${live}/${path}`) return;
+        endMs ??= performance.now() + ERROR_LASTS_MS;
+        if (performance.now() < endMs) throw new DiskError("io", operation, asked);
+      };
+      await using wire = await start({ disk }).catch((error) => {
+        assert.match(error.message, /: io\b/);
+        endMs = 0;
+        return start({ disk });
+      });
+      assert.deepEqual(await answersOf(wire, producerId, () => false), right);
+      await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 30_000);
+      assert.deepEqual(logged.filter((line) => /lost|damaged|missing/.test(JSON.stringify(line))), []);
+    });
   }
 });
