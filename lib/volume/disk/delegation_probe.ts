@@ -21,7 +21,7 @@ export type WriteDelegations = "granted" | "none" | "unclear";
 
 export const DELEGATIONS_PROBLEM =
   "the NFS server grants write delegations, so a dead machine blocks the failover for " +
-  '90 s or more; on a Linux server, run "sysctl -w fs.leases-enable=0"';
+  '90 s or more; on a Linux server, run "sysctl -w fs.leases-enable=0" and restart the NFS service';
 
 /** Probes with two temporary files in `folder`. Blocks the calling thread for each round trip. @throws {DiskError} */
 export async function probeDelegations(folder: string): Promise<WriteDelegations> {

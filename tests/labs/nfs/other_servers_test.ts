@@ -7,6 +7,7 @@ import { survivesServerReboots } from "./failure_cases.ts";
 import { checkAsPair } from "./healthy_cases.ts";
 import { TIMEOUT_MS } from "./lab/lab_cluster.ts";
 import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
+import { MOUNT } from "./lab/lab.ts";
 
 const current = { kernel: "current", leaseSeconds: LONG_LEASE_SECONDS } as const;
 const cases = {
@@ -22,15 +23,28 @@ labTest("A current Linux server with its defaults", { ...current, clients: 2 }, 
     const { usable, checks } = await checkAsPair(lab);
     const { verdict, finding } = checks.find(({ name }) => name === "delegations")!;
     assert.deepEqual([usable, verdict], [false, "fail"]);
-    const isReported = async () => /write delegations/.test((await tryAdmin("health", brokers[0])).out);
+    const isReported = async () => /^ {2}- .*write delegations/m.test((await tryAdmin("health", brokers[0])).out);
     await until(isReported, "health to report the delegations", TIMEOUT_MS);
     await until(() => brokers.every(({ logs }) => logs.includes("write delegations")), "a warning", TIMEOUT_MS);
     await lab.server.sh(/"(sysctl .*)"/.exec(finding)![1]);
+    await lab.server.sh("rpc.nfsd 0; sleep 1; rpc.nfsd 64");
     await until(async () => !await isReported(), "health to recover", TIMEOUT_MS);
+    // This covers the delegations of directories too.
+    assert.doesNotMatch(await lab.server.sh("cat /proc/fs/nfsd/clients/*/states"), /type: deleg/);
   },
 });
 
-labTest("A current Linux server without delegations", { ...current, delegations: "off" }, cases);
+labTest("A current Linux server without delegations", { ...current, delegations: "off" }, {
+  ...cases,
+  async "a broker starts although its machine has cached the absence of a folder that another has made"(cluster) {
+    const [first, second] = cluster.brokers;
+    await second.stop("TERM");
+    second.dataFolder = `${MOUNT}/cached/parent/data`;
+    await second.guest.sh(`mkdir ${MOUNT}/cached; ! test -e ${MOUNT}/cached/parent`);
+    await first.guest.sh(`mkdir ${MOUNT}/cached/parent`);
+    await second.start();
+  },
+});
 
-// Ganesha allows no longer lease.
+// 60 s is Ganesha's default lease. Ganesha refuses one as long as that of the other labs.
 labTest("NFS-Ganesha", { kernel: "current", server: "ganesha", leaseSeconds: 60 }, cases);
