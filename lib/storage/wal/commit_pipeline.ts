@@ -11,7 +11,7 @@ import { LANES } from "./commit_table.ts";
 
 /** Commits overlap only if a sync takes at least this long. Timers cannot measure shorter intervals. */
 const SLOW_SYNC_MS = 2;
-/** The fastest of so many syncs counts as the volume's round trip. The others may have met a busy disk or thread. */
+/** The volume's round trip is the fastest of this many recent syncs. The rest may have met a busy disk or thread. */
 const SAMPLES = 16;
 
 export class CommitPipeline {
@@ -40,7 +40,7 @@ export class CommitPipeline {
     return this.#last;
   }
 
-  /** Notes the time of a small write and its sync. */
+  /** Records how long a small write and its sync took, to estimate the volume's round trip. */
   noteSync(tookMs: number): void {
     this.#syncsMs[this.#sampleCount++ % SAMPLES] = tookMs;
     this.#roundTripMs = Math.min(...this.#syncsMs);
@@ -63,7 +63,7 @@ export class CommitPipeline {
   }
 
   /**
-   * Adds a commit that has just begun. A commit behind a failed commit fails too, since its logs may have a gap.
+   * Adds a commit that has just begun. If an earlier commit in flight fails, so does this commit: a log may have a gap.
    * @param writing resolves to whether the commit's own bytes are durable. Must not reject.
    * @param complete called after all earlier commits have completed
    */

@@ -1,5 +1,5 @@
 /**
- * The table of a commit says whose entries the commit has, and which commits were durable when it began.
+ * A commit table lists the logs that have batches in one WAL commit, and counts the commits that were durable before.
  *
  *      0 int32  sequence number of the file set
  *      4 int32  number of the commit in that set, from 0
@@ -10,8 +10,9 @@
  * The commits of a set go to its {@link LANES} files in turn, and each repeats the table of the commit before. So if an
  * entry, a table or a whole file is lost, another file still says which logs have lost which offsets.
  *
- * Commits overlap, so a commit can be durable while an earlier commit is torn. That is no damage: commits are
- * acknowledged in order. Only the count of durable commits proves that a missing entry was once synced.
+ * Commits overlap, so a crash can leave commit 7 synced and commit 6 half written. Commits are acknowledged in order,
+ * so nothing acknowledged is lost then. Commit 6 counts as damaged only if a table says that at least 7 commits (0 to
+ * 6) were durable, or if its whole file is lost.
  */
 
 import { readInt16, readInt32, readInt64, writeInt16, writeInt32, writeInt64 } from "../../protocol/records/batch.ts";
@@ -20,7 +21,7 @@ import { decodeLabel, type WalEntry, type WalLabel } from "./wal_entry.ts";
 /** The number of files in a set, and so of the commits in flight. */
 export const LANES = 4;
 export const TABLE_HEADER_BYTES = 14;
-/** Without the label. */
+/** The size of a row without its label. */
 export const ROW_BYTES = 14;
 
 export interface CommitTable<Label = WalLabel> {
@@ -28,7 +29,7 @@ export interface CommitTable<Label = WalLabel> {
   readonly number: number;
   readonly durableCount: number;
   readonly isLast: boolean;
-  /** A log's first row in a set has its label. */
+  /** One row for each log in the commit. Only a log's first row in a set has the label that names its partition. */
   readonly rows: readonly { readonly logId: number; readonly endOffset: number; readonly label: Label | null }[];
 }
 
@@ -82,7 +83,7 @@ export function tableIn(entry: WalEntry): CommitTable | null {
 export class KnownCommits {
   /** The lanes whose files are missing or unreadable. */
   readonly lostLanes = new Set<number>();
-  /** Whether the set's last table has been read. */
+  /** Whether a table has been read which says that no commit follows in this set. */
   isClosed = false;
   readonly #numbers = new Set<number>();
   #highestNumber = -1;

@@ -4,7 +4,7 @@
  *     DATA/.wal@kaas/<node id>/manifest.json                       the files of all WALs of the node
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<version>.wal
  *
- * Version 0.3.0 raises the volume's format before it replays these files, so the format does not tell whether any remain.
+ * Version 0.3.0 raises the volume's format before replaying these files, so the format does not tell if any remain.
  */
 
 import * as z from "zod";
@@ -44,8 +44,8 @@ export async function refuseLegacyWals(disk: ReadOnlyDisk, dataFolders: readonly
 }
 
 /**
- * Returns whether a pointer is from 0.2.0, and its WAL is known to have no records. A WAL that has lost its manifest or a
- * file is not known to be empty, and counts as damaged like any other.
+ * Returns whether a pointer is from 0.2.0, and its WAL is known to have no records. A WAL that has lost its manifest or
+ * a file is not known to be empty, and counts as damaged like any other.
  * @throws {LegacyWalError} if the WAL has records
  * @throws {DiskError}
  */

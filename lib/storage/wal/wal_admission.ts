@@ -12,7 +12,7 @@ export class WalAdmission {
   #periodEndMs = -Infinity;
   #wantedUntilMs = -Infinity;
 
-  /** @param fewLogs up to this many logs sync their own segments */
+  /** @param fewLogs the WAL is used once more than this many logs have small commits within one period */
   constructor(private readonly fewLogs: number) {}
 
   /**

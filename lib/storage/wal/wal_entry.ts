@@ -14,7 +14,8 @@
  *     36 int64   offset after the batches
  *     44         body             whole batches, or the table
  *
- * A file gets a commit only after its previous commit is synced. So bad bytes in front of a commit's beginning are damage.
+ * A commit is written only after the file's previous commit is synced. So bad bytes that another commit follows are
+ * damage, and not an unfinished write.
  */
 
 import {
@@ -30,7 +31,7 @@ import { crc32c } from "../../protocol/records/crc32c.ts";
 import type { ScanSource } from "../segment/batch_scan.ts";
 
 export const ENTRY_HEADER_BYTES = 44;
-/** A larger commit is worth a sync of its own, and is not written twice. */
+/** The most that one log puts in a WAL commit. A log with more new bytes syncs its segment, and writes them once. */
 export const MAX_BATCHES_BYTES = 64 * 1024;
 /** Header and body are always smaller than this. */
 const MAX_ENTRY_BYTES = MAX_BATCHES_BYTES + 1024;
@@ -54,16 +55,15 @@ export interface SegmentPiece {
   readonly position: number;
   readonly length: number;
   readonly endOffset: number;
-  /** Whether the log was synced up to this piece. Its earlier entries are obsolete then. */
+  /** Whether the segment file was synced up to `position`, which makes the log's earlier WAL entries obsolete. */
   readonly followsWriteBack: boolean;
 }
 
-/** An entry that was read. */
 export interface WalEntry extends SegmentPiece {
   /** Where the entry begins in the WAL file. */
   readonly filePosition: number;
   readonly isTable: boolean;
-  /** The whole entry, which ends with its body of `length` bytes; null if that is damaged. */
+  /** The entry's header and its body of `length` bytes; null if the body is incomplete or fails its CRC. */
   readonly bytes: Uint8Array | null;
 }
 
@@ -71,7 +71,7 @@ export function encodeLabel({ topic, topicId, index }: WalLabel): Uint8Array {
   return new TextEncoder().encode(`${topic}/${index}/${topicId}`);
 }
 
-/** Completes the entry at `start` of a commit's bytes, whose batches are in place already. Returns the entry's end. */
+/** Writes an entry's header at `start`. The batches must already be in place after the header. Returns their end. */
 export function writePiece(bytes: Uint8Array, start: number, walId: number, piece: SegmentPiece): number {
   return writeHeader(bytes, start, walId, piece, piece.followsWriteBack ? FOLLOWS_WRITE_BACK : 0);
 }
@@ -108,7 +108,7 @@ function writeHeader(
 /**
  * Visits the intact entries in a range of a WAL file, and the damaged entries that had been synced. Their bytes are
  * valid only during the visit.
- * @returns where the next scan of a growing file starts: at the end, or at the first bytes that may still be being written
+ * @returns where to resume if the file grows: at the range's end, or at bad bytes that may be a write in progress
  * @throws {DiskError}
  */
 export async function scanEntries(

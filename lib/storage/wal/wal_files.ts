@@ -1,5 +1,5 @@
 /**
- * The WAL files of one node in one data folder, and how to read them. Each session of the node writes a WAL with a new id.
+ * Reads the WAL files of one node in one data folder. Each session of the node writes a WAL with a new id.
  *
  *     DATA/.wal@kaas/<node id>/manifest-<WAL id>.json                     the files that must exist; has a .copy
  *     DATA/.wal@kaas/<node id>/<WAL id>-<sequence>-<lane>-<version>.wal   entries; see `wal_entry.ts`
@@ -7,9 +7,10 @@
  *
  * The files with the same WAL id and sequence number form a *set*.
  *
- * A file is in the manifest before its first commit, and leaves the manifest before it is removed. So a lost file is noticed.
- * The manifest outlasts the files, so a lost folder is noticed too, and so is the copy of an earlier session's folder. If a
- * lost folder is put back, no name collides.
+ * A file enters the manifest before its first commit, and leaves the manifest before its removal, so a lost file is
+ * noticed. The manifest stays after the last file is gone. So a missing manifest (unless `emptied.json` has the id)
+ * shows that the folder was lost, or replaced by an older copy. The WAL id in the names lets an operator put lost files
+ * back beside those of a later session.
  */
 
 import * as z from "zod";
@@ -44,7 +45,6 @@ export type WalFile = Readonly<z.infer<typeof fileSchema>>;
 
 export type WalManifest = z.infer<typeof manifestSchema> & { readonly name: string };
 
-/** What a node's folder holds. */
 export interface WalListing {
   readonly manifests: readonly WalManifest[];
   /** The files that exist, whether or not a manifest has them. */
@@ -53,15 +53,15 @@ export interface WalListing {
   readonly unread: ReadonlySet<string>;
 }
 
-/** Whose entries a file set has. */
+/** Which logs have entries in a file set. */
 export interface SetContents {
-  /** By log id. A label is null if it is lost. */
+  /** The partition of each log, by log id; null if the commit table that named the partition is lost. */
   readonly labels: Map<number, WalLabel | null>;
   /** The logs that have batches in each file, by the file's name. */
   readonly logsIn: Map<string, Set<number>>;
-  /** Whether the set may have had entries of further logs. */
+  /** Whether a commit table is lost, so that the set may concern partitions that `labels` does not name. */
   hasUnknownLogs: boolean;
-  /** Whether the set shows by itself which of its commits were durable. */
+  /** Whether the set's own files have its last commit table, which gives the final count of durable commits. */
   isClosed: boolean;
 }
 
@@ -109,7 +109,7 @@ export async function readWalFolder(disk: ReadOnlyDisk, folder: string, walId?: 
   return { manifests, found, unread: present.difference(wanted) };
 }
 
-/** Returns the files that exist, or that should. */
+/** Returns the files that a manifest lists and the files that exist. Most files therefore appear twice. */
 export function allFilesOf({ manifests, found }: Omit<WalListing, "unread">): WalFile[] {
   return [...manifests.flatMap(({ files }) => files), ...found];
 }
@@ -122,13 +122,13 @@ export function emptiedFile(disk: ReadOnlyDisk, folder: string) {
   return new JsonFile(disk, `${folder}/emptied.json`, emptiedSchema.parse, { hasCopy: true, isCompact: true });
 }
 
-/** Returns the ids of the WALs whose manifests were removed when they listed no file, oldest first. @throws {DiskError} */
+/** Returns the ids of the WALs whose empty manifests were removed, oldest first. @throws {DiskError} */
 export async function readEmptied(disk: ReadOnlyDisk, folder: string): Promise<string[]> {
   await listCurrent(disk, folder);
   return (await emptiedFile(disk, folder).read()).value?.walIds ?? [];
 }
 
-/** See {@link scanEntries}. The file is open only meanwhile. @throws {DiskError} */
+/** Opens a WAL file, scans from `position` with {@link scanEntries}, and closes the file. @throws {DiskError} */
 export async function scanWalFile(
   disk: ReadOnlyDisk,
   { folder, file, position = 0 }: { readonly folder: string; readonly file: WalFile; readonly position?: number },
@@ -143,12 +143,12 @@ export async function scanWalFile(
   }
 }
 
-/** Returns whether an error concerns one file permanently, and not the volume for a while. */
+/** Returns whether an error means that one file is missing or unreadable, and not that the volume is unavailable. */
 export function isFileLost(error: unknown): error is DiskError {
   return error instanceof DiskError && ["not-found", "io", "permission"].includes(error.kind);
 }
 
-/** Reads the files of one set. @throws {DiskError} unless a file is merely lost */
+/** Finds out which logs have entries in a file set. @throws {DiskError} except those of {@link isFileLost} */
 export async function readSet(disk: ReadOnlyDisk, folder: string, set: readonly WalFile[]): Promise<SetContents> {
   const contents: SetContents = { labels: new Map(), logsIn: new Map(), hasUnknownLogs: false, isClosed: false };
   const { labels } = contents;
@@ -179,7 +179,10 @@ export async function readSet(disk: ReadOnlyDisk, folder: string, set: readonly 
   return contents;
 }
 
-/** Lists a node's folder, which a cached lookup may wrongly call missing. That also drops the cached names in it. */
+/**
+ * Lists a node's folder. An NFS client may have cached that the folder is missing, so in that case the parent folders
+ * are listed first. Listing a folder refreshes the client's cached names in that folder.
+ */
 export async function listCurrent(disk: ReadOnlyDisk, folder: string) {
   const entries = await disk.list(folder).catch(ignoreNotFound);
   if (entries !== undefined) return entries;

@@ -2,8 +2,8 @@
  * Changes a node's WAL folder; `wal_files.ts` has its layout.
  *
  * Invariants:
- * - Only batches that no takeover needs are dropped, however old they are. The tables of a set, which are the evidence of
- *   damage, stay for as long as that set may concern any partition.
+ * - Batches are dropped only when no takeover needs them, never because of their age. The commit tables of a set stay
+ *   while any partition may need the set, because they show which records are lost after damage.
  * - A manifest is removed only after `emptied.json` has its WAL's id. A partition that nobody opens keeps its pointer,
  *   and only these files tell an emptied WAL from a lost one.
  * - All changes pass through the fence, whose epoch is that of the session.
@@ -44,7 +44,7 @@ import {
 
 const WAL_ROLE = "wal";
 const ASKED_AT_ONCE = 8;
-/** So many manifests without files stay, for brokers of 0.4.0, which do not read `emptied.json`. */
+/** The number of empty manifests that are kept for brokers of 0.4.0, which do not read `emptied.json`. */
 const KEPT_MANIFESTS = 8;
 const KEPT_WAL_IDS = 10_000;
 
@@ -53,12 +53,12 @@ export interface LeftEntries extends WalLabel, Pick<WalPointer, "walId" | "logId
   readonly sequence: number;
 }
 
-/** Returns whether a takeover may need some entries. Once false, it must stay so. */
+/** Returns whether a takeover may still need the entries. Sweeps remember the answer false, so it must be final. */
 export type EntriesNeeded = (entries: LeftEntries) => boolean | Promise<boolean>;
 
-/** What the sweeps have learned about a set that stays. */
+/** What a sweep has read of a file set, cached so that later sweeps need not read the set again. */
 interface KeptSet extends SetContents {
-  /** The files that were read. */
+  /** The sorted names of the files that were read, joined by commas. The set is read again if they change. */
   names: string;
   readonly unneededIds: Set<number>;
 }
@@ -77,8 +77,8 @@ export class WalFolder implements AsyncDisposable {
   private constructor(readonly fence: Fence, private readonly own: WalManifest | null) {}
 
   /**
-   * Creates the folder if needed, and deposes the owners up to this session's epoch.
-   * @param walId that of the session's own WAL, if it writes in this folder
+   * Creates the folder if needed, and fences off its former owners, whose epochs are at most `brokerEpoch`.
+   * @param walId the id of this session's WAL; absent if the session only sweeps the folder of another node
    */
   static async acquire({ disk }: Platform, folder: string, brokerEpoch: number, walId?: string): Promise<WalFolder> {
     for (const path of [folderOf(folder), folder]) {
@@ -95,7 +95,7 @@ export class WalFolder implements AsyncDisposable {
     );
   }
 
-  /** Adds a set of empty files to the own WAL, and returns their write handles by lane. */
+  /** Adds a set of empty files to this session's WAL, and returns their write handles by lane. */
   create(sequence: number, budget: HandleBudget): Promise<SegmentFile[]> {
     const own = this.own!;
     const set = Array.from({ length: LANES }, (_, lane) => ({ walId: own.folderId, sequence, lane, version: 0 }));
@@ -110,7 +110,7 @@ export class WalFolder implements AsyncDisposable {
     );
   }
 
-  /** Removes a set of the own WAL, none of whose entries is needed. */
+  /** Removes a file set of this session's WAL. No log may need the set's entries any more. */
   remove(sequence: number): Promise<void> {
     return this.#changing.run(() => this.#replace(this.own!.files.filter((file) => file.sequence === sequence), []));
   }
@@ -126,7 +126,8 @@ export class WalFolder implements AsyncDisposable {
       for (const set of this.#setsIn(listing).filter(([file]) => isChosen(file))) {
         const [{ walId, sequence }] = set;
         const kept = await this.#read(set);
-        // The first commit of a set closes the set before, in case a crash has prevented that.
+        // Set 9 repeats the last commit table of set 8. If a crash kept that table out of set 8, then set 9 has the
+        // only proof that the last commits of set 8 were durable, and must stay as long as set 8.
         const closesFormer = staying.get(`${walId}-${sequence - 1}`)?.isClosed === false;
         if (await this.#isNeeded(set, kept, areNeeded) || closesFormer) {
           staying.set(keyOf(set), kept);
@@ -209,7 +210,10 @@ export class WalFolder implements AsyncDisposable {
     return this.own ? [this.own, ...this.#others] : this.#others;
   }
 
-  /** Writes the manifest even if it lacks the files: an earlier write that left them out may not have been durable. */
+  /**
+   * Replaces `files` in their manifest, and then removes them. Writes the manifest even if it no longer lists them,
+   * because the write that took them out may not have been durable.
+   */
   async #replace(files: readonly WalFile[], replacement: readonly WalFile[]): Promise<void> {
     if (files.length === 0) return;
     const [{ walId }] = files;
@@ -231,7 +235,7 @@ export class WalFolder implements AsyncDisposable {
   }
 }
 
-/** Returns the epoch of the session that has not released a node's WAL folder; 0 if there is none, or in doubt. */
+/** Returns the broker epoch of the fence in a node's WAL folder; 0 without a fence, or if the listing fails. */
 export async function walOwnerEpoch(disk: ReadOnlyDisk, dataFolder: string, nodeId: number): Promise<number> {
   const entries = await disk.list(walFolderOf(dataFolder, nodeId)).catch(ignoreDiskError);
   return Fence.ownerEpoch(entries ?? [], WAL_ROLE) ?? 0;
@@ -241,7 +245,7 @@ function keyOf([{ walId, sequence }]: readonly WalFile[]): string {
   return `${walId}-${sequence}`;
 }
 
-/** Returns whether any partition in a data folder needs a WAL. Lists them all, so this is only for after damage. */
+/** Returns whether any partition in a data folder needs a WAL. Lists every partition, so use only after damage. */
 async function isPointedTo(disk: ReadOnlyDisk, dataFolder: string, walId: string): Promise<boolean> {
   const foldersIn = async (folder: string) =>
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => `${folder}/${name}`);

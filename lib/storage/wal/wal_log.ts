@@ -1,9 +1,9 @@
-/** A log as its write-ahead log sees it. `log/log_wal.ts` is the log's side. */
+/** What the write-ahead log needs from a partition's log. `log/log_wal.ts` implements this interface. */
 
 import type { Segment } from "../segment/segment.ts";
 import type { SegmentPiece } from "./wal_entry.ts";
 
-/** A piece on its way through a commit. Its bytes are in the segment's memory tail when the commit begins. */
+/** One log's new batches in a WAL commit. They are copied from the segment's memory tail when the commit begins. */
 export interface CommittedPiece extends SegmentPiece {
   readonly log: WalLog;
   readonly segment: Segment;
@@ -13,9 +13,9 @@ export interface CommittedPiece extends SegmentPiece {
 
 /** A log that has entries in a file set. */
 export interface LogInSet {
-  /** Of a closed log, only the flushed offset is kept. */
+  /** Once the log is closed, only its flushed offset is kept, so that the log's memory can be freed. */
   log: WalLog | Pick<WalLog, "flushedOffset">;
-  /** The offset after its last entry. */
+  /** The offset after the log's last entry in the set. */
   readonly endOffset: number;
 }
 
@@ -26,13 +26,13 @@ export interface WalLog {
   readonly flushedOffset: number;
   /** Returns the batches not yet part of a commit. Null if there are none, or if the log syncs its segment instead. */
   takePiece(nowMs: number): CommittedPiece | null;
-  /** Acknowledges a piece, which has passed the barrier. */
+  /** Acknowledges a piece's batches. Called when their commit is durable and has passed the `CommitBarrier`. */
   committed(piece: CommittedPiece): void;
   /** Has the log sync its segment, because a commit has failed. */
   commitFailed(): void;
   /** Has the log sync its segment, because the WAL takes no commit now. */
   refused(): void;
-  /** Stalls the log, because a durable piece may not be acknowledged. */
+  /** Stalls the log, because a durable piece must not be acknowledged, for example after the session has ended. */
   fail(error: unknown): void;
   /**
    * Has the log sync its segment. Resolves when that is done, or takes too long. Never rejects.

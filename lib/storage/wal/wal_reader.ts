@@ -1,9 +1,9 @@
 /**
- * Reads the WALs of former leaders for takeovers. All takeovers of a process share one pass over a WAL, and keep only the
- * entries that follow the last known write-back of their log.
+ * Reads the WALs of former leaders for takeovers. All takeovers of a process share one pass over a WAL, and keep only
+ * the entries that follow the last known write-back of their log.
  *
- * Invariant: a lookup returns all that was committed before its log changed leaders. The writer may be alive, and
- * commit for other logs. So an earlier reading serves a lookup only if that reading began after the change.
+ * Invariant: a lookup returns all that was committed before its log changed leaders. The former leader may be alive and
+ * keep writing the WAL. So a cached pass answers a lookup only if that pass began after the change of leader.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -15,7 +15,7 @@ import { isEmptyLegacyWal } from "./legacy_wal.ts";
 import type { SegmentPiece, WalEntry } from "./wal_entry.ts";
 import { isFileLost, readWalFolder, scanWalFile, setsOf, type WalFile, walFileName, walFolderOf } from "./wal_files.ts";
 
-/** A WAL that no takeover has asked for in this time leaves the memory. */
+/** The cached entries of a WAL are dropped when no takeover has asked for them for this long. */
 const KEPT_MS = 10_000;
 
 export interface WalSource {
@@ -31,15 +31,15 @@ export interface LoggedPiece extends Pick<SegmentPiece, "segmentBase" | "positio
   readonly batches: Uint8Array;
 }
 
-/** What a WAL has of one log. */
+/** The records of one log that were found in a WAL, and what is known about lost records. */
 export interface LoggedTail {
   /** The intact pieces, in log order. The last ones may follow a torn commit. */
   readonly pieces: readonly LoggedPiece[];
   /** The offset below which the log was synced; 0 if the WAL does not tell. */
   readonly syncedOffset: number;
-  /** False if entries past that offset may have been synced, and lost. */
+  /** False if damage to the WAL may hide acknowledged records at or past `syncedOffset`. */
   readonly isEndKnown: boolean;
-  /** The paths of the files, or of the folder, whose damage may have taken entries of this log. */
+  /** The damaged WAL files that may have held entries of this log; the WAL's folder if its manifest is lost. */
   readonly damagedPaths: readonly string[];
   /** Set if one of those files exists, but cannot be read. */
   readonly readError: DiskError | undefined;
@@ -68,14 +68,13 @@ export class WalReader {
       return await wal.tailOf(source, pointer.logId);
     } finally {
       wal.expiry?.cancel();
-      // Takeovers may keep asking a living writer's WAL, whose entries would then pile up here.
+      // The WAL of a live broker keeps getting new sets. Drop the cache, or the entries of removed sets would pile up.
       if (wal.hasRemovedSets) this.#wals.delete(key);
       else wal.expiry = clock?.schedule(KEPT_MS, () => this.#wals.delete(key));
     }
   }
 }
 
-/** A commit of a WAL. */
 interface CommitId {
   readonly sequence: number;
   readonly number: number;
@@ -84,7 +83,7 @@ interface CommitId {
 /** The entries of one log, by end offset, because an entry may be read twice. */
 class ReadLog {
   readonly pieces = new Map<number, LoggedPiece>();
-  /** The entries that the tables name. */
+  /** The commit of each entry according to the commit tables, even if the entry itself is lost. */
   readonly commits = new Map<number, CommitId>();
   /** The entries that end below this offset have been written back. */
   #firstEndOffset = 0;
@@ -117,7 +116,7 @@ class ReadWal {
   /** Where reading continues in each file, by name; Infinity if the file is complete. */
   readonly #positions = new Map<string, number>();
   #readErrors: DiskError[] = [];
-  /** The last synced commit whose logs are unknown. */
+  /** The last synced commit whose table is lost. Any log may have had records in that commit. */
   #lastUnknown: CommitId | undefined;
   #tableCount = 0;
   readonly #reading = new Mutex();
@@ -128,7 +127,7 @@ class ReadWal {
 
   constructor(private readonly folder: string, private readonly walId: string) {}
 
-  /** Reads what is new, and answers. Callers that arrive during a read share the next read. */
+  /** Returns a log's entries, after reading what the WAL has gained if needed. Callers that queue up share one read. */
   tailOf({ disk, clock, assignedMs = Infinity }: WalSource, logId: number): Promise<LoggedTail> {
     const question = ++this.#questions;
     return this.#reading.run(async () => {
@@ -150,7 +149,8 @@ class ReadWal {
     const tableCount = this.#tableCount;
     await this.#readFiles(disk, new Set());
     for (const commits of this.#sets.values()) commits.expectDurable();
-    // A living writer may have added a commit to a file that was read before the table that calls the commit durable.
+    // A live writer may add commit 4 to lane 0 after that lane was read, and then call commit 4 durable in lane 1. Read
+    // again, or commit 4 would count as lost.
     if (this.#tableCount > tableCount) await this.#readFiles(disk, new Set());
     this.#lastUnknown = undefined;
     for (const [{ sequence }] of setsOf(this.#listed ?? [])) {
@@ -181,7 +181,7 @@ class ReadWal {
     return file ? `${this.folder}/${walFileName(file)}` : this.folder;
   }
 
-  /** @param missed the files that were gone after an earlier listing */
+  /** @param missed the files that were already found gone once. If they are still gone, they count as lost. */
   async #readFiles(disk: ReadOnlyDisk, missed: Set<string>): Promise<void> {
     const { manifests, found } = await readWalFolder(disk, this.folder, this.walId);
     const isOfWal = ({ walId }: WalFile) => walId === this.walId;

@@ -1,6 +1,6 @@
 /**
- * Writes commits to the files of one set. Each commit in flight has a file of its own, because Linux's NFS client makes a
- * sync wait for all dirty pages of its file.
+ * Writes commits to the files of one set. Each commit in flight has a file of its own, because Linux's NFS client makes
+ * a sync wait for all dirty pages of its file.
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -14,7 +14,7 @@ import type { WalFolder } from "./wal_folder.ts";
 import type { CommittedPiece, LogInSet, WalLog } from "./wal_log.ts";
 
 const MAX_COMMIT_BYTES = 2 * 1024 * 1024;
-/** Writes and syncs to a removed file still succeed, so each file is looked for at this interval. */
+/** Interval between checks that a file still exists. Writes and syncs to an unlinked file would still succeed. */
 const PRESENCE_INTERVAL_MS = 1000;
 
 /** One file of the set. */
@@ -31,14 +31,14 @@ export class WalWriter {
   bytes = 0;
   /** When the first commit began, in monotonic ms. */
   firstCommitMs = Infinity;
-  /** Set once a commit has failed or hung. No other may follow. */
+  /** Set once a commit has failed or hung. The set then takes no more commits. */
   hasFailed = false;
   /** The table that the next commit repeats. */
   lastTable: Uint8Array | null = null;
   /** The logs that have entries in the set, by id. */
   readonly logs = new Map<number, LogInSet>();
   #commitCount = 0;
-  /** So many commits have completed in order. */
+  /** The number of commits that are durable, counted from commit 0 without a gap. */
   #durableCount = 0;
   #hasEnded = false;
   readonly #lanes: readonly Lane[];
@@ -82,8 +82,8 @@ export class WalWriter {
   }
 
   /**
-   * Copies the pieces within the call, and writes them as the next commit; durable when it resolves. The commit that
-   * used the same lane must have completed.
+   * Writes the pieces as the next commit, which is durable when the promise resolves. Their bytes are copied before
+   * this call returns. The previous commit in the same lane must have completed.
    * @throws {DiskError}
    */
   commit(pieces: readonly CommittedPiece[]): Promise<void> {
@@ -95,7 +95,7 @@ export class WalWriter {
     this.#durableCount++;
   }
 
-  /** Notes in two files that the commits so far, which must have completed, are durable, and that none follows. */
+  /** Ends the set with two empty commits, whose tables count all earlier commits as durable. Those must be complete. */
   async commitEnd(): Promise<void> {
     await settleAll([this.#commit([], false), this.#commit([], true)]);
   }

@@ -1,8 +1,8 @@
 /**
  * One sync for the small commits of many logs. A session has one write-ahead log (WAL) in each data folder.
  *
- * A log with new batches joins the queue. A *commit* takes a piece from each log in the queue, and writes and syncs those
- * pieces together. When the commit is durable, it passes the barrier, and one loop acknowledges the pieces.
+ * A log with new batches joins the queue. A *commit* takes the new batches (a *piece*) of each queued log, and writes
+ * and syncs them together. The durable commit passes the `CommitBarrier`, and its pieces are then acknowledged.
  *
  * The WAL is a redo log: an entry has the bytes that its segment will get, and their position. So writing them again
  * is harmless, whoever does so and however late. A log may thus sync its own segment at any time, also beside its
@@ -12,9 +12,9 @@
  * removed. PostgreSQL spreads its checkpoints in the same way.
  *
  * Invariants:
- * - Commits wait while they are more than {@link MAX_LEAD} of a set ahead of the write-back. That bounds the two sets,
- *   and the memory that holds their records.
- * - A log that cannot be written back commits no more. Its entries alone stay, until a sweep finds them unneeded.
+ * - The active set fills at most {@link MAX_LEAD} ahead of the write-back: with 50% of the logs written back, commits
+ *   wait once the set is over 75% full. That bounds the two sets, and the memory that holds their records.
+ * - A log that cannot be written back stops using the WAL. Sweeps keep only its entries, while a takeover needs them.
  * - After a failed assertion, the WAL neither writes nor removes anything for the rest of the session.
  */
 
@@ -54,7 +54,7 @@ const SET_BYTES_PER_LOG = 128 * 1024;
 /** A set ends after this time, or later if that would mean more than 200 write-backs a second. */
 const MIN_SET_MS = 15_000;
 const SET_MS_PER_LOG = 5;
-/** A set takes at most this part of the room on the volume, which the other brokers need for their write-backs too. */
+/** A set takes at most this fraction of the volume's free space, which other brokers need for their write-backs too. */
 const ROOM_FRACTION = 1 / 32;
 const MIN_ROOM_BYTES = 16 * MIB;
 const MAX_LEAD = 1 / 4;
@@ -66,7 +66,7 @@ const TICK_MS = 50;
 const PROOF_MS = 100;
 const POINTER_CHECK_MS = 1000;
 const POINTERS_AT_ONCE = 4;
-/** The WAL gives up on an operation after this long, and is not used for as long after a failure. */
+/** A file operation counts as hung after this time. After a failure, the WAL is also left unused for this time. */
 const TIMEOUT_MS = 5000;
 
 export interface WalOptions extends Platform {
@@ -96,7 +96,7 @@ export class WalCounters {
 
 export class WriteAheadLog {
   readonly pipeline: CommitPipeline;
-  /** Whether {@link sweep} has anything to do. The files of earlier sessions count from the first sweep on. */
+  /** Whether {@link sweep} may have files to remove. Those of earlier sessions are unknown before the first sweep. */
   hasLeftovers = false;
   readonly #options: WalOptions;
   readonly #limits: typeof WAL_LIMITS;
@@ -107,10 +107,10 @@ export class WriteAheadLog {
   #folder: Promise<WalFolder> | null = null;
   /** Takes the commits; null until the WAL is needed, and after a failure. */
   #active: WalWriter | null = null;
-  /** The set that is being written back, and the part of its logs that are done. */
+  /** The set that is being written back, and the fraction of its logs that are done (0 to 1). */
   #former: WalWriter | null = null;
   #progress = 1;
-  /** The logs of this session's sets, until those are removed; by sequence number. */
+  /** For each file set of this session that still exists, by sequence number: the logs that have entries there. */
   readonly #sets = new Map<number, WalWriter["logs"]>();
   #lastLogId = 0;
   #lastSequence = 0;
@@ -127,10 +127,10 @@ export class WriteAheadLog {
   #nextTick: PromiseWithResolvers<void> | null = null;
   #proofTimer: Timer | null = null;
   #pointerTimer: Timer | null = null;
-  /** The logs of one commit share a reading of the clock. */
+  /** The monotonic time that {@link admits} uses, cached so that the clock is not read for each log of a commit. */
   #admittedAtMs = 0;
   #pausedUntilMs = -Infinity;
-  /** The operations that were given up and have not returned. A new attempt would only make producers wait again. */
+  /** The number of timed-out operations that have not returned. The WAL is unused meanwhile, or it would hang again. */
   #hungCount = 0;
   #isClosed = false;
   #isViolated = false;
@@ -154,7 +154,7 @@ export class WriteAheadLog {
   }
 
   /**
-   * Notes that a log has a small commit. Returns whether the log should bring that commit here.
+   * Returns whether a log should commit its few new bytes to the WAL, rather than sync its segment. Counts the request.
    * @param isSyncing whether the log is syncing its segment
    */
   admits({ id }: WalLog, isSyncing: boolean): boolean {
@@ -164,7 +164,7 @@ export class WriteAheadLog {
     return this.#admission.admits(id, this.#admittedAtMs, meetsSlowSync) && this.#isUsable(this.#admittedAtMs);
   }
 
-  /** Resolves to what a pointer to this WAL consists of; null if the WAL cannot be used now. */
+  /** Returns the ids for a pointer file's name, creating the WAL's files if needed; null if the WAL is unusable. */
   async address(): Promise<Pick<WalPointer, "nodeId" | "manifestId" | "walId"> | null> {
     if (this.#active === null) await this.#begin();
     return this.#active && { nodeId: this.#options.nodeId, manifestId: this.#walId, walId: this.#walId };
@@ -182,7 +182,7 @@ export class WriteAheadLog {
     }
   }
 
-  /** Frees the memory of a closed log. Its entries may stay much longer, as those of a deleted topic do. */
+  /** Drops the references to a closed log to free its memory. Its entries may stay long, as a deleted topic's do. */
   forget({ id, flushedOffset }: WalLog): void {
     for (const logs of this.#sets.values()) {
       const inSet = logs.get(id);
@@ -196,7 +196,7 @@ export class WriteAheadLog {
     this.#committing ??= this.#commitQueued();
   }
 
-  /** Drops what is not needed any more from the sets that this session and earlier ones have left. @throws {DiskError} */
+  /** Drops the unneeded entries from the file sets that this session and earlier ones have left. @throws {DiskError} */
   async sweep(areNeeded: EntriesNeeded): Promise<void> {
     if (this.#isViolated) return;
     this.hasLeftovers = true;
@@ -320,7 +320,7 @@ export class WriteAheadLog {
 
   // File sets, and their write-back.
 
-  /** How full the active set is by its size; 1 is full. */
+  /** The active set's size divided by its size limit. May exceed 1. */
   get #fullness(): number {
     const { minSetBytes, maxSetBytes } = this.#limits;
     const wanted = Math.min(Math.max(this.#logCount * SET_BYTES_PER_LOG, minSetBytes), maxSetBytes);
@@ -382,11 +382,11 @@ export class WriteAheadLog {
     this.#sets.delete(sequence);
   }
 
-  /** Writes back the logs that need a set, as fast as the next set advances. */
+  /** Writes back the logs of a finished set. The work is spread over the time in which the next set fills. */
   async #writeBack({ logs }: WalWriter): Promise<void> {
     const sinceMs = this.#options.clock.monotonicMs();
     const due = [...logs.values()].filter(needsWriteBack);
-    // Once most logs are written back and the next set is full, the others are slow by themselves, and not the volume.
+    // If most logs are done and the next set is full, the volume works, and a slow log only delays everyone's commits.
     const isHoldingUp = () => this.#progress > 1 / 2 && this.#fullness > 1;
     await mapLimited([...due.entries()], WRITE_BACKS_AT_ONCE, async ([at, inSet]) => {
       while (this.#advance(sinceMs) < COMPLETION_TARGET * at / due.length) await this.#whenTicked();
@@ -400,7 +400,7 @@ export class WriteAheadLog {
     this.#progress = 1;
   }
 
-  /** A log without a pointer is not concerned by damage in the WAL, and its takeover need not read the WAL. */
+  /** Removes the pointers of quiet logs, so that WAL damage cannot affect them and their takeovers skip the WAL. */
   async #dropIdlePointers(): Promise<void> {
     const nowMs = this.#options.clock.monotonicMs();
     const logs = this.#pointing.values();
