@@ -1,12 +1,14 @@
 /**
- * A partition whose write-ahead log is damaged opens without the lost records, and *awaits* that WAL: a file in its folder
- * names the WAL and the segment, and holds the producer snapshot from before the loss. Each later takeover looks into the
- * WAL again, until the records have returned, have been deleted, or are given up by `kaas repair`.
+ * A partition whose write-ahead log is damaged opens without the lost records, and *awaits* that WAL: a file in its
+ * folder names the WAL and the segment, and holds the producer snapshot from before the loss. Each later takeover reads
+ * the WAL again, until the records have returned, have been deleted, or are given up by `kaas repair`.
  *
- * The segment is sealed by then, and clones and snapshots may share its file. So a copy takes its place, in these steps:
+ * The segment is sealed by then, and clones and snapshots may have hard links to its file. So recovered records go into
+ * a copy of the segment, in these steps:
  *
- * 1. Set the side files back to before the loss, and remove the segment's indexes. A crash leaves a longer scan.
- * 2. Put the copy in place. The scan that follows learns of its records and transactions.
+ * 1. Reset the checkpoint and the producer snapshot to before the loss, and remove the segment's indexes. A crash here
+ *    only lengthens the next scan.
+ * 2. Rename the copy over the segment. The takeover's scan then finds the recovered records and their transactions.
  */
 
 import {
@@ -25,16 +27,15 @@ import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoin
 import { examineAwaited, patchedSource } from "./wal_examination.ts";
 import type { WalReplayOptions } from "./wal_replay.ts";
 
-/** A WAL that is still awaited. */
 export interface StillAwaited extends AwaitedWal {
   /** The offset after the last lost record; Infinity if that is unknown. */
   readonly endOffset: number;
 }
 
 /**
- * Durably notes that a segment awaits a WAL.
- * @param snapshotOffset that of the producer snapshot, which is kept if it lies in the segment. Compaction may change
- * the segments before.
+ * Durably creates the file which says that a segment lacks records of a damaged WAL.
+ * @param snapshotOffset the offset of the current producer snapshot. The file gets a copy of the snapshot unless that
+ *   offset is in an earlier segment, which compaction may change.
  * @throws {DiskError}
  */
 export async function awaitWal(fence: Fence, awaited: AwaitedWal, snapshotOffset: number): Promise<void> {
@@ -45,7 +46,7 @@ export async function awaitWal(fence: Fence, awaited: AwaitedWal, snapshotOffset
 }
 
 /**
- * Fills in what the awaited WALs have by now, and closes the gaps that were given up; durable when it resolves.
+ * Durably restores the records that have reappeared in awaited WALs, and closes the gaps that `kaas repair` gave up.
  * @returns the WALs that are still awaited, and whether any file has changed
  * @throws {DiskError}
  */
@@ -54,7 +55,7 @@ export async function settleAwaitedWals(
 ): Promise<{ awaited: StillAwaited[]; hasChanged: boolean }> {
   const examiner = { ...options, disk: fence.disk, folder: fence.folder };
   const outcome = { awaited: [] as StillAwaited[], hasChanged: false };
-  // The earliest segment comes last, so that the scan begins there.
+  // Newest segment first. Each repair resets the checkpoint to its segment, and the scan must begin at the oldest.
   for (const awaited of state.awaitedWals.toSorted((a, b) => b.baseOffset - a.baseOffset)) {
     const { mended, loss } = await examineAwaited(examiner, state, awaited);
     const givesUp = awaited.isGivenUp && loss !== null;
@@ -75,7 +76,10 @@ export async function settleAwaitedWals(
   return outcome;
 }
 
-/** @param later the WALs that later segments await. Their snapshots lack the records that return now. */
+/**
+ * Resets the checkpoint and the producer snapshot, so that the next scan reads the repaired segment.
+ * @param later the WALs that later segments await. Their saved snapshots lack the restored records, so are reset too.
+ */
 async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readonly AwaitedWal[]): Promise<void> {
   const { disk, folder } = fence;
   const { baseOffset, epoch } = awaited;
@@ -105,7 +109,7 @@ async function setSideFilesBack(fence: Fence, awaited: AwaitedWal, later: readon
   ]);
 }
 
-/** @param copy creates the temporary from the present file, with durable content */
+/** @param copy reads the segment's current `file`, and writes and syncs the replacement at `temporary` */
 async function replaceSegment(
   fence: Fence,
   { epoch, baseOffset }: AwaitedWal,

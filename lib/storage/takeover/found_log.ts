@@ -45,7 +45,6 @@ export interface Handover {
   readonly syncedOffset: number;
 }
 
-/** Parameters of a takeover. */
 export interface Takeover {
   readonly fence: Fence;
   readonly leaderEpoch: number;
@@ -54,7 +53,7 @@ export interface Takeover {
   readonly logger: StorageLogger;
   readonly resources: StorageResources;
   readonly handover?: Handover | undefined;
-  /** See `WalSource`. */
+  /** When the partition was assigned to this broker, in monotonic ms. See `WalSource`. */
   readonly assignedMs?: number | undefined;
   readonly backup?: LogBackup | undefined;
   /** Called after each durable step. */
@@ -69,21 +68,21 @@ interface FoundFolder extends PartitionFolder {
   readonly cleaner: CleanerCheckpoint | null;
   /** The offset below which the log is known to have been synced. */
   readonly syncedOffset: number;
-  /** What the latest backup has. */
+  /** The offsets of this log that the latest backup has. */
   readonly backedUp: OffsetRange | undefined;
-  /** The sizes that segments have at least. Compaction makes the checkpoint's list useless. */
+  /** The minimum size of each segment file, from the checkpoint. Empty once compaction may have shrunk the files. */
   readonly expectedSizes: SegmentSizes;
-  /** The side files that were ignored. */
+  /** Log messages about damaged side files, which were ignored. */
   readonly events: readonly LogEvent[];
 }
 
-/** All that a takeover has read. Nothing of it may be trusted before the next check of the fence. */
+/** All that a takeover has read. Check the fence before acting on it: a newer leader may have changed the files. */
 export interface FoundLog extends FoundFolder {
   readonly replay: WalReplay;
-  /** The WALs that segments await from now on, and the WAL among them whose damage is new. */
+  /** All damaged WALs whose records a segment lacks. They include `newlyAwaited`, the last leader's WAL, if set. */
   readonly awaited: readonly StillAwaited[];
   readonly newlyAwaited: StillAwaited | null;
-  /** The live segments. The last reads as it will after the replay. */
+  /** The live segments. Reads of the last segment already include the bytes that the WAL replay will write. */
   readonly segments: readonly Segment[];
   readonly files: FoundFiles;
   readonly scan: ScanOutcome;
@@ -97,12 +96,12 @@ class FoundFiles {
 
   constructor(private readonly fence: Fence, private readonly patches: readonly Patch[]) {}
 
-  /** Whether the last segment is opened for writing. A leader that has released its fence has usually synced it. */
+  /** Whether to open the last segment for writing: after a crash or with WAL records to replay, it may need a sync. */
   get expectsWrites(): boolean {
     return this.fence.hasDeposed || this.patches.length > 0;
   }
 
-  /** Notes that the fence has been checked. The open handles may now be written to, and new handles need their own check. */
+  /** Call after checking the fence. Allows writes to the open handles; each later `open` checks the fence itself. */
   checked(): void {
     this.#isChecked = true;
   }
@@ -192,7 +191,7 @@ function contentOf<T>(file: Content<T>, name: string, events: LogEvent[]): T | n
   return null;
 }
 
-/** Whether kaas wrote the side files. Those of other writers may be ahead of their segments, or behind retention. */
+/** Whether kaas wrote the side files. Another implementation's files may name offsets that are unsynced or deleted. */
 function isOwn(checkpoint: RecoveryCheckpoint | null): boolean {
   return checkpoint?.logStartOffset !== undefined;
 }
@@ -202,17 +201,17 @@ export function hasOwnSideFiles({ checkpoint, manifest, names }: FoundFolder): b
   return isOwn(checkpoint) || (manifest !== null && names.has(BEGUN_NAME));
 }
 
-/** Whether other files show that a later segment has existed. */
+/** Whether the newest segment is lost: the manifest, the checkpoint or `.begun` implies a segment that is gone. */
 export function lacksLastSegment(folder: FoundFolder): boolean {
   const { state, names, manifest, checkpoint } = folder;
   const last = state.live.at(-1);
-  // kaas writes this evidence of a segment only once the segment's name is durable.
+  // kaas writes these files only after the segment's name is durable, so a crash cannot explain a missing segment.
   if (last === undefined) return names.has(BEGUN_NAME);
   if ((manifest?.epoch ?? 0) > last.epoch) return hasOwnSideFiles(folder);
   return isOwn(checkpoint) && checkpoint!.segmentBase > last.baseOffset;
 }
 
-/** Returns the damaged WAL that the last segment has to await; null if there is none. */
+/** Returns the former leader's WAL if that WAL has lost records of the last segment; otherwise null. */
 function awaitedAfter({ loss }: WalReplay, folder: FoundFolder): StillAwaited | null {
   const last = folder.state.live.at(-1);
   if (loss === null || last?.epoch !== loss.pointer.epoch || lacksLastSegment(folder)) return null;
@@ -260,7 +259,7 @@ function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {
     const bytes = await segment.lend(() =>
       currentSize(fence.disk, segment.logPath, segment.estimatedBytes || undefined)
     );
-    // A file that a successor has removed is no damage.
+    // The file may be missing because a newer leader has removed it. Throw FencedError then, rather than report damage.
     if (bytes === 0) await fence.check();
     segment.sizeBytes = bytes;
   };
@@ -280,7 +279,7 @@ function stubLoader(
     const stub = value ?? { url: "", extents: [], modifiedMs: clock.wallMs() };
     await segment.switchTo(stub, fence, resources);
     if (value !== undefined || segment.isEnding || segment.baseOffset >= (backedUp?.endOffset ?? 0)) return;
-    // Only an open log can be healed, so the scan must get past the stub, as past an emptied file.
+    // The backup can repair the damaged stub, but only once the log is open. Let the scan read the segment as empty.
     const open = (path: string) => Promise.resolve(resources.remote.open(path, stub));
     segment.reopen({ open }, resources.handles, "read");
   };

@@ -21,20 +21,20 @@ import { extentOf, firstScanned, type LogExtent } from "./recovery.ts";
 export interface TakeoverPlan extends LogExtent {
   /** Synced records that no segment has. Their offsets are never used again. */
   readonly missing: readonly OffsetRange[];
-  /** Whether nothing tells how far the former leader got in a lost segment or WAL. */
+  /** Whether a lost segment or WAL hides the former log end. The log then skips 2³¹ offsets, so that none is reused. */
   readonly isEndUnknown: boolean;
   /** The found segments that stay in the log. */
   readonly kept: readonly Segment[];
-  /** From where on the last segment may be unsynced, apart from what the replay writes; null if nowhere. */
+  /** The position from which the last segment is rewritten and synced; null if no bytes but the WAL's need a sync. */
   readonly unsyncedPosition: number | null;
-  /** Whether checkpoint and producer snapshot are at worst behind, so that the next takeover would find the same log. */
+  /** Whether the checkpoint and the producer snapshot can stay: they may be old, but do not contradict the log. */
   readonly isCheckpointRight: boolean;
   /** Offsets at which records are, or may be, damaged or missing. */
   readonly suspectOffsets: readonly number[];
   readonly leftovers: readonly Leftover[];
 }
 
-/** A file that is not part of the log. A dead segment may have records that were restored from a backup too late. */
+/** A file that is not part of the log. Dead segments with data are set aside: an operator may have put them back. */
 export interface Leftover {
   readonly name: string;
   readonly kind: "dead segment" | "WAL pointer" | "other";
@@ -108,7 +108,7 @@ function isEndUnknown(found: FoundLog): boolean {
 function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: number): number | null {
   const last = segments.at(-1);
   if (last === undefined || last.isRemote || scan.atCheckpoint || logEndOffset === 0) return null;
-  // A piece in the WAL begins where the durable bytes end, so a replay that reaches the log end leaves nothing unsynced.
+  // A WAL piece begins where the durable bytes end, so a replay that reaches the log end leaves nothing unsynced.
   const isReplayed = replay.patches.some(({ position, bytes }) =>
     position <= scan.unsyncedPosition && position + bytes.length >= last.sizeBytes
   );
@@ -128,7 +128,7 @@ function isCheckpointRight(found: FoundLog, extent: LogExtent, leaderEpoch: numb
     Math.max(extent.logStartOffset, checkpoint?.highWatermark ?? 0) <= snapshotOffset && snapshotOffset <= foundEnd;
 }
 
-/** Returns a test for the signs of damage in a loaded segment that cost no further read. */
+/** Returns a check for damage that needs no I/O: a file is too short, or a stub is damaged or ends early. */
 export function suspicionBy(expectedSizes: SegmentSizes): (segment: Segment) => boolean {
   return ({ logPath, sizeBytes, stub, endOffset }) =>
     sizeBytes < (expectedSizes.get(basename(logPath)) ?? 0) || stub?.url === "" ||
@@ -154,7 +154,7 @@ function suspectOffsetsOf(
   ].filter((offset) => offset >= logStartOffset && offset < logEndOffset);
 }
 
-/** @param stems those of the new leader's segments */
+/** @param stems the file names, without suffix, of the segments that stay in the log */
 function leftoversOf({ state, names, awaited }: FoundLog, stems: ReadonlySet<string>): Leftover[] {
   const dead = new Set(state.segments.filter(({ live }) => !live).map(({ stem }) => segmentFileName(stem, "log")));
   const awaitedNames = awaited.map(awaitedWalName);

@@ -1,6 +1,6 @@
 /**
- * Finds what a write-ahead log can add to a partition, and what the partition would lack even so. Only reads. Takeovers,
- * `inspect-partition --verify` and `repair` all ask here, so they agree.
+ * Finds the records that a write-ahead log can restore to a partition, and the records that are lost. Writes nothing.
+ * Takeovers, `inspect-partition --verify` and `repair` all use these functions, so their results agree.
  */
 
 import { Buffer } from "node:buffer";
@@ -29,11 +29,11 @@ export interface Examiner extends Omit<WalSource, "dataFolder"> {
   readonly walReader: WalReader;
   /** The partition's folder. */
   readonly folder: string;
-  /** Where the partition was when it was written. Default: `folder`. */
+  /** The partition's original folder, if `folder` is elsewhere. The WAL is in its data folder. Default: `folder`. */
   readonly origin?: string;
 }
 
-/** Bytes that belong into a segment's file. */
+/** Bytes to write at a position of a segment's file. */
 export interface Patch {
   readonly position: number;
   readonly bytes: Uint8Array;
@@ -44,7 +44,7 @@ export interface WalLoss {
   readonly pointer: WalPointer | AwaitedWal;
   /** The damaged, missing or unreadable files of the WAL, or its folder. */
   readonly paths: readonly string[];
-  /** Ascending, and not empty. The last gap ends at Infinity if nothing tells yet how far the log got. */
+  /** The lost offsets, ascending; at least one range. The last ends at Infinity if the former log end is unknown. */
   readonly gaps: readonly OffsetRange[];
   /** Set if one of the files exists, but cannot be read. */
   readonly readError: DiskError | undefined;
@@ -92,8 +92,8 @@ export async function examinePending(
 }
 
 /**
- * Examines an awaited WAL. Finds nothing if its segment is still the last, since the pointer is pending then. Gaps below the
- * log start offset do not count.
+ * Checks whether a WAL that an earlier takeover found damaged can now fill the gaps in its segment. Ignores gaps below
+ * the log start offset. Finds nothing if the segment is still the last: {@link examinePending} covers that case.
  * @throws {DiskError}
  */
 export async function examineAwaited(
@@ -114,7 +114,8 @@ export async function examineAwaited(
   const syncedOffset = Math.max(tail.syncedOffset, endOffset - SKIPPED_OFFSETS);
   const { gaps, sizeBytes, end } = await checkPatched(examiner, segment, patches, syncedOffset);
   const hasSkipped = endOffset - baseOffset >= SKIPPED_OFFSETS;
-  // The WAL may show now where the log has ended. Pieces behind a torn commit, and the skipped offsets, lie past that end.
+  // A takeover skipped 2³¹ offsets because the log end was unknown. If the WAL now shows that the log ended at, say,
+  // 103, nothing from 103 on was acknowledged. Cut the segment there, and end it with an empty batch.
   const hasEnd = hasSkipped && tail.isEndKnown && end.offset >= syncedOffset;
   const closing = { position: end.position, bytes: closingBatch(baseOffset, endOffset) };
   const mended = hasEnd
@@ -130,7 +131,7 @@ export function patchedSize(fileBytes: number, patches: readonly Patch[]): numbe
   return patches.reduce((size, { position, bytes }) => Math.max(size, position + bytes.length), fileBytes);
 }
 
-/** Returns the bytes that a file would have with the patches and this size. */
+/** Returns a read-only view of `file` as if the patches were written and its size were `sizeBytes`. */
 export function patchedSource(file: ScanSource, patches: readonly Patch[], sizeBytes: number): ScanSource {
   return {
     async read(at, into) {
@@ -179,9 +180,10 @@ function patchesFor({ baseOffset }: SegmentState, pieces: readonly LoggedPiece[]
 }
 
 /**
- * Checks a segment as it would be with the patches, from the checkpoint on if that lies in the segment. The last segment
- * always ends with a gap up to Infinity.
- * @returns also the end of the log: after the last batch before the first gap that begins at `syncedOffset` or later
+ * Finds the missing offsets of a segment as if the patches were written. The last segment is checked from the
+ * checkpoint on, if that lies in the segment, and always ends with a gap up to Infinity.
+ * @returns the gaps, the patched size, and the log's `end`, which is at the first gap from `syncedOffset` on. With
+ *   offsets 0–100 and 102, the end is 101 if `syncedOffset` is 101 (a torn write), and 103 if it is 103 (101 is lost).
  */
 async function checkPatched(
   { disk, folder }: Examiner,

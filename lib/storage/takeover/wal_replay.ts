@@ -13,22 +13,21 @@ import { examinePending, type Examiner, type Patch, type WalLoss } from "./wal_e
 
 export interface WalReplayOptions extends Omit<Examiner, "disk" | "folder"> {
   readonly fence: Fence;
-  /** The fenced folder's state. */
   readonly state: PartitionState;
 }
 
 export interface WalReplay {
-  /** What the last segment gets, ascending. */
+  /** The bytes to write into the last segment, by ascending position. */
   readonly patches: readonly Patch[];
   /** The offset below which the WAL shows the log to have been synced; 0 if it has no entries. */
   readonly syncedOffset: number;
-  /** What the last segment lacks even so; null if nothing. */
+  /** The records that are still missing after the patches; null if there are none. */
   readonly loss: WalLoss | null;
 }
 
 /**
- * Reads the entries that the folder's pending pointers refer to. The segment must be opened only after that, since a
- * living leader drops entries that it has written back.
+ * Reads the WAL entries that the folder's pending pointers refer to. Open the segment only afterwards: a former leader
+ * that is alive may move records from the WAL to the segment meanwhile, and they would be missed in both.
  * @throws {DiskError} also if the records are in a file that cannot be read. The error may be transient, so only an
  *   operator may decide to give those records up.
  */
@@ -49,7 +48,7 @@ function unreadableText({ readError }: WalLoss, folder: string): string {
   return `${readError!.path} cannot be read: put a good copy there, or ${repairAdviceAt(folder)}`;
 }
 
-/** Completes the last segment of a log that is not taken over; durable when it resolves. See {@link readWalReplay}. */
+/** Durably writes the WAL's records into the last segment, without a takeover. See {@link readWalReplay}. */
 export async function replayWal(options: WalReplayOptions): Promise<WalReplay> {
   const { fence, state } = options;
   const replay = await readWalReplay(options);
