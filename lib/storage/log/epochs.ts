@@ -4,15 +4,14 @@
  * a segment, and the cleaner checkpoint lists where those begin.
  */
 
-/** The segment fields needed for epoch lookups. */
 export interface EpochOfSegment {
   readonly epoch: number;
   readonly baseOffset: number;
 }
 
 /**
- * Returns the segments, and between them the epochs that begin inside a segment.
- * @param merged ascending. Entries that contradict the names are left out: a restore may have shortened the log.
+ * Returns the epoch and base offset of each segment, and of each epoch that begins inside a compacted segment.
+ * @param merged the latter, ascending. Entries that contradict the segments' names, as after a restore, are left out.
  */
 export function withMergedEpochs(
   segments: readonly EpochOfSegment[],

@@ -59,7 +59,7 @@ export interface LogConfig {
 export function logConfigOf(settings: TopicSettingValues, broker: BrokerConfig): LogConfig {
   // Each record reaches a scheduled snapshot before compaction can remove it, so any moment can be restored.
   const snapshotLagMs = Math.min(2 * broker.get("snapshot.interval.ms"), settings["max.compaction.lag.ms"]);
-  // In Kafka, these settings add syncs, so whoever brings them along wants more safety, and not less.
+  // In Kafka, `flush.*` add syncs. Here they would remove syncs, so they apply only if the operator opts in.
   const isRelaxed = broker.get("unsynced.acks.enable");
   return {
     segmentBytes: settings["segment.bytes"],

@@ -1,13 +1,13 @@
-/** The segments of a log that wait to be healed from the backup. Whoever meets damage reports it here. */
+/** Tracks the segments of a log that wait to be healed from the backup. Reads and scans report damage here. */
 
 import { contains, type OffsetRange } from "../../base/offset_range.ts";
 import type { Segment } from "../segment/segment.ts";
 
 /** How a log is connected to the backups of its cluster. */
 export interface LogBackup {
-  /** Returns what the latest backup has of the log. All of that was once synced on the volume. @throws {DiskError} */
+  /** Returns the log's offsets in the latest backup. They were all synced on the volume once. @throws {DiskError} */
   offsets(): Promise<OffsetRange | undefined>;
-  /** Asks for a call of `PartitionLog.heal`. */
+  /** Called when a segment may be damaged. The broker should then call `PartitionLog.heal`. */
   onSuspect(): void;
   onSharesChanged?(): void;
 }

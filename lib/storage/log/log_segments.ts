@@ -1,6 +1,6 @@
 /**
- * The live segments of a log, like Kafka's `LogSegments`. All changes of the list go through this class, which counts
- * those that can make a read in flight fail.
+ * The live segments of a log, like Kafka's `LogSegments`. Counts each replacement, move and removal of segments, so
+ * that a read that fails meanwhile knows to try again.
  *
  * Invariant: there is at least one segment. Segments are ordered, and only the last (active) one is appended to.
  */
@@ -29,7 +29,6 @@ export class LogSegments {
     return this.#all[0];
   }
 
-  /** The segment that is appended to. */
   get active(): Segment {
     return this.#active;
   }
@@ -92,7 +91,7 @@ export class LogSegments {
     this.#changes++;
   }
 
-  /** Has a sealed segment read from another place; see {@link Segment.switchTo}. */
+  /** Switches a sealed segment between the volume and the object store; see {@link Segment.switchTo}. */
   move(segment: Segment, ...place: Parameters<Segment["switchTo"]>): Promise<void> {
     this.#changes++;
     return segment.switchTo(...place);

@@ -1,11 +1,13 @@
 /**
- * A log's use of its broker's write-ahead log.
+ * The log's side of the write-ahead log (WAL): hands new batches (a *piece*) to WAL commits, and keeps the pointer
+ * file.
  *
  * Invariants:
- * - The log's folder durably has a pointer to the WAL before an entry, and keeps that pointer until the segments have all
- *   entries. A log that has been quiet for a while has no pointer.
- * - A piece begins where the durable bytes and the pieces in flight end. Commits complete in order, so a durable piece
- *   makes the log durable up to its end, whatever a sync of the segment is doing meanwhile.
+ * - The pointer file is durable before the log's first WAL entry, and stays until the segments have all entries. A log
+ *   that has been quiet for a while has no pointer.
+ * - Pieces leave no gaps: if bytes up to 1,000 are durable and those up to 1,200 are in a commit, the next piece begins
+ *   at 1,200. Commits complete in order, so a durable piece makes the log durable up to the piece's end, even while the
+ *   segment is being synced.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -20,11 +22,9 @@ import type { WriteAheadLog } from "../wal/write_ahead_log.ts";
 import type { GroupCommit } from "./group_commit.ts";
 import type { LogState } from "./log_state.ts";
 
-/**
- * How long to wait for a write-back or for the removal of a pointer. The operation then continues in the background.
- */
+/** How long to wait for a write-back or a pointer's removal. The operation then continues in the background. */
 const STUCK_MS = 2000;
-/** The same, for a write-back that holds up the commits of other logs. */
+/** How long to wait for a write-back that holds up the commits of other logs. */
 const HOLDING_UP_MS = 250;
 /**
  * A quiet log keeps its pointer this long. The time grows whenever the log needs a pointer again, so that a log with
@@ -32,7 +32,7 @@ const HOLDING_UP_MS = 250;
  */
 const POINTER_KEPT = { minMs: 15_000, maxMs: 16 * 60_000, factor: 4 };
 
-/** The WAL that a log may use, and how the log is known there. */
+/** The WAL that a log may use, and the label that names the log's partition in that WAL. */
 export interface WalAccess {
   readonly wal: WriteAheadLog;
   readonly label: WalLabel;
@@ -206,7 +206,7 @@ export class LogWal implements WalLog {
     this.#isLeaving = true;
   }
 
-  /** Removes the pointer, once the segments have all entries. A crash may bring it back, and a failure leaves it. */
+  /** Removes the pointer file; the segments must have all WAL entries. The file may survive a crash or an error. */
   removePointer(): Promise<void> {
     return this.#pointerChanges.run(async () => {
       const path = this.#pointerPath;

@@ -18,7 +18,7 @@ import { type JournalWriter, writeJournal } from "../journal/journal_files.ts";
 import { SegmentFile } from "../segment/segment_file.ts";
 import { LogState, stallKindOf } from "./log_state.ts";
 
-/** Consecutive offsets in one state, from the end of the run before. */
+/** Consecutive offsets in one state. A run begins at the end of the previous run, or at the group's start offset. */
 export interface StoredRun {
   readonly endOffset: number;
   readonly state: number;
@@ -27,7 +27,7 @@ export interface StoredRun {
   readonly retryAtMs: number;
 }
 
-/** How far a share group has got. It is done with all offsets below the start, and has seen none after the runs. */
+/** A share group's progress. Offsets below `startOffset` are finished; those after the last run have no state yet. */
 export interface StoredShare {
   readonly groupId: string;
   readonly startOffset: number;
@@ -43,7 +43,7 @@ const shareEntry = entryType(0, "Share", { groupId: string() }, {
 
 /** An empty file that distinguishes a lost journal from one that has never existed. */
 export const SHARE_WITNESS = `${SHARE_PREFIX}begun`;
-/** How long a failure to open the journal is answered from memory. */
+/** After a failure to open the journal, callers get the same error for this long before the next attempt. */
 const REOPEN_MS = 2000;
 const NO_ENTRIES = { snapshot: () => [], get: () => undefined };
 
@@ -197,7 +197,7 @@ function fencedWriter({ fence, resources }: LogState): JournalWriter {
   };
 }
 
-/** Gives a copy of a log, which ends at `endOffset`, these groups. Durable when it resolves. @throws {DiskError} */
+/** Durably writes share group state for a copy of a log, only for offsets below `endOffset`. @throws {DiskError} */
 export async function writeShares(
   { endOffset, ...location }: { disk: Disk; folder: string; epoch: number; endOffset: number },
   shares: readonly StoredShare[],

@@ -25,21 +25,20 @@ import { SegmentIndexing } from "./segment_indexing.ts";
 
 /** A partition's segments in the latest backup. Every method throws `DiskError`. */
 export interface SegmentCopies {
-  /** The repository. */
+  /** The URL of the backup repository. */
   readonly url: string;
   /** Returns the bytes that the backup has of each segment, by the name of its stub. */
   sizes(): Promise<ReadonlyMap<string, number>>;
   stub(name: string): Promise<Stub | undefined>;
-  /** Reads all extents back, past any cache. */
+  /** Downloads the stub's data, bypassing any cache, to prove that the object store has that data. */
   verify(stub: Stub): Promise<void>;
 }
 
 export interface TieringOptions {
   /** Null if there is no backup yet. */
   readonly copies: SegmentCopies | null;
-  /** Returns whether the volume can spare so many bytes. */
   hasFreeSpace(bytes: number): Promise<boolean>;
-  /** Puts the settings on the volume into effect. Called before records are deleted. */
+  /** Reloads the topic's settings from the volume, so that outdated settings cannot delete records. */
   confirmSettings(): Promise<void>;
 }
 
@@ -64,7 +63,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   await retryFailedReads(state);
   const { copies } = options;
   if (copies !== null) {
-    // Restored segments that are not tiered are about to be downloaded.
+    // Find the stubs that fail or point to another repository. Untiered stubs of a restore are downloaded below anyway.
     const strays = state.segments.all.filter(({ stub, remoteFailure }) =>
       stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );
@@ -74,7 +73,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   await downloadAll(parts, options);
 }
 
-/** Finds out whether the object store works again, even if the consumer has given up. */
+/** Repeats failed remote reads, so that the reported failure ends even if no consumer reads there again. */
 async function retryFailedReads({ segments }: LogState): Promise<void> {
   for (const { remoteFailure, file } of segments.all) {
     if (remoteFailure === null) continue;
@@ -157,7 +156,7 @@ async function adoptCopy(parts: SegmentChangeParts, segment: Segment, copies: Se
   });
 }
 
-/** Downloads the remote segments that belong on the volume, newest first. A lost object holds up only its own segment. */
+/** Downloads the remote segments that belong on the volume, newest first. A lost object fails only its own segment. */
 async function downloadAll(parts: SegmentChangeParts, { hasFreeSpace }: TieringOptions): Promise<void> {
   const { state } = parts;
   let loss: unknown;
@@ -194,7 +193,7 @@ async function removeStub({ fence }: LogState, segment: Segment): Promise<void> 
   segment.hasStub = false;
 }
 
-/** Deletes the oldest segments as far as they were tiered. Those that only wait for their download after a restore stay. */
+/** Deletes the tiered segments at the start of the log. Restored segments that wait for their download stay. */
 async function discardTiered({ state, sync, exclusively }: SegmentChangeParts, options: TieringOptions): Promise<void> {
   if (!state.segments.first.stub?.tiered) return;
   await options.confirmSettings();
