@@ -1,13 +1,12 @@
 /**
- * Checks a stored batch's base offset against its neighbors. The CRC does not cover it, so a flipped bit would otherwise
- * move the batch, and lead readers and recovery past the batches after it.
+ * Checks a stored batch's base offset against its neighbors. The CRC does not cover the base offset, so a flipped bit
+ * would otherwise move the batch, and lead readers and recovery past the batches after it.
  *
  * Appends leave no gaps. Compaction does, but never in the last segment and never at the end of a segment.
  */
 import type { Int64 } from "../../base/int64.ts";
 import { baseOffset, lastOffsetDelta, readExactInt64 } from "../../protocol/records/batch.ts";
 
-/** The offsets around a batch. */
 export interface NeighborOffsets {
   /** The offset after the previous batch, or the segment's base offset. */
   readonly previousEnd: number;
@@ -18,8 +17,9 @@ export interface NeighborOffsets {
 }
 
 /**
- * Returns the base offset of the batch at `start`: the stored one if it fits between its neighbors, or the one that they
- * determine. Returns null if they disprove the stored one and leave several possibilities.
+ * Returns the base offset of the batch at `start`, corrected if its neighbors leave only one possibility. Example: a
+ * batch of 10 offsets claims 612, and follows offset 99. If the next batch begins at 110, the result is 100. If the
+ * next begins at 150, then 612 is wrong but the right offset is unknown, and the result is null.
  */
 export function verifiedBaseOffset(
   bytes: Uint8Array,
@@ -32,7 +32,7 @@ export function verifiedBaseOffset(
   const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
-      // After a gap, a flipped bit in the next batch can produce the same offsets.
+      // Or compaction left a gap before this batch, and the flipped bit is in the next batch's base offset.
       const isNextFlipped = isInOrder && !differInOneBit(stored, previousEnd) &&
         differInOneBit(nextBase, stored + span);
       return isNextFlipped ? stored : previousEnd;

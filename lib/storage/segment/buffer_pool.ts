@@ -27,7 +27,6 @@ export class BufferPool {
     this.#maxBytes = maxBytes;
   }
 
-  /** Bytes on loan now. */
   get lentBytes(): number {
     return this.#lentBytes;
   }

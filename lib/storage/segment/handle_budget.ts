@@ -6,7 +6,6 @@
  * open per partition that is currently being written or read.
  */
 
-/** The owner of one file handle. */
 export interface HandleOwner {
   /** Set by the owner on each use, and cleared by the eviction sweep. */
   used: boolean;

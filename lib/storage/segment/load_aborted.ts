@@ -12,7 +12,7 @@ import type { Segment } from "./segment.ts";
 export interface AbortedSource {
   readonly disk: ReadOnlyDisk;
   readonly segments: readonly Segment[];
-  /** The caller finds the markers from this offset on itself. */
+  /** A rebuild stops at this offset, because the caller's own scan finds the later abort markers. */
   readonly replayedFrom?: number;
   /** Whether a scan must end. A long one must not delay a handover. */
   isStopped?(): boolean;
@@ -25,7 +25,7 @@ export interface AbortedSource {
 export async function loadAborted(source: AbortedSource, segment: Segment): Promise<boolean> {
   const segments = source.segments.filter((one) => one.baseOffset < segment.baseOffset).concat(segment);
   const bytes = await readIfExists(source.disk, segment.abortedPath);
-  // The takeover has seen the file, or the snapshot lists it, so only a segment being removed may lack it.
+  // The file is known to have existed. So a missing file is damage, unless the segment is being removed.
   const isRemoved = bytes === null && segment.isEnding;
   const saved = isRemoved ? new AbortedTransactions() : bytes && AbortedTransactions.decode(bytes);
   const aborted = saved ?? await findAborted(source, segments);

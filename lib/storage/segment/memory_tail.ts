@@ -10,7 +10,7 @@
 const MAX_CHUNK_BYTES = 1 << 20;
 const MIN_CHUNK_BYTES = 1 << 8;
 const MIN_REUSED_BYTES = 1 << 12;
-/** Smaller chunks are copied together, which costs less than a write for each. */
+/** Adjacent chunks are copied into one write of up to this size, which costs less than a write for each. */
 const JOINED_BYTES = 256 * 1024;
 
 interface Chunk {
@@ -33,7 +33,7 @@ function powerOfTwoUpTo(size: number): number {
 
 /** Limits the cached and the unwritten bytes of a set of tails. */
 export class TailMemory {
-  /** The tails that have chunks. For {@link MemoryTail} only. */
+  /** The number of tails that have chunks. For {@link MemoryTail} only. */
   holders = 0;
   /** The unwritten bytes that are durable in the write-ahead log, which bounds them. */
   loggedBytes = 0;
@@ -42,7 +42,7 @@ export class TailMemory {
   #newest: Chunk | null = null;
   /**
    * Buffers for reuse, by their size, which is a power of two. A new buffer costs page faults, and later a major
-   * collection. Held weakly, so that a burst is not kept.
+   * garbage collection. Held weakly, so that the memory of a burst is freed.
    */
   readonly #spare = new Map<number, WeakRef<Uint8Array>[]>();
   #cachedBytes = 0;
@@ -53,7 +53,7 @@ export class TailMemory {
   /** @param maxPendingBytes pending bytes at which {@link whenRoom} makes callers wait */
   constructor(readonly maxCachedBytes: number, readonly maxPendingBytes: number) {}
 
-  /** The bytes that are neither written nor logged. */
+  /** The bytes that are only in memory: neither in a segment file nor durable in the write-ahead log. */
   get pendingBytes(): number {
     return this.#pendingBytes;
   }
@@ -79,7 +79,7 @@ export class TailMemory {
 
   /** Returns memory for at least `needed` bytes, after a chunk of `before` bytes. For {@link MemoryTail} only. */
   allocate(needed: number, before: number): Uint8Array {
-    // The unused ends of all tails together stay below the size of the cache.
+    // Each tail's last chunk may be almost empty. Limit its size, so that all tails waste at most the cache's size.
     const limit = Math.min(MAX_CHUNK_BYTES, Math.floor(this.maxCachedBytes / this.holders));
     const wanted = Math.max(MIN_CHUNK_BYTES, Math.min(limit, 2 * Math.max(before, needed)));
     return this.take(Math.max(needed, powerOfTwoUpTo(wanted)));
@@ -136,7 +136,7 @@ export class TailMemory {
 export class MemoryTail {
   readonly #memory: TailMemory;
   #chunks: Chunk[] = [];
-  /** The last chunk, and where the first begins. An append or a commit then touches no other chunk. */
+  /** The last chunk and the first chunk's position, cached so that an append or a commit touches no other chunk. */
   #last: Chunk | null = null;
   #firstPosition = Infinity;
   /** Segment size, including unwritten bytes. */
@@ -157,7 +157,7 @@ export class MemoryTail {
     return this.#writtenPosition;
   }
 
-  /** Bytes that are written to the file, or logged. Always on a batch boundary. */
+  /** Bytes that are written to the file, or durable in the write-ahead log. Always on a batch boundary. */
   get readablePosition(): number {
     return this.#readablePosition;
   }
@@ -190,15 +190,15 @@ export class MemoryTail {
     this.#memory.addPending(-bytes);
   }
 
-  /** Lets `change` alter the append at `position`, which must be in memory. */
+  /** Lets `change` modify the batch at `position` in place. The batch must be in memory. */
   alter(position: number, change: (bytes: Uint8Array, start: number) => void): void {
     const chunk = this.#chunks[this.#chunkIndexAt(position)];
     change(chunk.bytes, position - chunk.position);
   }
 
   /**
-   * Passes the unwritten data to `write` in order, in pieces that begin with an append. Concurrent appends are left for
-   * the next call.
+   * Passes the unwritten data to `write` in order, in parts that each begin with a batch. Concurrent appends are left
+   * for the next call.
    * @throws any error from `write`; the remaining data stays unwritten
    */
   async writeOut(write: (position: number, bytes: Uint8Array) => Promise<void>): Promise<void> {

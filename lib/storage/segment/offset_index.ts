@@ -27,7 +27,6 @@ export class OffsetIndex {
   #positions = NO_ENTRIES;
   #count = 0;
 
-  /** Number of entries. */
   get count(): number {
     return this.#count;
   }

@@ -34,7 +34,7 @@ export class ReadAhead {
   /** @param maxBytes limit on the buffers of ranges that have not been taken */
   constructor(private readonly buffers: BufferPool, private readonly maxBytes: number) {}
 
-  /** Starts reading `size` bytes, if there is room. A failure is left for the real read to find. `nowMs` is monotonic. */
+  /** Starts reading `size` bytes, if there is room. Errors are left for the real read. `nowMs` is monotonic. */
   start(file: SegmentFile, position: number, size: number, nowMs: number): void {
     for (const range of this.#ranges) {
       if (nowMs - range.sinceMs >= KEPT_MS) this.#drop(range);

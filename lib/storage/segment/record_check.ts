@@ -9,7 +9,7 @@ import { MAX_SEGMENT_OFFSETS } from "./segment.ts";
 export interface RecordCheck {
   /** The offsets whose bytes are damaged or missing, ascending. Those that compaction has removed are no gap. */
   readonly gaps: OffsetRange[];
-  /** Of the valid batches, in ms; −1 if they have none. */
+  /** The largest timestamp of the valid batches, in ms; −1 if they have none. */
   readonly maxTimestamp: number;
 }
 
@@ -36,7 +36,7 @@ export async function checkRecords(
   return { gaps, maxTimestamp };
 }
 
-/** Returns an empty batch which shows that a segment is whole, although its records end before `endOffset`. */
+/** Returns an empty batch to end a segment with, so that the unused offsets before `endOffset` do not look lost. */
 export function closingBatch(segmentBase: number, endOffset: number): Uint8Array {
   // If the last offset is too far from the base offset for an index entry, put the batch past the segment's end. The
   // distance is 3 because no single flipped bit produces it, so `base_offset.ts` does not "correct" the offset.

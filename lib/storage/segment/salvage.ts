@@ -1,6 +1,4 @@
-/**
- * Rewrites a segment without its unreadable records. Consumers then skip those offsets, as they do after compaction.
- */
+/** Rewrites a segment without its unreadable records. Consumers then skip those offsets, as after compaction. */
 
 import { contains } from "../../base/offset_range.ts";
 import { baseOffset, nextOffset, setBaseOffset, sizeInBytes } from "../../protocol/records/batch.ts";
@@ -14,7 +12,7 @@ export interface DamagedSegment {
   readonly segment: { readonly baseOffset: number; readonly endOffset: number };
   readonly source: ScanSource;
   readonly sourceBytes: number;
-  /** Those whose markers belong into the segment. */
+  /** The aborted transactions whose markers are, or were, in the segment. */
   readonly aborted: readonly AbortedTransaction[];
 }
 

@@ -3,7 +3,7 @@
  * replaces stronger evidence. Timestamps are ms since 1970, and −1 stands for none.
  */
 
-/** What only a reading of all records can show. */
+/** Facts about a segment's timestamps that come from its records, and not from the index or the batch headers. */
 export interface VerifiedTimes {
   readonly maxTimestamp: number;
   /** Whether some batch has no timestamp. */
@@ -19,7 +19,7 @@ export class SegmentTimes implements VerifiedTimes {
   #evidence: "index" | "headers" | "records" = "index";
   #appendedMs = -1;
 
-  /** The strongest evidence for `maxTimestamp`. Only the records justify deleting anything. */
+  /** The most reliable source that has confirmed `maxTimestamp`. Only `records` is enough to delete by age. */
   get evidence(): "index" | "headers" | "records" {
     return this.#evidence;
   }

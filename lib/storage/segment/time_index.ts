@@ -24,7 +24,6 @@ export class TimeIndex {
   #offsets = NO_ENTRIES;
   #count = 0;
 
-  /** Number of entries. */
   get count(): number {
     return this.#count;
   }
