@@ -8,14 +8,13 @@
 
 import { type JournalRecord, PackedRecords } from "./packed_records.ts";
 
-/** What a record counts towards the bounds below, excluding key and value. */
+/** The bytes that each record counts towards the limits below, in addition to its key and value. */
 const RECORD_BYTES = 256;
 /** Replaced values are kept within this distance from the end, so that a reader that keeps up sees every change. */
 const RECENT_BYTES = 512 * 1024;
 /** Memory for tombstones. A reader that misses one keeps a deleted value, so they stay longer. */
 const TOMBSTONE_BYTES = 8 * 1024 * 1024;
 
-/** The feed of one journal. */
 export class ChangeFeed {
   #records = new PackedRecords();
   #compactAtBytes = 2 * RECENT_BYTES;
@@ -34,7 +33,7 @@ export class ChangeFeed {
     return length === 0 ? 0 : this.#records.offsetAt(length - 1) + 1;
   }
 
-  /** Adds a record whose offset is at least {@link endOffset}. Returns the length of the live record that it replaces. */
+  /** Adds a record at or past {@link endOffset}. Returns the length of the live record that it replaces. */
   add(record: JournalRecord): number | undefined {
     const records = this.#records;
     const replaced = records.push(record);

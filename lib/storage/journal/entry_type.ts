@@ -1,7 +1,7 @@
 /**
- * Encodes journal entries with the schemas of the wire protocol, as Kafka encodes the records of its coordinators. A key
- * starts with the number of its type, and a value with its version, both int16. Values can gain tagged fields (KIP-482)
- * without a new version.
+ * Encodes journal entries with the schemas of the wire protocol, as Kafka encodes the records of its coordinators. A
+ * key starts with the number of its type, and a value with its version, both int16. Values can gain tagged fields
+ * (KIP-482) without a new version.
  */
 
 import { decode, encodePrefixed, prefixOf } from "../../protocol/codec.ts";

@@ -49,7 +49,7 @@ export type JournalEntry = KeyValue;
 /** For a journal in a folder of its own. */
 export interface JournalOptions extends OwnerOptions {
   readonly disk: Disk;
-  /** Tells a journal that is gone from a new one. Null if the caller knows which it is. */
+  /** A file outside the folder that tells a lost journal from a new one. If null, an empty folder is a new journal. */
   readonly witness: Witness | null;
 }
 
@@ -87,7 +87,7 @@ const ROUND_ENTRIES = 4096;
 /** The log's synced size is recorded this long after an append, so that no append waits for that. */
 const RECORD_SYNCED_MS = 1000;
 
-/** After more changes than this, {@link Journal.changesSince} gives all entries instead. */
+/** The most bytes of recent changes that are kept. Beyond that, {@link Journal.changesSince} returns all entries. */
 const MAX_RECENT_BYTES = 2 * 1024 * 1024;
 
 /** After this long without a real change, a renewal (see `isRenewal`) counts as a change, so that it is backed up. */
@@ -101,17 +101,15 @@ interface Queued {
 
 /** The entries of a journal at one moment. */
 export interface JournalCut {
-  /** Equal for two cuts of a journal only if their entries are, apart from recent renewals. */
+  /** Two cuts of a journal with the same version have the same entries, except recent renewals (see `isRenewal`). */
   readonly version: string;
-  /**
-   * Writes the entries, if any, as a journal in a new folder. Durable once its parent is synced. @throws {DiskError}
-   */
+  /** Writes the entries, if any, as a journal in a new folder. The caller syncs the parent. @throws {DiskError} */
   save(disk: Disk, folder: string): Promise<void>;
 }
 
 /** The records that bring a copy of a journal up to `version`. */
 export interface JournalChanges extends Pick<JournalCut, "version"> {
-  /** Whether the records replace the copy. */
+  /** Whether the records are the whole journal, and not only the changes. */
   readonly isWhole: boolean;
   readonly records: Iterable<JournalRecord>;
 }
@@ -127,7 +125,7 @@ export class Journal {
    * has read the resulting version.
    */
   readonly #changed = { count: 0, timestamp: 0, isSeen: false };
-  /** The last applied entries, while somebody calls {@link changesSince}. */
+  /** The recent changes for {@link changesSince}; null before its first call, and after they have grown too large. */
   #recent: { records: JournalRecord[]; bytes: number } | null = null;
   #logBytes = HEADER_BYTES;
   #sequence: number;
@@ -136,7 +134,7 @@ export class Journal {
   #loop: Promise<void> | null = null;
   #failure: KafkaError | null = null;
   #nextTryBytes = 0;
-  /** The name that should record the log's synced size, and the name that does. */
+  /** The path of the `.synced` file: `wanted` names the log's current synced size, and `recorded` is on the volume. */
   readonly #synced = { wanted: "", recorded: "", mutex: new Mutex(), timer: null as Timer | null };
   /** Called when entries have become durable, and when the journal fails or closes. */
   readonly changeListeners = new Set<() => void>();
@@ -209,7 +207,6 @@ export class Journal {
     return this.#live.get(key);
   }
 
-  /** The owner's epoch. */
   get epoch(): number {
     return this.#options.epoch;
   }
@@ -299,7 +296,7 @@ export class Journal {
         const { barrier } = this.#options;
         const publish = () => this.#publish(entries, finished);
         if (entries.length > 0) await barrier.pass(publish);
-        // An empty round is part of a takeover, which must also finish in a frozen broker.
+        // An empty append is part of a takeover, which must finish even while a standby's promotion holds the barrier.
         else if (await barrier.verifySession()) publish();
         else throw new Error("the session has ended");
         if (this.#isSnapshotDue()) await this.#compact();

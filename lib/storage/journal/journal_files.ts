@@ -10,9 +10,9 @@
  * They hold record batches, one record per entry; a null value is a tombstone. The empty batches show that a file has
  * not been cut or emptied.
  *
- * The first batch of each write to a log has the log's *mark* as its producer ID. A write begins when all earlier ones
- * are synced, so an invalid batch before a marked one is damage, and not an unfinished write. So is an end of the
- * valid batches below the synced size.
+ * The first batch of each write to a log has the log's *mark*, a number derived from the writing process, as its
+ * producer ID. A write begins only when all earlier writes are synced. So an invalid batch is damage, and not an
+ * unfinished write, if a marked batch follows, or if it lies below the size that the `.synced` file records.
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -48,7 +48,6 @@ export interface KeyValue {
 /** The part of a disk with which a journal is read. */
 type JournalDisk = Pick<Disk, "list" | "readFile" | "space" | "writerId">;
 
-/** A journal's open log. */
 export type JournalLog = Pick<FileHandle, "write" | "sync" | "close">;
 
 /** Makes all changes to a journal's folder. Methods throw {@link DiskError}. */
@@ -56,11 +55,11 @@ export interface JournalWriter {
   /** Creates a log and the files of its snapshot, and opens the log. All are durable, the log first. */
   begin(log: Replacement, snapshots: readonly Replacement[]): Promise<JournalLog>;
   remove(path: string): Promise<void>;
-  /** Puts an empty file at `path`, in place of `former` unless that is empty. */
+  /** Creates an empty file at `path`, by renaming the file `former` unless that is "". */
   mark?(path: string, former: string): Promise<void>;
 }
 
-/** For a folder that holds nothing else and is never reused, where epochs are fence enough. */
+/** Returns a writer without a fence, for a journal's own folder. The epochs in the file names keep owners apart. */
 export function directWriter(disk: Disk, folder: string): JournalWriter {
   return {
     async begin({ path, bytes }, snapshots) {
@@ -88,7 +87,7 @@ export function directWriter(disk: Disk, folder: string): JournalWriter {
 export interface JournalLocation {
   readonly disk: JournalDisk;
   readonly folder: string;
-  /** Begins the names of the journal's files, in a folder that has others too. */
+  /** The start of the journal's file names, if the folder has other files too. */
   readonly prefix?: string;
   /** The owner's epoch; higher than that of every earlier owner. */
   readonly epoch: number;
@@ -148,7 +147,7 @@ export function syncedPath(location: JournalLocation, sequence: number, bytes: n
   return `${stemPath(location, sequence)}.${bytes}.synced`;
 }
 
-/** Returns the mark of this process's logs. It is hard to guess for a client that plants a batch in a value. */
+/** Returns the producer ID that marks this process's writes. Hard to guess, so a client cannot forge it in a value. */
 export function journalMarkOf({ writerId }: JournalDisk): number {
   return crc32c(new TextEncoder().encode(writerId));
 }
@@ -280,7 +279,7 @@ async function decodeSnapshot(bytes: Uint8Array | null, isInFeed?: FeedFilter) {
 /** Applies what is readable of a log. An unfinished last write is not damage. */
 async function replayLog(bytes: Uint8Array, live: JournalState, syncedBytes: number): Promise<"whole" | "damaged"> {
   const end = await applyBatches(bytes, live);
-  // If the empty batch is damaged, the first write behind that batch shows the mark.
+  // The mark is read from the log's initial empty batch or, if that is damaged, from the next batch.
   if (end === 0 && bytes.length < 2 * HEADER_BYTES) return "damaged";
   const mark = producerId(bytes, end === 0 ? HEADER_BYTES : 0);
   let outcome: "whole" | "damaged" = end < Math.max(syncedBytes, HEADER_BYTES) ? "damaged" : "whole";

@@ -7,7 +7,7 @@ import type { JournalRecord } from "./packed_records.ts";
 
 /** Approximate on-disk size of an entry, excluding key and value. */
 const ENTRY_OVERHEAD_BYTES = 12;
-/** V8 hashes longer strings by their length alone. */
+/** Longer keys are replaced by their SHA-256, because V8 hashes very long strings by their length alone. */
 const MAX_PLAIN_KEY_BYTES = 16_000;
 
 /** Selects the keys whose changes go to the feed. */
@@ -20,7 +20,7 @@ export class JournalState {
   bytes = 0;
   /** The number of live entries. */
   size = 0;
-  /** The live entries outside the feed. As Latin-1 strings, key and value take a quarter of the memory of typed arrays. */
+  /** The live entries outside the feed, as Latin-1 strings, which take a quarter of the memory of typed arrays. */
   readonly #others = new Map<string, JournalRecord | string>();
 
   constructor(private readonly isInFeed: FeedFilter = () => false) {}

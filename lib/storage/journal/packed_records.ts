@@ -2,8 +2,8 @@
  * Journal records in their order, with the latest of each key at hand. A coordinator may hold millions. As objects in a
  * `Map`, each would cost 150 bytes beyond its key and value; here a record costs about 48 beyond its value.
  *
- * Most keys differ from others only in their *suffix*, the last four bytes, which are a partition. So the rest of a key,
- * its *prefix*, is stored once.
+ * Most keys differ from others only in their *suffix*, the last four bytes, which are a partition index. So the rest of
+ * a key, its *prefix*, is stored once.
  *
  *     record                                           prefix
  *      0 int32  row of the prefix                       0 int32  hash
@@ -36,7 +36,7 @@ const KEY_SLAB_BYTES = 8192;
 /** Keeps clients from choosing keys that collide. No order depends on the hashes. */
 const SEED = Math.floor(systemRandom.next() * 2 ** 30);
 
-/** Only grows. The keys and values that it returns are views, which stay valid and must not be modified. */
+/** Append-only. The returned keys and values are views, which stay valid and must not be modified. */
 export class PackedRecords {
   readonly #prefixes: PackedRows = new PackedRows((prefix) => this.#prefixes.int32(prefix, PrefixField.HASH));
   readonly #records: PackedRows = new PackedRows((index) =>
@@ -182,7 +182,7 @@ export class PackedRecords {
 
 let keySlab = new Uint8Array(0);
 
-/** A pass over a journal makes millions of keys, and an array with a buffer of its own costs a `malloc`. */
+/** Takes a key's memory from a shared buffer. A pass over a journal makes millions of keys: too many to `malloc`. */
 function allocateKey(length: number): Uint8Array {
   if (length > keySlab.length) keySlab = new Uint8Array(Math.max(length, KEY_SLAB_BYTES));
   const key = keySlab.subarray(0, length);

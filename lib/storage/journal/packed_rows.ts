@@ -1,4 +1,4 @@
-/** Byte strings that lie side by side in large arrays, with a hash index. A row costs about 19 bytes beyond its own. */
+/** Byte strings (*rows*) packed into large arrays, with a hash index. Each row has about 19 bytes of overhead. */
 
 import { readInt32 } from "../../protocol/records/batch.ts";
 
@@ -8,7 +8,7 @@ const CHUNK_BYTES = 32 * 1024;
 /** A larger row gets a chunk of its own. */
 const MAX_SHARED_BYTES = CHUNK_BYTES / 8;
 
-/** Only grows. Rows are numbered from 0, and never move. */
+/** Append-only. Rows are numbered from 0, and never move. */
 export class PackedRows {
   readonly #chunks: Uint8Array[] = [];
   /** Of each row: its chunk's index × {@link CHUNK_BYTES} + its position in that chunk. */
@@ -18,7 +18,7 @@ export class PackedRows {
   /** A hash table with linear probing. */
   #slots = new Int32Array(4).fill(NO_ROW);
 
-  /** @param hashOf returns the hash of a row, or null for a row that is no longer to be found */
+  /** @param hashOf returns the hash of a row, or null to leave the row out of the index */
   constructor(private readonly hashOf: (row: number) => number | null) {}
 
   get length(): number {
