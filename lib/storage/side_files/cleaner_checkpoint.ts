@@ -1,13 +1,13 @@
 /**
- * `cleaner-checkpoint.json`: `{"cleanedUpTo", "horizonMs", "mergedEpochs"}`. Every record below `cleanedUpTo` is compacted.
- * `horizonMs` is the latest pending delete horizon, omitted if there is none. Once it expires, a pass removes
- * tombstones and markers even if nothing was appended.
+ * `cleaner-checkpoint.json`: `{"cleanedUpTo", "horizonMs", "mergedEpochs"}`. Every record below `cleanedUpTo` is
+ * compacted. `horizonMs` is the latest pending delete horizon, omitted if there is none. Once it expires, a pass
+ * removes tombstones and markers even if nothing was appended.
  *
  * The file is a hint, updated after the cleaned segments are durable. Without it the whole log counts as dirty. It is
  * created before the first pass, so that its name tells other brokers that sealed segments may change.
  *
- * `mergedEpochs` is durable before a merge removes the segment names with those epochs. Without the list, an epoch seems
- * to end later than it did, which no consumer takes for a truncation.
+ * Merging segments of epochs 3 and 4 removes the file name that says where epoch 4 begins, so `mergedEpochs` durably
+ * records that first. If the list is lost, epoch 3 seems to end later, which no consumer takes for a truncation.
  */
 
 import * as z from "zod";
