@@ -5,11 +5,11 @@
  * is always the same: from the first damage on, the backup's segments are restored under their original names, and the
  * records written since the backup are appended to the last of them. That also undoes any compaction since the backup.
  *
- * The log serves while the new files are written. It then refuses clients for these steps, each durable before the next:
+ * The log serves while the new files are written, and refuses clients during these steps, each durable before the next:
  *
  * 1. Set the side files back to the backup's time. A crash leaves a longer scan and a longer compaction.
  * 2. Put the new files in place, last to first. Each hides the rest of the damaged file, so a crash leaves less damage.
- * 3. Stall. The takeover under the next leader epoch derives all else from the files.
+ * 3. Stall the log. The takeover under the next leader epoch rebuilds the state in memory from the files.
  *
  * Invariant: no offset that could be read before a healing is unreadable after it.
  */
@@ -45,7 +45,7 @@ import { snapshotFile } from "../side_files/producer_snapshot.ts";
 import { checkpointFile, readCheckpoint } from "../side_files/recovery_checkpoint.ts";
 import { type BoundedSegment, boundedSegments, type LogImage } from "./log_image.ts";
 
-/** A log in a backup. Every method throws `StoreError`, and finds nothing of what the object store has lost. */
+/** A log in a backup. Methods resolve to undefined for a lost object, and throw `StoreError` for other failures. */
 export interface BackedUpLog {
   readonly image: LogImage;
   readonly isLatest: boolean;
@@ -55,33 +55,29 @@ export interface BackedUpLog {
 }
 
 export interface HealingOptions {
-  /**
-   * Yields the log in the latest backup, and then in earlier backups for as long as the object store has lost
-   * something.
-   */
+  /** Yields the log in the latest backup, and then in earlier backups as long as objects turn out to be lost. */
   backups(): AsyncIterable<BackedUpLog>;
   /** Whether a person has decided to give up the records that no backup has; see `segment/salvage.ts`. */
   readonly acceptsLosses?: boolean;
   /** Reads from the repository at `url`. Resolves to undefined if the object is lost. */
   storedExtent(url: string, extent: Extent): Promise<Uint8Array | undefined>;
-  /** Returns whether the volume can spare so many bytes. */
   hasFreeSpace(bytes: number): Promise<boolean>;
 }
 
-/** The offsets of a sealed segment, or those in front of the first segment, and what the volume has of them. */
+/** An offset range to heal, and its data on the volume: a sealed segment, or the offsets before the first segment. */
 interface Region extends OffsetRange {
-  /** Gets the latest error of reading `file`. */
+  /** Holds the latest error from reading `file`, if any. Later reads update the array. */
   readonly readErrors?: readonly DiskError[];
   readonly segment?: Segment;
   readonly gaps: readonly OffsetRange[];
   /** The .log file; empty if there is none. */
   readonly file: ScanSource;
   readonly fileBytes: number;
-  /** Where in the file the records begin that are younger than the backup. */
+  /** The position in the file of the first record that was appended after the backup. */
   readonly youngerPosition: number;
 }
 
-/** A segment as it will be. */
+/** The planned replacement of a segment. */
 interface HealedSegment {
   /** The path of its files, without a suffix. */
   readonly stemPath: string;
@@ -93,14 +89,14 @@ interface HealedSegment {
   readonly isCopyWhole: boolean;
   /** Set if the records stay in the object store. */
   readonly stub: Stub | undefined;
-  /** Null if the next reader has to find them in the log. */
+  /** The segment's aborted transactions; null if they must be rebuilt from the log. */
   readonly aborted: AbortedTransactions | null;
 }
 
 const NO_FILE = { file: { read: () => Promise.resolve(0) }, fileBytes: 0, youngerPosition: 0 };
 
 /**
- * Examines the suspect segments. Resolves to the paths of the healed segments. If any file has changed, the log has stalled.
+ * Heals the suspect segments, and resolves to the paths of those healed. If any file has changed, the log has stalled.
  * Calls must not overlap. @throws {DiskError} the segments stay suspect then
  */
 export async function heal(parts: SegmentChangeParts, options: HealingOptions): Promise<string[]> {
@@ -124,7 +120,7 @@ export async function heal(parts: SegmentChangeParts, options: HealingOptions): 
   }
 }
 
-/** Returns the healing by the newest backup that helps. */
+/** Plans the repair from the newest backup that improves the log. Without any, plans a salvage if that is allowed. */
 async function planHealing(
   parts: SegmentChangeParts,
   suspects: ReadonlySet<Segment>,
@@ -133,7 +129,7 @@ async function planHealing(
   const cleaner = (await readCleanerCheckpoint(parts.state.disk, parts.state.folder)).value;
   let healing: Healing | undefined;
   for await (const backup of options.backups()) {
-    // Compaction keeps only the tombstones and markers that the records of the latest backup need.
+    // Compaction may have removed tombstones written after this older backup, whose deleted keys would then return.
     if (!backup.isLatest && (cleaner?.cleanedUpTo ?? 0) > backup.image.logEndOffset) break;
     healing = await new Healing(parts, backup, cleaner).plan(suspects);
     if (healing.helps) return healing;
@@ -147,13 +143,13 @@ class Healing {
   readError: DiskError | undefined;
   readonly #state: LogState;
   readonly #copies: readonly BoundedSegment[];
-  /** Both in log order. */
+  /** The segments to replace, and their replacements; both in log order. */
   readonly #replaced: Segment[] = [];
   readonly #healed: HealedSegment[] = [];
-  /** See `LogDamage`. */
+  /** The offsets that neither the volume nor the backup has. */
   #beyondRepair: readonly OffsetRange[];
 
-  /** @param cleaner set if the log has been compacted, which is the only good reason for a segment to change */
+  /** @param cleaner set if the log has been compacted. Otherwise a segment that differs from the backup is damaged. */
   constructor(
     private readonly parts: SegmentChangeParts,
     private readonly backup: BackedUpLog | undefined,
@@ -169,7 +165,7 @@ class Healing {
     return this.#healed.length > 0;
   }
 
-  /** Only reads. */
+  /** Works out which segments to replace from the backup. Changes no file. */
   async plan(suspects: ReadonlySet<Segment>): Promise<this> {
     const { segments, logStartOffset } = this.#state;
     const sealed = segments.all.filter((segment) => this.parts.sync.isFinished(segment));
@@ -183,7 +179,7 @@ class Healing {
     return this;
   }
 
-  /** Plans to close the gaps instead. Missing first segments are given up at once, by raising the log start offset. */
+  /** Plans to rewrite segments without their lost records. Moves the log start offset past missing first segments. */
   async planSalvage(suspects: ReadonlySet<Segment>, { storedExtent }: HealingOptions): Promise<this> {
     const { state, sync, indexing, exclusively } = this.parts;
     await exclusively((rolling) => deleteRecords(state, sync, state.segments.first.baseOffset, rolling));
@@ -235,7 +231,10 @@ class Healing {
     return this.backup ? this.#healed.map(({ stemPath }) => segmentFileName(stemPath, "log")) : [];
   }
 
-  /** Records from before a compaction need the tombstones and transaction markers from before that compaction. */
+  /**
+   * Whether an intact segment must be restored too: an earlier segment gets its records from before a compaction back,
+   * and that compaction may have removed their tombstones and transaction markers from this segment.
+   */
   #mustUndoCompaction({ baseOffset, endOffset, sizeBytes }: Segment): boolean {
     if (this.cleaner === undefined || this.#healed.length === 0) return false;
     const copy = this.#copies.find((one) => one.baseOffset === baseOffset);
@@ -288,7 +287,7 @@ class Healing {
     const isBetter = difference(gapsAfter, gaps).length === 0 &&
       (undoesChange || difference(gaps, gapsAfter).length > 0);
     const remaining = isBetter ? gapsAfter : gaps;
-    // The error may pass, so those records are neither reported as lost, nor left out of a healed file.
+    // The read error may be transient. Leave the region as it is, rather than report or drop its records as lost.
     if (remaining.length > 0 && region.readErrors?.length) return void (this.readError = region.readErrors[0]);
     if (isBetter) this.#healed.push(...healed);
     if (isBetter && segment) this.#replaced.push(segment);
@@ -304,7 +303,7 @@ class Healing {
     );
   }
 
-  /** Returns from which offset on a region differs from the backup, although its batches may be valid; or Infinity. */
+  /** Returns the base offset of the first segment that differs from the backup, even with valid CRCs; or Infinity. */
   async #firstChange({ segment, file, fileBytes }: Region, copies: readonly BoundedSegment[]): Promise<number> {
     if (segment && this.#mustUndoCompaction(segment)) return segment.baseOffset;
     if (this.cleaner !== undefined) return Infinity;
@@ -437,7 +436,7 @@ class Healing {
         cleanerCheckpointFile(folder, { ...this.cleaner, cleanedUpTo: formerCleaner?.cleanedUpTo ?? 0, horizonMs }),
       );
     }
-    // A takeover may have derived the producers' state from the damaged log.
+    // The producer state may come from a scan of the damaged log. Use the backup's, if the log since then is complete.
     const isReplayable = Math.max(logStartOffset, cleanedUpTo) <= offset &&
       damage.beyondRepair.every(({ endOffset }) => endOffset <= offset);
     if (isReplayable) {
@@ -473,7 +472,7 @@ async function currentSize({ fence }: LogState, path: string): Promise<number> {
   return file ? await file.size().finally(() => file.close()) : 0;
 }
 
-/** Reads zeros where the volume reports an I/O error, as file systems with checksums do for rot. */
+/** Reads zeros where the volume reports EIO, which is how file systems with checksums report corrupt blocks. */
 function pastBadSectors(file: ScanSource): ScanSource {
   return {
     read: (position, into) =>

@@ -1,6 +1,4 @@
-/**
- * The end of a log at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of.
- */
+/** A log's end at one moment. Appends continue, but no segment is removed or replaced until the cut is disposed of. */
 
 import { ErrorCode } from "../../base/errors.ts";
 import { CLEANER_CHECKPOINT_NAME, segmentStem, stemOfFile } from "../../partition_state.ts";
@@ -13,7 +11,7 @@ import { Segment, SMALL_SEGMENT_BYTES } from "../segment/segment.ts";
 import { readCleanerCheckpoint } from "../side_files/cleaner_checkpoint.ts";
 import { isIndexName, type LogImage, type SegmentImage } from "./log_image.ts";
 
-/** An active segment up to this size is left to grow, so that hourly snapshots do not make hourly segments. */
+/** A cut does not roll an active segment up to this size, so that hourly snapshots do not make hourly segments. */
 export const MAX_GROWING_BYTES = 1024 * 1024;
 
 interface CutParts {
@@ -29,7 +27,7 @@ interface CutParts {
 type KeepFile = (name: string) => Promise<void>;
 
 export class LogCut implements Disposable {
-  /** Equal for two cuts of a partition only if their images are. */
+  /** Two cuts of a partition with the same version have the same image. */
   readonly version: string;
   readonly #end: Pick<LogImage, "epoch" | "logEndOffset" | "producers" | "undecided">;
   readonly #shares: Promise<Iterable<StoredShare> | null>;
@@ -103,7 +101,7 @@ export class LogCut implements Disposable {
       throw new DiskError("not-found", "link", segment.logPath);
     }
     const files = isGrowing || bytes <= SMALL_SEGMENT_BYTES ? names.filter((name) => !isIndexName(name)) : names;
-    // An index may be replaced between the lookup of its name and the link.
+    // Try twice: an index may be replaced between the lookup of its name and the creation of the hard link.
     for (const name of files) await keep(name).catch((error) => isGone(error) ? keep(name) : Promise.reject(error));
     const sparseIndex = isGrowing && segment.indexes?.offsets.thinned(BLOCK_BYTES, bytes).encode().toBase64();
     return { epoch, baseOffset, bytes, isGrowing, isDamaged, mayHaveAborted, files, ...sparseIndex && { sparseIndex } };

@@ -1,6 +1,6 @@
 /**
- * An image describes a log up to an offset, as JSON. Together with the files that it names, which never change below that
- * offset, it is all that a copy of the log needs.
+ * An image describes a log up to an offset, as JSON. A copy of the log needs only the image and the files that it
+ * names, which never change below that offset.
  */
 
 import { settleAll } from "../../base/async/settle_all.ts";
@@ -20,7 +20,7 @@ import type { ProducerEntry, UndecidedRange } from "../side_files/producer_state
 import { checkpointFile } from "../side_files/recovery_checkpoint.ts";
 
 export interface SegmentImage extends SegmentName {
-  /** The valid bytes of its records. */
+  /** How many bytes of the segment's .log file belong to the image. */
   readonly bytes: number;
   /** Whether the partition's leader may have appended more bytes since. */
   readonly isGrowing: boolean;
@@ -28,7 +28,7 @@ export interface SegmentImage extends SegmentName {
   readonly mayHaveAborted: boolean;
   /** The names of its files. */
   readonly files: readonly string[];
-  /** Of a large segment that is growing: an offset index in base64, for copies that are too slow to scan. */
+  /** For the active segment: a coarse offset index in base64, so that a remote copy need not be scanned. */
   readonly sparseIndex?: string | undefined;
 }
 
@@ -85,13 +85,13 @@ export interface DetachOptions {
   readonly committing: { has(producerId: number): boolean };
   /** Returns the leader epoch with which the log continues, given that of its image. */
   epochAfter(epoch: number): number;
-  /** Whether the producers' sequences stay. Under a new topic ID they must not: a producer may begin there at 0. */
+  /** Whether to keep the producers' sequence numbers. Not under a new topic ID, where a producer may restart at 0. */
   readonly keepsProducers?: boolean;
   /** The share groups that keep their state. Default: all. */
   readonly groups?: readonly string[] | undefined;
   /** The timestamp of the markers. */
   readonly nowMs: number;
-  /** A batch without a producer that begins at the image's end. */
+  /** A batch without a producer ID to append at the image's end: the kept part of a batch that a restore splits. */
   readonly lastBatch?: Uint8Array | undefined;
 }
 

@@ -1,8 +1,9 @@
 /**
- * Shortens an image to what its log held at a point in time: the records in front of the first one with a later timestamp.
+ * Shortens an image to a point in time: keeps the records before the first record with a later timestamp.
  *
  * The markers of a transaction have the time of its decision, in all partitions. So each partition can keep exactly the
- * transactions that were committed by then, with all their records, and abort the others.
+ * transactions that were committed by then, and abort the others. Example: offset 50 is the first that is too late, but
+ * a transaction that was committed in time has records up to offset 52. The image then ends at 53.
  */
 
 import { ErrorCode, errorName, KafkaError } from "../../base/errors.ts";
@@ -40,7 +41,7 @@ export interface DetachedImage extends Pick<DetachOptions, "committing" | "lastB
 const READ_BYTES = 1024 * 1024;
 
 /**
- * @param committing the producers whose transactions were committed by then, but have no marker in the image
+ * @param committing the producers whose transactions were committed by `timeMs`, but have no marker in the image
  * @throws {KafkaError} if records cannot be read, or compaction has gone past that time @throws {DiskError}
  */
 export async function imageAt(
@@ -54,7 +55,7 @@ export async function imageAt(
   let endOffset = late.offset;
   /** Where the records of each producer's current transaction end. */
   const dataEnds = new Map(image.producers.filter(isInTransaction).map(({ producerId }) => [producerId, 0]));
-  /** The transactions that were decided in time, but whose markers lie past the end. */
+  /** The transactions that were decided by `timeMs`, but whose markers lie at or past `endOffset`. */
   let decided: { readonly id: number; readonly offset: number; readonly commits: boolean }[] = [];
   const decide = (id: number, offset: number, commits: boolean) => {
     if (commits) endOffset = Math.max(endOffset, dataEnds.get(id) ?? 0);
