@@ -10,7 +10,7 @@ const IS_ENDING = 2;
 export class CleanerThrottle {
   readonly #words: Uint32Array<SharedArrayBuffer>;
 
-  /** @param memory in the thread, the memory of the main thread's instance */
+  /** @param memory the cleaner thread passes the `memory` of the main thread's instance, to share its settings */
   constructor(readonly memory: SharedArrayBuffer = new SharedArrayBuffer(3 * 4)) {
     this.#words = new Uint32Array(memory);
   }

@@ -19,7 +19,6 @@ import { CleanedTransactions } from "./cleaner_transactions.ts";
 import { LastRecords } from "./last_records.ts";
 import { OffsetMap } from "./offset_map.ts";
 
-/** Parameters of a pass. */
 export interface CleaningPlan {
   /** Records below this offset were compacted by earlier passes. */
   readonly cleanedUpTo: number;
@@ -31,7 +30,7 @@ export interface CleaningPlan {
   /** Wall-clock ms. */
   readonly nowMs: number;
   readonly deleteRetentionMs: number;
-  /** See `BatchCleanerOptions`. */
+  /** The log end offset in the latest backup. Tombstones and markers from this offset on do not expire. */
   readonly backedUpOffset?: number | undefined;
   readonly indexIntervalBytes: number;
   /** Memory for the key table (`log.cleaner.dedupe.buffer.size`), and its maximum load factor. */
@@ -43,7 +42,6 @@ export interface CleaningPlan {
   readonly ioBufferBytes: number;
 }
 
-/** Results collected during a pass. */
 export interface CleaningFindings {
   /** Latest unexpired delete horizon (ms) among the retained batches, or null. */
   readonly latestHorizonMs: number | null;
@@ -68,7 +66,6 @@ export interface CleaningTask {
   findings(): Promise<CleaningFindings>;
 }
 
-/** Dependencies of a task. */
 export interface CleaningParts {
   readonly disk: UnfencedDisk;
   /** Called after each wait. Throws to abort the pass. */
@@ -80,7 +77,6 @@ export interface CleaningExecutor {
   begin(plan: CleaningPlan, parts: CleaningParts): CleaningTask;
   /** Signals that there is no work for now. */
   closeIfIdle(): void;
-  /** Shuts the executor down. */
   close(): void;
 }
 

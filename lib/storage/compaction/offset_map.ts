@@ -5,8 +5,8 @@
  * is a bijection, so keys collide only if their states do. Clients cannot craft collisions, and the chance of an
  * accidental one among a billion keys is below 2⁻⁶⁸.
  *
- * Invariants: memory stays within `maxBytes`, even while growing; at least one slot is free, so every probe terminates;
- * a stored offset never decreases.
+ * Invariants: the table takes at most two thirds of `maxBytes`; at least one slot is free, so every probe terminates; a
+ * stored offset never decreases.
  *
  * A slot holds four hash words and offset + 1 as a double (0 if free). They are stored together, because most lookups
  * in a large table miss the CPU cache.
@@ -54,7 +54,7 @@ export class OffsetMap {
   #h3 = 0;
 
   constructor({ maxBytes, loadFactor, secret }: KeyOffsetsOptions) {
-    // While growing, the old table coexists with a new one of at most twice its size.
+    // Leave a third of the memory for the old table, which coexists with the new table during growth.
     this.#maxSlots = Math.max(2, Math.floor(maxBytes / SLOT_BYTES / 1.5));
     this.#maxKeys = Math.min(this.#maxSlots - 1, Math.max(1, Math.floor(this.#maxSlots * loadFactor)));
     [this.#k0, this.#k1] = secret;
@@ -63,7 +63,6 @@ export class OffsetMap {
     this.#words = new Int32Array(this.#doubles.buffer);
   }
 
-  /** Keys in the table. */
   get size(): number {
     return this.#size;
   }
