@@ -1,4 +1,4 @@
-/** AWS's chain of credentials: shared files, web identity, container and instance roles. The chain renews what expires. */
+/** AWS's credential provider chain: shared files, web identity, container and instance roles. Renews what expires. */
 
 import { defaultProvider } from "@aws-sdk/credential-provider-node";
 // The chain's own dynamic import of this CommonJS module finds no named exports in a bundle.

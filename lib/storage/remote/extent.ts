@@ -1,6 +1,6 @@
 /**
- * A stored file is a list of extents. The checksums are in that list, so an object store cannot pass off other bytes as
- * these.
+ * A file in an object store is described by a list of *extents*, which are byte ranges of objects. The checksums are in
+ * that list, and not in the objects, so wrong bytes from the object store are detected.
  */
 
 import * as z from "zod";

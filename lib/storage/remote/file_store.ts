@@ -8,14 +8,14 @@ import { makeDurableFolder } from "../../volume/disk/durable_folder.ts";
 import { exists } from "../../volume/disk/exists.ts";
 import { type ByteRange, type Deadline, type ObjectStore, StoreError, withDeadline } from "./object_store.ts";
 
-/** The folder is created with the first object. Its parent never is: a missing parent is a volume that is not mounted. */
+/** The folder is created with the first object, but never its parent: a missing parent means an unmounted volume. */
 export function fileStore(url: string, disk: Disk, deadline: Deadline): ObjectStore {
   const root = fileURLToPath(url).replaceAll("\\", "/");
   const request = <T>(key: string, run: (path: string) => Promise<T>) =>
     withDeadline(deadline, `${url}/${key}`, () => run(`${root}/${key}`));
   const durableFolders = new Set<string>();
 
-  /** Runs `operation` on `path`. A network volume caches that a name was missing, also that of a folder on the way. */
+  /** Runs `operation`. After ENOENT, which an NFS client may have cached, refreshes the parent folders and retries. */
   async function bypassingCache<T>(path: string, operation: () => Promise<T>): Promise<T> {
     try {
       return await operation();

@@ -1,4 +1,7 @@
-/** What backup and tiering need of an object store. Apart from a few small ones, objects are written once, under keys that are never used again. */
+/**
+ * What backup and tiering need of an object store. Apart from a few small ones, objects are written once, under keys
+ * that are never used again.
+ */
 
 import { type Clock, finishesWithin } from "../../base/clock.ts";
 import { errorText } from "../../base/observability/logger.ts";
@@ -17,11 +20,11 @@ export interface ObjectStore {
   /** Stores an object whole or not at all; durable when it resolves. */
   put(key: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Like {@link put}, unless the key is taken, perhaps by an earlier attempt of this very call. Resolves to whether it has
-   * written. An object store without conditional writes always does.
+   * Like {@link put}, but resolves to false if the key exists, perhaps from an earlier attempt of this very call. An
+   * object store without conditional writes overwrites the object, and the result is true.
    */
   create(key: string, bytes: Uint8Array): Promise<boolean>;
-  /** The result is not verified, and may even have another length. */
+  /** Returns an object or a range of it. The bytes are not verified, and their length may differ from the range's. */
   get(key: string, range?: ByteRange): Promise<Uint8Array>;
   /**
    * Returns the sorted names of the objects and folders in `folder`, which is empty or ends with a slash.
@@ -32,7 +35,7 @@ export interface ObjectStore {
   delete(key: string): Promise<void>;
 }
 
-/** A failed request. To a log it is an I/O error, never a missing file. */
+/** A failed request. Its kind is always `"io"`, so that a log never takes it for a missing file on the volume. */
 export class StoreError extends DiskError {
   /** @param problem `missing` only if the object store has said so about this very object */
   constructor(readonly problem: "missing" | "damaged" | "unavailable", url: string, readonly detail = "") {
@@ -51,10 +54,7 @@ export function ignoreLost(error: unknown): undefined {
   if (!isLost(error)) throw error;
 }
 
-/**
- * Returns a view of `store` in which an object is damaged if its reads keep failing while the object store answers
- * otherwise.
- */
+/** Wraps `store`, so that an object counts as damaged if two reads fail while a listing between them succeeds. */
 export function withUnreadableAsDamaged(store: ObjectStore): ObjectStore {
   return {
     ...store,

@@ -6,7 +6,7 @@ import { DiskError, type FileHandle } from "../../volume/disk/disk.ts";
 import { type Block, blocksOf, type Extent, lengthOf } from "./extent.ts";
 import type { Stub } from "./stub.ts";
 
-/** Small blocks count as this much, which bounds their number. */
+/** A smaller block counts as this size towards the cache's limit, which bounds the number of blocks. */
 const MIN_CACHED_BYTES = 64 << 10;
 const BLOCKS_AHEAD = 8;
 /** A block is dropped after this long. */
@@ -27,7 +27,7 @@ interface Cached {
 }
 
 export class RemoteReader {
-  /** Since the start. */
+  /** The downloaded bytes and the failed downloads since this reader was created. */
   readonly counts = { bytes: 0, failures: 0 };
   /** Oldest first. */
   readonly #cache = new Map<string, Cached>();

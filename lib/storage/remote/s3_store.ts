@@ -15,8 +15,8 @@ type Credentials = () => Promise<{ accessKeyId: string; secretAccessKey: string;
 
 const ATTEMPTS = 4;
 /**
- * The least time that a first attempt waits for the response to begin. The wait grows with the size of the request's
- * body, by the whole request timeout for each {@link LARGE_WRITE_BYTES}.
+ * How long a first attempt without a body waits for the response to begin. Each {@link LARGE_WRITE_BYTES} of body add
+ * one whole request timeout, and each retry doubles the wait.
  */
 const MIN_ANSWER_MS = 3000;
 const LARGE_WRITE_BYTES = 1 << 20;
@@ -139,7 +139,7 @@ function escapedPath(key: string): string {
 }
 
 interface RequestParts {
-  /** What follows the bucket's address. */
+  /** The path or query after the bucket's URL. Default: the object's escaped key. */
   readonly target?: string;
   readonly headers?: Record<string, string>;
   readonly body?: Uint8Array;
@@ -148,7 +148,7 @@ interface RequestParts {
 function bucketAddress(bucket: string, region: string, endpoint: string | undefined): string {
   if (endpoint) return `${endpoint.replace(/\/+$/, "")}/${bucket}`;
   const host = `s3.${region}.amazonaws.com`;
-  // AWS's certificate covers only one label in front of the host.
+  // AWS's wildcard TLS certificate does not match a bucket name with dots, so such a name goes in the path.
   return bucket.includes(".") ? `https://${host}/${bucket}` : `https://${bucket}.${host}`;
 }
 
@@ -161,7 +161,7 @@ function errorOf(url: string, status: number, body: string): StoreError {
   return new (isTransient ? StoreError : RefusedError)("unavailable", url, detail);
 }
 
-/** Returns the texts of the XML elements whose name matches `pattern`. No key of kaas has a character that XML escapes. */
+/** Returns the texts of the XML elements whose name matches `pattern`. kaas's keys never need XML unescaping. */
 function textsOf(xml: string, pattern: string): string[] {
   return Array.from(xml.matchAll(new RegExp(`<(?:${pattern})>([^<]*)<`, "g")), ([, text]) => text);
 }
@@ -171,7 +171,7 @@ async function credentialsOf(environment: Environment, region: string, { timeout
   if (accessKeyId && secretAccessKey) {
     return () => Promise.resolve({ accessKeyId, secretAccessKey, sessionToken: AWS_SESSION_TOKEN });
   }
-  // The library reads this thread's `process.env`, for which kaas has given up its permission.
+  // The AWS SDK reads `process.env`, but kaas has given up Deno's permission for that. Give this thread a copy.
   Object.defineProperty(process, "env", { value: { HOME: "/", ...environment } });
   return (await import("./aws_credentials.ts")).credentialChain(region, timeoutMs);
 }

@@ -11,7 +11,7 @@ import { extentSchema } from "./extent.ts";
 
 /** The result of checking a segment's batches during its upload; see `RecordCheck`. kaas 0.1.0 made no such check. */
 export const checkedRecordsSchema = z.object({
-  /** Where the segment ended at the time. */
+  /** The segment's end offset at the time of the upload. */
   endOffset: z.int(),
   gaps: z.array(z.object({ firstOffset: z.int(), endOffset: z.int() })),
   maxTimestamp: z.number(),
@@ -27,7 +27,7 @@ export const stubSchema = z.object({
   /** When the .log file was last written, in wall-clock ms. */
   modifiedMs: z.number(),
   records: checkedRecordsSchema.optional(),
-  /** Set by tiering, but not by a restore. Lets retention decide without reading the object store. See `Segment`. */
+  /** Set by tiering, but not by a restore. Lets retention decide without the object store. See `VerifiedTimes`. */
   tiered: z.object({ maxTimestamp: z.number(), hasUntimedBatches: z.boolean(), hasWrongTimestamps: z.boolean() })
     .optional(),
 });
