@@ -2,30 +2,30 @@
  * Decides when a broker's logs write checkpoints, and so bounds what its successors scan after a crash. PostgreSQL's
  * `max_wal_size` is a budget of the same kind.
  *
- * Example: 50 logs grow evenly. At 192 MiB, each has 3.8 MiB after its checkpoint, and the log with the most goes first.
- * The logs then take turns, each after about 7.7 MiB.
+ * Example: 50 logs grow evenly. At 192 MiB, each has 3.8 MiB after its checkpoint, and the log with the most goes
+ * first. The logs then take turns, each after about 7.7 MiB.
  */
 
 import { mapLimited } from "../base/async/map_limited.ts";
 import { type Clock, finishesWithin, repeat, type Timer } from "../base/clock.ts";
 
 const MIB = 1024 * 1024;
-/** For all logs of a broker. One log gets a third at most, because a successor scans each log sequentially. */
+/** The target for the bytes past the checkpoints of a broker's logs. One log gets a third: its scan is sequential. */
 export const SCAN_BUDGET_BYTES = 192 * MIB;
-/** A shorter scan is a single read, which no checkpoint saves. */
+/** A log with fewer bytes past its checkpoint gets no new checkpoint, because scanning them takes a single read. */
 const MIN_BYTES = 64 * 1024;
-/** Checkpoints that save less are rationed, because thousands of busy logs would write them all the time. */
+/** Only a few checkpoints per round may cover fewer new bytes, or thousands of busy logs would keep writing them. */
 const WORTHWHILE_BYTES = MIB;
 const RATIONED_PER_ROUND = 2;
-/** A busy log grows by this multiple of its producer snapshot between checkpoints. Encoding one blocks the event loop. */
+/** A busy log must grow by this multiple of its checkpoint's size before the next: encoding blocks the event loop. */
 const MIN_GAIN = 16;
 const AT_ONCE = 8;
 const ROUND_MS = 100;
-/** A log that takes longer no longer holds up the others. */
+/** A round waits this long for one log's checkpoint, and then goes on with the other logs. */
 const SLOW_MS = 1000;
-/** A log is quiet after this long without an append. A failed checkpoint is repeated after as long. */
+/** A log is quiet after this time without an append. Also the delay before a failed checkpoint is retried. */
 const QUIET_MS = 30_000;
-/** A burst of takeovers is over after this long without one. */
+/** Tidying waits until there has been no takeover for this long. */
 const CALM_MS = 1000;
 
 /** See `PartitionLog`. */
@@ -55,7 +55,7 @@ export class CheckpointScheduler {
 
   constructor(private readonly clock: Clock, private readonly budgetBytes = SCAN_BUDGET_BYTES) {}
 
-  /** Has a log tidied once no clients wait for other takeovers. */
+  /** Schedules `log.tidy` for after the current burst of takeovers, for which clients are waiting. */
   tidyLater(log: ScheduledLog): void {
     this.#lastTakeoverMs = this.clock.monotonicMs();
     this.#untidy.set(log, this.#lastTakeoverMs);
@@ -113,7 +113,8 @@ export class CheckpointScheduler {
     }
     const due = quiet.slice(0, RATIONED_PER_ROUND);
     let ration = RATIONED_PER_ROUND;
-    // The large logs keep a third of the budget, or thousands of small logs would make them write at each MiB.
+    // Logs with 1 MiB or more to scan may together keep a third of the budget. Otherwise thousands of small logs could
+    // use up the budget, and force a checkpoint on the large logs after each MiB.
     let largeBytes = busy.reduce((sum, { bytes }) => bytes >= WORTHWHILE_BYTES ? sum + bytes : sum, 0);
     for (const candidate of busy.sort((a, b) => b.bytes - a.bytes)) {
       const { bytes } = candidate;

@@ -1,14 +1,14 @@
 /**
  * The one step between *durable* and *acknowledged*, for logs, journals and share state. A change passes if
  *
- * - the session is neither expired nor revoked after the write. Otherwise a successor may have read the files without that change;
- * - no cut holds the broker; and
- * - the broker is not frozen for the promotion of another site.
+ * - the session is still valid after the write. Otherwise a successor may have read the files without that change;
+ * - the broker is not in the window of a cut (see below); and
+ * - the broker is not frozen for the promotion of a standby.
  *
- * A *cut* captures the state of several brokers at one moment. Each broker is told a short *window* of its own clock that
- * contains the moment. The broker cuts at the window's start, and lets no change pass before the window's end. So nothing
- * after a cut is seen before all brokers have cut, and none waits for another. This is the commit wait of Corbett et
- * al., "Spanner" (OSDI 2012), once for each cut.
+ * A *cut* captures the state of several brokers at one moment. Clocks differ, so each broker is told a short *window*
+ * of its own clock that contains the moment, say 1,000 to 1,010 ms. The broker captures its state at 1,000, and
+ * acknowledges nothing before 1,010. By then all brokers have cut, without waiting for each other, so no cut has the
+ * effect of a change that another cut lacks. This is the commit wait of Corbett et al., "Spanner" (OSDI 2012).
  */
 
 import { type Clock, sleep } from "../base/clock.ts";
@@ -29,7 +29,7 @@ interface PlannedCut {
   cut(): void;
 }
 
-/** One for each broker. */
+/** All logs and journals of a broker share one barrier. */
 export class CommitBarrier {
   readonly #planned = new Set<PlannedCut>();
   readonly #holds = new Set<Promise<void>>();
@@ -44,7 +44,7 @@ export class CommitBarrier {
     readonly verifySession: () => boolean | Promise<boolean>,
   ) {}
 
-  /** Returns a barrier that checks no session, for a writer that acknowledges nothing to clients, such as an offline tool. */
+  /** Returns a barrier that checks no session, for a writer that acknowledges nothing, such as an offline tool. */
   static withoutSession(clock: Clock): CommitBarrier {
     return new CommitBarrier(clock, () => true, () => true);
   }
@@ -73,7 +73,7 @@ export class CommitBarrier {
     released.then(() => this.#holds.delete(released), () => {});
   }
 
-  /** Resolves to the result of `cut`. Returns null if the window has begun, or is out of bounds. */
+  /** Runs `cut` at the window's start and resolves to its result. Null if the window has begun or exceeds a limit. */
   cutAt<T>({ fromMs, untilMs }: CutWindow, cut: () => T): Promise<T> | null {
     const leadMs = fromMs - this.clock.monotonicMs();
     const isPossible = leadMs >= 0 && leadMs <= MAX_LEAD_MS && untilMs - fromMs <= MAX_WINDOW_MS;
@@ -90,7 +90,7 @@ export class CommitBarrier {
     });
   }
 
-  /** To be called before any change of what a cut captures, since a timer may be late. */
+  /** Runs the cuts whose window has begun. Call before changing state that a cut captures, since timers can be late. */
   cutIfDue(): void {
     if (this.#planned.size === 0) return;
     for (const planned of this.#planned) {
@@ -119,7 +119,7 @@ export class CommitBarrier {
     this.#frozen?.reject(error);
   }
 
-  /** A timer may also fire early. */
+  /** Resolves at the monotonic time `timeMs`. Loops because a timer may fire early. */
   async #reached(timeMs: number): Promise<void> {
     const { clock } = this;
     while (clock.monotonicMs() < timeMs) await sleep(clock, Math.ceil(timeMs - clock.monotonicMs()));

@@ -8,7 +8,7 @@ import type { ReadOnlyDisk } from "../volume/disk/disk.ts";
 import type { LogConfig } from "./log/log_config.ts";
 import { compactionDueMs, retentionDueMs, tieringDueMs } from "./unopened_log.ts";
 
-/** A time is read again after this long: it may rest on cached attributes, or someone may have restored files. */
+/** A due time is recomputed after this long: it may rest on cached attributes, or someone may have restored files. */
 const VALID_MS = 24 * 3_600_000;
 
 const READERS = { retention: retentionDueMs, compaction: compactionDueMs, tiering: tieringDueMs };
