@@ -395,7 +395,7 @@ importTest("import-kafka names each permission that it lacks, and adds ACLs and 
     asAlice[2],
   );
   // The test's own clients are anonymous super users of kaas. That is the only problem left.
-  await assertImportFails(/them all\):\n.*ANONYMOUS is a super user\n$/, ...asAlice);
+  await assertImportFails(/them all.*:\n.*ANONYMOUS is a super user\n$/, ...asAlice);
   const said = await imported(ends, `${asAlice[1]} --force`, asAlice[2]);
   assert.match(said, /kaas quotas alter --user bob --set producer_byte_rate=1000/);
   assert.match(said, /the passwords of dave[^]*Added 8 ACLs and 1 quota/);

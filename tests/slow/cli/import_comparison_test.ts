@@ -58,7 +58,7 @@ importTest(
       return producer;
     });
     const open = /committed has an open transaction at the source, of the transactional ID committed/;
-    await assertImportFails(open, ends);
+    await assertImportFails(new RegExp(`--force .* aborts open transactions[^]*${open.source}`), ends);
     assert.deepEqual(await topicsAt(target.port), []);
     assert.match(await imported(ends, "--force"), open);
     await assertImportFails(open, ends, "--dry-run");
@@ -104,6 +104,27 @@ importTest(
     }
   },
 );
+
+importTest("A group that is ahead at the source fails the last check, but blocks no other topic", {}, async (world) => {
+  const { source, target, ends } = world;
+  await source.createTopic("t");
+  await write(source, "t", "abcd");
+  await commitOffset(source, "g", "t", 1);
+  await new Queue(() => source.client).begin(1);
+  const moveTo = async (offset: number, broker: WireBroker) => {
+    for (const id of "gq") await admin(`groups reset-offsets ${id} --topic t --to-offset ${offset} --execute`, broker);
+  };
+  await imported(ends);
+  await moveTo(3, source);
+  await moveTo(2, target);
+  await source.createTopic("u");
+  await assertImportFails(/Problem: the group g has moved.*\nProblem: the group q has moved/, ends);
+  assert.deepEqual(await topicsAt(target.port), ["t", "u"]);
+  for (const offset of [3, 4]) {
+    await moveTo(offset, target);
+    assert.doesNotMatch(await imported(ends, "--dry-run"), /has moved/);
+  }
+});
 
 importTest("Pending transactional offsets block a cut-over, even a group's first", {}, async ({ source, ends }) => {
   await source.createTopic("t");
@@ -187,7 +208,7 @@ importTest(
 );
 
 importTest(
-  "Missing schemas block a cut-over, and their IDs stay reserved after --force or --sample",
+  "A cut-over and a sample warn of missing schemas, and reserve their IDs",
   {},
   async (world) => {
     const { source, target, ends } = world;
@@ -204,21 +225,25 @@ importTest(
       return (await RegistryClient.of(client).call<{ id: number }>("POST", path, { schema: `"${schema}"` })).id;
     };
     const from = [await registerAtSource(7)];
-    await assertImportFails(/lacks 1 schema of the source, such as ID 7 .*kaas schemas import/, ends, "--topics a");
-    await target.restart(async () => void await imported(ends, "--topics a --force"));
+    const lacking = /Warning: kaas lacks 1 schema of the source, such as ID 7 .*kaas schemas import/;
+    await target.restart(async () => assert.match(await imported(ends, "--topics a"), lacking));
     assert.equal(await newIdOf("int"), 8);
     from.push(await registerAtSource(20));
     await imported(ends, "--topics b --sample");
     assert.equal(await newIdOf("long"), 21);
-    await assertImportFails(/lacks 2 schemas/, ends, "--topics a --dry-run");
+    const check = () => imported(ends, "--topics a --dry-run");
+    assert.match(await check(), /lacks 2 schemas/);
     using client = clientAt(target.port);
     await copyRegistry({ from, to: RegistryClient.of(client) });
-    await imported(ends, "--topics a --dry-run");
+    assert.doesNotMatch(await check(), /Warning/);
 
     await write(source, "_schemas", "x");
     await registerAtSource(30);
     assert.match(await imported(ends, "--topics b --sample"), /lacks 1 schema[^]*1 record of an unknown format/);
     assert.equal(await newIdOf("float"), 31);
+    assert.doesNotMatch(await check(), /another schema/);
+    await registerAtSource(31);
+    assert.match(await check(), /Warning: ID 31 of s31 is another schema in kaas/);
   },
 );
 
@@ -277,7 +302,7 @@ importTest("import-kafka reports topics and groups that allow.everyone.if.no.acl
   assert.match(said, /Warning: .*the topic u has no ACL, so allow.everyone/);
 });
 
-importTest("Prefixed and wildcard ACLs block a cut-over from a SASL source without ACLs, or warn with --no-acls", {
+importTest("A cut-over from a SASL source without ACLs warns of the target's prefixed and wildcard ACLs", {
   source: { ...secured, "authorizer.class.name": "" },
   target: withoutSuperUsers,
 }, async (world) => {
@@ -288,13 +313,12 @@ importTest("Prefixed and wildcard ACLs block a cut-over from a SASL source witho
   for (const rule of ["eve --topic team- --prefix", "eve --group *", "alice --topic other"]) {
     await adminOn(target, `acls allow ${rule} --operation Read`);
   }
-  for (const gain of [/Allow User:eve Read on topic team-a/, /Allow User:eve Read on group g/]) {
-    await assertImportFails(gain, ...asAlice(world));
+  assert.doesNotMatch(await imported(...asAlice(world, "--topics other")), /Warning: .*ACL/);
+  for (const flags of ["--topics team-a --dry-run --no-acls", ""]) {
+    const said = await imported(...asAlice(world, flags));
+    assert.match(said, /Warning: .*Allow User:eve Read on topic team-a/);
+    assert.match(said, /Warning: .*Allow User:eve Read on group g/);
   }
-  await imported(...asAlice(world, "--topics other"));
-  assert.deepEqual(["other", "team-a"].filter((name) => existsSync(`${target.folder}/${name}`)), ["other"]);
-  const said = await imported(...asAlice(world, "--topics team-a --no-acls"));
-  assert.match(said, /Warning: .*Allow User:eve Read on topic team-a/);
 });
 
 const bothSecured = { source: secured, target: secured };
@@ -421,16 +445,14 @@ importTest("An import error that starts with 'kaas' does not become 'npx kaas'",
   assert.match((await run(args, { invocation: "npx kaas" })).err, /^ +- kaas lacks a denial/m);
 });
 
-importTest("A cut-over fails if an existing group's ACLs expose imported offsets", bothSecured, async (world) => {
+importTest("A cut-over warns if an existing group's ACLs expose imported offsets", bothSecured, async (world) => {
   const { source, target, ends } = world;
   await source.createTopic("t");
   await commitOffset(source, "g", "t", 0);
   await target.createTopic("own");
   await commitOffset(target, "g", "own", 0);
   await new LooseClient(target.client).grant({ principal: "User:eve", type: "group", name: "g" });
-  await assertImportFails(/Allow User:eve Read on group g/, ends);
-  await imported(ends, "--force");
-  await imported(ends, "--dry-run");
+  assert.match(await imported(ends), /Warning: .*Allow User:eve Read on group g/);
 });
 
 importTest("A second cut-over adds no literal ACL under an imported prefixed ACL", bothSecured, async (world) => {
@@ -489,7 +511,7 @@ importTest("import-kafka prints, but does not apply, ACLs and quotas that would 
 
   await source.createTopic("views");
   await admin("acls allow eve --write --topic views", target);
-  await assertImportFails(/Allow User:eve Write on topic views/, ends, "--topics views");
+  assert.match(await imported(ends, "--topics views"), /Warning: .*Allow User:eve Write on topic views/);
 });
 
 importTest("import-kafka --dry-run reports differing configs, and groups that would miss records", {

@@ -1,6 +1,6 @@
 /**
- * The rule for ACLs and quotas: nobody gains access by an import, and clients of other topics notice nothing. Both are only
- * added, and whatever would reach beyond the imported topics is left to the operator.
+ * The rule for ACLs and quotas: an import grants nothing that the source does not, and clients of other topics notice
+ * nothing. Both are only added, and whatever would reach beyond the imported topics is left to the operator.
  */
 
 import { shellWord } from "../../../base/advice.ts";
@@ -119,7 +119,7 @@ function changedAccess(sides: Sides, { resulting, added }: Record<"resulting" | 
   if (!access.isSecured) return [];
   const selected = withGroups(watch, watch.after.topics.map(({ name }) => name));
   const differences = access.acls === null ? inheritedAccess(sides, resulting) : [
-    ...gainedAccess(sides, { selected, resulting, ofSource: access.acls }),
+    ...gainedAccess({ selected, resulting, ofSource: access.acls }),
     ...lostAccess(sides, { resulting, ofSource: access.acls }),
   ];
   const found = [
@@ -129,8 +129,7 @@ function changedAccess(sides: Sides, { resulting, added }: Record<"resulting" | 
   ];
   if (!options.mayServeOpenly) return found;
   // The operator has chosen to protect the topics, and for that must learn who can reach them.
-  const risks = found.filter(({ kind }) => kind === "risk");
-  return findings("accepted", risks.map(({ text }) => text));
+  return findings("warning", found.filter(({ kind }) => kind !== "note").map(({ text }) => text));
 }
 
 /**
@@ -158,7 +157,7 @@ function inheritedAccess(sides: Sides, resulting: readonly Acl[]): Finding[] {
   const pending = pendingResources(sides);
   const wide = resulting.filter((acl) => acl.permission === "Allow" && !namesOneResource(acl));
   const text = "a wildcard or prefixed ACL of kaas grants what the source is not known to";
-  return findings("risk", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
+  return findings("warning", narrowed(wide, pending).map((acl) => `${text}: ${aclText(acl)}`));
 }
 
 /**
@@ -186,7 +185,6 @@ function anonymousAccess(
 
 /** Finds what the `resulting` ACLs of kaas allow on the selected topics and their groups, and the source does not. */
 function gainedAccess(
-  sides: Sides,
   { selected, resulting, ofSource }: {
     selected: readonly Pattern[];
     resulting: readonly Acl[];
@@ -194,18 +192,14 @@ function gainedAccess(
   },
 ): Finding[] {
   const [theirs, own] = [ofSource, resulting].map(tableOf);
-  const pending = pendingResources(sides);
-  // After the publication, an ACL that names a topic or group is the operator's choice. Before, the ACL may be left from
-  // an earlier import, or be meant for another group of the same name.
-  const isChosen = (acl: Acl) => namesOneResource(acl) && !pending.some((resource) => contains(acl, resource));
-  const extra = lackingIn(ofSource, resulting).filter((acl) => acl.permission === "Allow" && !isChosen(acl));
+  const extra = lackingIn(ofSource, resulting).filter((acl) => acl.permission === "Allow");
   const gained = narrowed(extra, selected)
     .filter((acl) => (allowedOperations(own, acl) & ~allowedOperations(theirs, acl)) !== 0);
   const undenied = lackingIn(resulting, narrowed(ofSource.filter(({ permission }) => permission === "Deny"), selected));
-  return findings("risk", [
-    ...gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`),
-    ...undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`),
-  ]);
+  return [
+    ...findings("warning", gained.map((acl) => `an ACL of kaas grants what the source does not: ${aclText(acl)}`)),
+    ...findings("risk", undenied.map((acl) => `kaas lacks a denial of the source: ${aclText(acl)}`)),
+  ];
 }
 
 /** Finds the denials of kaas that keep users of the source from the pending topics and their groups. */

@@ -6,13 +6,13 @@ export interface Finding {
     | "obstacle"
     /** Applications may lose records, positions or protection. */
     | "risk"
-    /** A risk that the user has accepted with a flag for that risk alone. */
-    | "accepted"
+    /** May be what the operator wants. A refusal would lead to `--force`, which also lets running clients pass. */
+    | "warning"
     /** A client still uses a topic that is not published. */
     | "client"
     /** The user may not see a part of the source that could concern the selected topics. */
     | "hidden"
-    /** kaas lacks records after a cut-over. */
+    /** kaas lacks records, or a group's progress, after a cut-over. */
     | "loss"
     /** A difference that loses nothing. */
     | "note";
@@ -44,7 +44,7 @@ export function verdictOf(all: readonly Finding[], { step, acceptsRisks, namesTo
   const listOf: Record<Finding["kind"], keyof Verdict> = {
     obstacle: "problems",
     risk: acceptsRisks ? "warnings" : "problems",
-    accepted: "warnings",
+    warning: "warnings",
     // Applications still run during a dry run.
     client: acceptsRisks || step === "check" ? "warnings" : "problems",
     hidden: acceptsRisks || namesTopics ? "warnings" : "problems",

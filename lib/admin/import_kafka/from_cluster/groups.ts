@@ -4,9 +4,10 @@ import { counted } from "../../../base/counted.ts";
 import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { offsetsAt } from "../../../network/client/offsets.ts";
 import { partitionKey } from "../../../partition_state.ts";
+import { sharePositions } from "../../operations/queues/share_offsets.ts";
 import { type ObservedGroup, offsetsText } from "./activity.ts";
 import { type Finding, findings } from "./findings.ts";
-import type { Sides } from "./target.ts";
+import { positionKey, type Sides, type Target } from "./target.ts";
 import { logConfigFor } from "./topic_copy.ts";
 
 export async function compareGroups(sides: Sides): Promise<Finding[]> {
@@ -18,7 +19,7 @@ export async function compareGroups(sides: Sides): Promise<Finding[]> {
   return [
     ...findings("hidden", denied),
     ...groups.flatMap((group) => rules.flatMap((rule) => rule(sides, group))),
-    ...movedGroups(sides),
+    ...await movedGroups(sides),
     ...await overtakenGroups(sides),
   ];
 }
@@ -68,8 +69,8 @@ function redeliveriesOf({ plan, watch: { after } }: Sides, { groupId, offsets }:
   return count > 0 ? [{ kind: "note", text }] : [];
 }
 
-/** Finds the groups whose positions in published topics are no longer those of the cut-over. */
-function movedGroups({ plan, watch }: Sides): Finding[] {
+/** Finds the groups that have moved in published topics since the cut-over, and are now ahead of kaas. */
+async function movedGroups({ options, plan, watch, target }: Sides): Promise<Finding[]> {
   const found: Finding[] = [];
   const imported = new Set<string>();
   for (const [topic, { positions }] of plan.published) {
@@ -79,14 +80,26 @@ function movedGroups({ plan, watch }: Sides): Finding[] {
     if (positions !== undefined) continue;
     found.push({ kind: "note", text: `Not compared: the groups of ${topic}, which kaas 0.3.0 has published.` });
   }
-  for (const { groupId, offsets } of watch.after.groups) {
+  for (const { groupId, isShare, offsets } of watch.after.groups) {
     const moved = offsets.filter(({ topic, partition, offset }) =>
       plan.published.get(topic)?.positions && !imported.has([topic, partition, Number(offset), groupId].join())
     );
-    const text = `the group ${groupId} has moved at the source since the cut-over, to ${offsetsText(moved)}`;
-    if (moved.length > 0) found.push({ kind: "risk", text });
+    if (moved.length === 0) continue;
+    const own = isShare ? await startOffsetsIn(target, groupId) : target.offsets;
+    const ahead = moved.filter((one) => one.offset > (own.get(positionKey(groupId, one)) ?? -1));
+    const text = `the group ${groupId} has moved at the source since the cut-over, to ${offsetsText(ahead)}`;
+    if (ahead.length === 0) continue;
+    // The source of a sample stays in use.
+    if (options.isSample) found.push({ kind: "warning", text });
+    else found.push({ kind: "loss", text: `${text}; move it as far in kaas, with "kaas groups reset-offsets"` });
   }
   return found;
+}
+
+/** Returns a share group's start offsets by {@link positionKey}; none if no broker runs that could tell them. */
+async function startOffsetsIn({ running, shareGroups }: Target, groupId: string): Promise<Map<string, number>> {
+  const positions = running && shareGroups.has(groupId) ? await sharePositions(running.client, groupId) : [];
+  return new Map(positions.map((one) => [positionKey(groupId, one), one.offset]));
 }
 
 /**

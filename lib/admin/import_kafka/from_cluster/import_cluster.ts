@@ -339,7 +339,8 @@ async function withTarget<T>(options: TargetOptions, work: (client: ClusterClien
 function acceptOrRefuse(options: ClusterImportOptions, comparison: Comparison): Verdict {
   const verdict = judged(options, "publication", comparison.findings);
   if (verdict.problems.length === 0) return verdict;
-  const advice = " (remove these causes and run the command again; --force accepts them all)";
+  const advice = " (remove these causes and run the command again; --force accepts them all, " +
+    "but aborts open transactions in kaas, and loses what clients still write or commit at the source)";
   // The list is never cut short, since the user may decide to accept it.
   throw ImportError.listingAll(`nothing was published${hasObstacle(comparison) ? "" : advice}`, verdict.problems);
 }

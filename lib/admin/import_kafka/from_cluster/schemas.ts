@@ -1,6 +1,7 @@
 /**
- * The rule for schemas: an ID in an imported record means the same schema in kaas, or none. The source's schemas are read
- * from the topic in which Confluent's registry and its replacements keep them, whether or not that topic is selected.
+ * The rule for schemas: kaas gives none of the source's IDs to a new schema. Differences are warnings, since clients may
+ * keep their registry. The source's schemas are read from the topic in which Confluent's registry and its replacements
+ * keep them, whether or not that topic is selected.
  */
 
 import * as z from "zod";
@@ -63,17 +64,26 @@ export async function compareSchemas({ options, plan: { sizes } }: Sides): Promi
   const store = await loadStore(options, await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`));
   const unreserved = new Map([...theirs.highestIds].filter(([context, id]) => store.nextId(context) <= id));
   const lacking = theirs.versions.filter((one) => !hasVersion(store, one));
-  const risks = [];
+  const texts = [];
   if (lacking.length > 0) {
     const [{ id, subject }] = lacking;
-    risks.push(`kaas lacks ${counted(lacking.length, "schema")} of the source, such as ID ${id} of ${subject}`);
+    texts.push(`kaas lacks ${counted(lacking.length, "schema")} of the source, such as ID ${id} of ${subject}`);
+  }
+  // Reserving comes too late for an ID that kaas has already given out.
+  const taken = lacking.find(({ id, subject, schema }) => {
+    const own = store.schemaAt(splitSubject(subject).context, id);
+    return own?.versions.some(({ isImported }) => !isImported) && store.contentOf(own).schema !== schema;
+  });
+  if (taken) {
+    texts.push(`ID ${taken.id} of ${taken.subject} is another schema in kaas, so records may be decoded wrongly`);
   }
   if (theirs.unreadable > 0) {
-    risks.push(
+    texts.push(
       `${TOPIC} has ${counted(theirs.unreadable, "record")} of an unknown format, which could not be compared`,
     );
   }
-  return { unreserved, findings: findings("risk", risks.map((text) => `${text}; ${ADVICE}`)) };
+  const warnings = texts.map((text) => `${text}; unless the clients keep their registry, ${ADVICE}`);
+  return { unreserved, findings: findings("warning", warnings) };
 }
 
 /**

@@ -4,6 +4,7 @@ import { readJournal } from "../../../backup/snapshots/stored_coordinators.ts";
 import { retry } from "../../../base/async/retry.ts";
 import { type Clock, within } from "../../../base/clock.ts";
 import { CommandFailure } from "../../../base/command_errors.ts";
+import type { TopicPartition } from "../../../base/topic_partition.ts";
 import { GROUP_SHARDS } from "../../../cluster/membership/shard_layout.ts";
 import { isTopicFolderName } from "../../../cluster/topics/topic_store.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
@@ -42,6 +43,8 @@ export interface Target {
   /** The IDs of all groups, and of the share groups among them. */
   readonly groups: ReadonlySet<string>;
   readonly shareGroups: ReadonlySet<string>;
+  /** The committed offsets of consumer groups, by {@link positionKey}. */
+  readonly offsets: ReadonlyMap<string, number>;
 }
 
 /** What each rule of the comparison is given. */
@@ -61,15 +64,22 @@ export async function readTarget(
     (await listIfExists(disk, folder)).filter(({ isFolder }) => isFolder).map(({ name }) => name);
   const groups = new Set<string>();
   const shareGroups = new Set<string>();
+  const offsets = new Map<string, number>();
   for (const shard of await foldersIn(`${dataFolder}/${GROUP_SHARDS}`)) {
     for (const entry of (await readJournal(disk, `${dataFolder}/${GROUP_SHARDS}/${shard}`)).entries()) {
       const stored = readEntry(entry);
       if (stored !== null) groups.add(stored.groupId);
       if (stored?.kind === "share") shareGroups.add(stored.groupId);
+      if (stored?.kind === "offset") offsets.set(positionKey(stored.groupId, stored), Number(stored.offset.offset));
     }
   }
   const topics = (await foldersIn(dataFolder)).filter(isTopicFolderName);
-  return { running: client && { client, brokers: await readBrokers(client, clock) }, topics, groups, shareGroups };
+  const running = client && { client, brokers: await readBrokers(client, clock) };
+  return { running, topics, groups, shareGroups, offsets };
+}
+
+export function positionKey(groupId: string, { topic, partition }: TopicPartition): string {
+  return [topic, partition, groupId].join();
 }
 
 /** Waits until a broker that has just died counts as down. */
