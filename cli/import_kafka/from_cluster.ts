@@ -100,7 +100,7 @@ export async function importFromCluster(context: CommandContext, flags: Flags): 
 
   if (flags.dryRun) {
     const found = await run(dryRun);
-    printResult(context, flags, found, () => dryRunText(found, flags));
+    printResult(context, flags, found, () => dryRunText(found, flags, sinceMs));
     if (found.problems.length > 0) throw new CommandFailure(`${counted(found.problems.length, "problem")} found`);
   } else if (flags.follow) {
     const { copiedBytes, problems } = await run(follow);
@@ -143,9 +143,11 @@ function endOffsetLines(endOffsets: EndOffsets): string[] {
   );
 }
 
-function dryRunText(found: DryRun, { sample }: Flags): string {
+function dryRunText(found: DryRun, { sample }: Flags, sinceMs: number | null): string {
   const { topics, published, endOffsets, problems, warnings, notes } = found;
   const isLastCheck = published.length > 0 && !sample;
+  const since = sinceMs === null ? "" : ` since ${new Date(sinceMs).toISOString()}`;
+  const verdict = `kaas has all records that the source has committed${since}, intact, in: ${published.join(", ")}.`;
   return [
     ...topics.length > 0 ? plannedLines(found) : [],
     ...isLastCheck ? [`Published before: ${published.join(", ")}.`] : [],
@@ -153,7 +155,8 @@ function dryRunText(found: DryRun, { sample }: Flags): string {
     ...notes,
     ...warnings.map((text) => `Warning: ${text}.`),
     ...problems.map((text) => `Problem: ${text}.`),
-    ...isLastCheck && problems.length === 0 ? ["kaas has all records that the source has committed, intact."] : [],
+    ...isLastCheck && problems.length === 0 ? [verdict] : [],
+    ...published.length === 0 ? ["No selected topic is published in this data folder yet."] : [],
     "",
   ].join("\n");
 }

@@ -380,7 +380,7 @@ export class Topics {
       const planned = plan();
       if (isRefusal(planned)) return planned;
       if (planned.content === undefined && await this.#options.store.isBeingImported(name)) {
-        const advice = 'wait for its cut-over, or remove its copy with "kaas import-kafka --discard"';
+        const advice = `wait for its cut-over, or remove its copy with "kaas import-kafka --discard --topics ${name}"`;
         return refuse(ErrorCode.POLICY_VIOLATION, `topic ${name} is being imported; ${advice}`);
       }
       await this.#notify((listener) => listener.nameFreed?.(name, leftMs()));

@@ -283,6 +283,8 @@ Deno.test(
     const before = new Application(kafka.bootstrap, stateFolder, "classic");
     await until(async () => (await keysAt(kafka)).length > 0, "some output", 180_000).finally(() => before.kill());
     await feed(kafka);
+    const partial = await imported(ends, "--topics in,out --dry-run");
+    assert.match(partial, /counter-counts-changelog \(group counter[^]*Warning: the group counter .* loses its state/);
     // The killed member stays until its session ends.
     await until(async () => (await tryImport(ends)).code === 0, "the cut-over", 180_000);
     assert.ok((await topicsAt(kaas.port)).includes("counter-counts-changelog"));

@@ -5,6 +5,7 @@ import { denoArguments } from "../../../deploy/build/deno_flags.ts";
 import { shellWord } from "../../../lib/base/advice.ts";
 import { parseProperties } from "../../../lib/config/properties.ts";
 import { WireClient } from "../../support/brokers/wire_broker.ts";
+import { groupOffsetsAt } from "../../support/clients/cluster_content.ts";
 import { LooseClient } from "../../support/clients/loose_client.ts";
 import { RawClient } from "../../support/clients/raw_client.ts";
 import { clientCommand } from "../../support/clients/toolchain.ts";
@@ -53,7 +54,7 @@ async function startSecuredKafka(cleanup: AsyncDisposableStack, pki: Pki, secure
     "acls allow importer --topic * --read --operation DescribeConfigs",
     "acls allow importer --group * --on-cluster --describe --operation DescribeConfigs",
     "acls allow billing --topic orders --read --write --operation DescribeConfigs",
-    "acls allow billing --group billing --group audit --group jobs --group slow --read",
+    "acls allow billing --group billing --group audit --group jobs --group slow --group partial --read",
     "topics create orders --partitions 2",
     "topics create _schemas --partitions 1",
     "configs alter --group jobs --group slow --set share.auto.offset.reset=earliest",
@@ -180,6 +181,10 @@ Deno.test("Applications move from a secured Kafka to kaas and back, and get each
   for (const line of [toEnd, toEnd.replace("billing", "jobs"), next(/--export/), next(/--from-file/)]) {
     await shell(line);
   }
+  // A group that had an offset in only one partition at the cut-over must get one in each.
+  await admin("groups reset-offsets partial --topic orders:0 --to-earliest --execute", kafka);
+  await shell(toEnd.replace("billing", "partial"));
+  assert.equal((await groupOffsetsAt(kafka.port)).filter((line) => line.startsWith("partial ")).length, 2);
   await produce(AT_KAFKA, "back", 2);
   await consume(AT_KAFKA, { auditLag: 0 });
   for (const [group, keys] of Object.entries(read)) assert.deepEqual(keys.sort(), written.sort(), group);

@@ -21,7 +21,13 @@ import { scrape, withHealth } from "../../support/metrics/scrape.ts";
 import { admin } from "../../support/processes/admin.ts";
 import { startBroker, until } from "../../support/processes/broker_process.ts";
 import { run } from "../../support/processes/command_line.ts";
-import { assertImportFails, imported, keepDoing, tryImport } from "../../support/processes/import_process.ts";
+import {
+  assertImportFails,
+  imported,
+  ImportProcess,
+  keepDoing,
+  tryImport,
+} from "../../support/processes/import_process.ts";
 import { importTest, secured } from "../../support/processes/import_world.ts";
 import { hasOpenssl, Pki } from "../../support/security/pki.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
@@ -125,6 +131,70 @@ importTest("A group that is ahead at the source fails the last check, but blocks
     assert.doesNotMatch(await imported(ends, "--dry-run"), /has moved/);
   }
 });
+
+importTest(
+  "Each step of an import names the unselected topics, and warns of a Streams changelog",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    for (const name of ["another", "app-counts-changelog", "orders", "rates"]) await source.createTopic(name);
+    for (const name of ["orders", "rates"]) await commitOffset(source, "app", name, 0);
+    const left =
+      /not imported: app-counts-changelog \(group app\), rates \(group app\), another\.\n[^]*Warning: .* app-\*/;
+    {
+      await using follower = new ImportProcess(ends, "--follow --json --topics orders");
+      await follower.untilUpToDate(1);
+      assert.match(follower.err, left);
+    }
+    const planned = await imported(ends, "--topics orders --dry-run");
+    assert.match(planned, left);
+    assert.match(planned, /No selected topic is published in this data folder yet\.\n$/);
+    assert.match(await imported(ends, "--topics orders"), left);
+    await target.createTopic("app-counts-changelog");
+    const checked = await imported(ends, "--topics orders --dry-run");
+    assert.match(checked, left);
+    assert.match(checked, /has committed, intact, in: orders\.\n$/);
+    assert.match(await imported(ends, "--topics orders --dry-run --since 2020-01-15"), /has committed since 2020-01/);
+
+    await target.deleteTopic("app-counts-changelog");
+    const said = await imported(ends, "--topics app-*,rates");
+    assert.match(said, /not imported: another\.\n/);
+    assert.doesNotMatch(said, /Streams/);
+  },
+);
+
+importTest("A pattern that matches no topic is an error in --topics, and a warning in --exclude", {}, async (world) => {
+  const { source, target, ends } = world;
+  for (const name of ["sales", "payments"]) await source.createTopic(name);
+  for (const flag of ["--dry-run", "--force"]) {
+    await assertImportFails(/--topics pya\* matches no topic/, ends, `--topics sales,pya* ${flag}`);
+  }
+  assert.deepEqual(await topicsAt(target.port), []);
+  const { warnings } = JSON.parse(await imported(ends, "--exclude pay*,pya* --dry-run --json"));
+  assert.deepEqual(warnings, ["--exclude pya* matches no topic that the source shows this user"]);
+});
+
+importTest(
+  "A cut-over points to a busy topic's new records, and names its copy once it is excluded",
+  {},
+  async (world) => {
+    const { source, target, ends } = world;
+    for (const name of ["beats", "t"]) await source.createTopic(name);
+    await write(source, "beats", "a");
+    {
+      await using _writer = keepDoing(() => write(source, "beats", "b"));
+      const [, command] = /run "kaas (consume .*?)"/.exec((await tryImport(ends)).err) ?? assert.fail("no command");
+      const { out } = await run(`${command} --bootstrap 127.0.0.1:${source.port}`.split(" "));
+      assert.equal(JSON.parse(out).value, "b");
+    }
+    assert.match(
+      await imported(ends, "--exclude beats"),
+      /not imported: beats \(unpublished copy\).*--discard --topics/,
+    );
+    const { err } = await run(`topics create beats --bootstrap 127.0.0.1:${target.port}`.split(" "));
+    assert.match(err, /--discard --topics beats"/);
+  },
+);
 
 importTest("Pending transactional offsets block a cut-over, even a group's first", {}, async ({ source, ends }) => {
   await source.createTopic("t");

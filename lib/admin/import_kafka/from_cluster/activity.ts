@@ -55,6 +55,8 @@ export interface ObservedGroup {
   readonly groupId: string;
   readonly isShare: boolean;
   readonly offsets: readonly Position[];
+  /** All topics in which the group has positions, also those that are not observed. */
+  readonly allTopics: ReadonlySet<string>;
   /** Where a share group has no start offset. Kafka stores none before the first acknowledgement. */
   readonly unstarted: readonly TopicPartition[];
   /** Where an open transaction may yet commit an offset. */
@@ -192,8 +194,20 @@ export async function activeWriters(
     ids.length === 0
       ? ""
       : `, ${preposition} ${Array.from(new Set(ids), (id) => producerText(id, transactions)).join(", ")}`;
+  // No API gives the client ID or host of a producer, so without a transactional ID its records are the only clue.
+  const clueTo = (topic: string) => {
+    const ids = writersOf(topic);
+    if (ids.length > 0 && ids.every((id) => transactions.some(({ producerId }) => producerId === id))) return "";
+    const formerEnd = (key: TopicPartition) => before.bounds.get(partitionKey(key))?.endOffset ?? 0;
+    const key = after.topics.find(({ name }) => name === topic)!.partitions
+      .find((key) => formerEnd(key) < after.bounds.get(partitionKey(key))!.endOffset);
+    if (key === undefined) return "";
+    const command = `kaas consume ${topic}:${key.partition} --from ${formerEnd(key)} -n 1 --json`;
+    return `; to recognize the client by a new record, run "${command}" with the source as --bootstrap`;
+  };
+  const written = grown.map((name) => `${name} is still being written${named("by", writersOf(name))}${clueTo(name)}`);
   return [
-    ...findings("client", grown.map((name) => `${name} is still being written${named("by", writersOf(name))}`)),
+    ...findings("client", written),
     ...Array.from(new Set(undecided.map(({ topic }) => topic)), (name): Finding => {
       const ids = open.filter(({ topic }) => topic === name).map(({ producerId }) => producerId);
       const text = `${name} has an open transaction at the source${named("of", ids)}`;
@@ -253,7 +267,8 @@ interface GroupScope {
   readonly asked: readonly NamedPartitions[] | null;
 }
 
-async function observeGroups(client: ClusterClient, scope: GroupScope) {
+/** Unlike {@link observe}, does not wait for a failover. @throws {KafkaError} @throws {CommandFailure} */
+export async function observeGroups(client: ClusterClient, scope: GroupScope) {
   const listed = await listGroups(client);
   const deniedGroups: string[] = [];
   const observed = await mapLimited(listed, GROUPS_AT_ONCE, async (group) => {
@@ -292,5 +307,6 @@ async function observeGroup(
   const members = all.filter(({ partitions }) => isRebalancing || partitions.some(isObserved))
     .map(({ clientId, host }) => `${clientId} at ${host}`);
   const assigned = all.flatMap(({ partitions }) => partitions).filter(isObserved);
-  return { groupId, isShare, offsets, unstarted, unstable, members, assigned };
+  const allTopics = new Set(positions.map(({ topic }) => topic));
+  return { groupId, isShare, offsets, allTopics, unstarted, unstable, members, assigned };
 }

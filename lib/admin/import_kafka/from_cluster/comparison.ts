@@ -13,6 +13,7 @@ import { compareRecords } from "./records.ts";
 import { compareSchemas, type SchemaComparison } from "./schemas.ts";
 import { compareSettings } from "./settings.ts";
 import { readTarget } from "./target.ts";
+import { unselectedTopics } from "./unselected_topics.ts";
 
 export interface Comparison {
   readonly access: AccessComparison;
@@ -36,6 +37,7 @@ export async function compare(
     compareRecords(sides),
     compareGroups(sides),
     compareSettings(sides),
+    unselectedTopics(options, plan, watch.after.groups),
   ]);
   return { access, schemas, findings: [plan.findings, ...others, schemas.findings, access.findings].flat() };
 }

@@ -22,7 +22,15 @@ import { Fence } from "../../../volume/fence.ts";
 import { clusterFolderOf, clusterPath, IMPORT_FOLDER, importedTopicsFolder } from "../../../volume/layout.ts";
 import { ImportError, type ImportReport } from "../outcome.ts";
 import { addAcls, addQuotas } from "./access.ts";
-import { abortedTransactions, groupsIn, isUnchanged, type Observation, observe, type Watch } from "./activity.ts";
+import {
+  abortedTransactions,
+  groupsIn,
+  isUnchanged,
+  type Observation,
+  observe,
+  observeGroups,
+  type Watch,
+} from "./activity.ts";
 import { compare, type Comparison } from "./comparison.ts";
 import { Copier, type CopyProgress } from "./copier.ts";
 import { type Circumstances, type Finding, findings, type Verdict, verdictOf } from "./findings.ts";
@@ -31,6 +39,7 @@ import { connectToTarget, publish, type TargetOptions } from "./publish.ts";
 import { damagedRecords } from "./records.ts";
 import { isSourceFailure, type Selection } from "./source.ts";
 import { copiedTopics, FILES_AT_ONCE, isSameTopic, removeCopy, type TopicCopy, type Volume } from "./topic_copy.ts";
+import { unselectedTopics } from "./unselected_topics.ts";
 
 export interface ClusterImportOptions extends PlanOptions, TargetOptions {
   /** Bytes per second; Infinity for no limit. */
@@ -87,7 +96,7 @@ export async function dryRun(options: ClusterImportOptions): Promise<DryRun> {
   const verdict = judged(options, "check", [
     ...found,
     ...findings("obstacle", pending.length > 0 ? await writeProblems(options, options.dataFolder) : []),
-    // After a cut-over, success must mean that the source is no longer needed.
+    // After a cut-over, success must mean that the source is no longer needed for any selected topic.
     ...published.size > 0 ? topicsLeftBehind(plan) : [],
     ...await damagedRecords(options, published),
   ]);
@@ -110,9 +119,22 @@ export async function follow(options: ClusterImportOptions): Promise<CopyProgres
   const { problems } = judged(options, "publication", plan.findings);
   if (plan.topics.length === 0 && hasObstacle(plan)) throw ImportError.listing("nothing to copy", problems);
   for (const text of problems) options.note(`This would stop the cut-over: ${text}.`);
+  await noteUnselected(options, plan);
   await using copier = await startCopier(options, plan);
   await copier.follow();
   return copier.progress;
+}
+
+async function noteUnselected(options: ClusterImportOptions, plan: Plan): Promise<void> {
+  if (plan.unselected.length === 0) return;
+  const keys = plan.topics.flatMap(({ topic, partitions }) =>
+    Array.from({ length: partitions }, (_, partition) => partitionKey({ topic, partition }))
+  );
+  // A coordinator that is down must not prevent the copy. The cut-over looks at the groups again.
+  const { groups } = await observeGroups(options.source.client, { keys: new Set(keys), asked: null })
+    .catch((error) => isSourceFailure(error) ? { groups: [] } : Promise.reject(error));
+  const { notes, warnings } = judged(options, "check", await unselectedTopics(options, plan, groups));
+  for (const text of [...notes, ...warnings.map((text) => `Warning: ${text}.`)]) options.note(text);
 }
 
 /** Copies what is left, checks that the source is no longer in use, compares both sides, and publishes the topics. */

@@ -1,6 +1,7 @@
 /** The first part of a comparison: which topics are to be copied, and whether they can be. Changes neither side. */
 
 import type { Publication } from "../../../backup/prepared_topic.ts";
+import { isSelected } from "../../../backup/snapshots/snapshot_store.ts";
 import { mapLimited } from "../../../base/async/map_limited.ts";
 import { BrokerConfig } from "../../../config/broker_config.ts";
 import { EARLIEST, LATEST } from "../../../network/client/offsets.ts";
@@ -44,6 +45,8 @@ export interface Plan {
   readonly topics: readonly PlannedTopic[];
   /** The selected topics that an earlier cut-over has published. */
   readonly published: ReadonlyMap<string, Publication>;
+  /** The source's topics that are not selected. */
+  readonly unselected: readonly string[];
   readonly sizes: ReadonlyMap<string, number> | null;
   /** What the import may take of the volume. */
   readonly roomBytes: number;
@@ -56,7 +59,7 @@ export interface Plan {
 /** @throws {KafkaError} @throws {CommandFailure} @throws {DiskError} */
 export async function planImport(options: PlanOptions): Promise<Plan> {
   const { source, disk, dataFolder, sinceMs } = options;
-  const { clusterId, topics: all } = await source.metadata();
+  const { clusterId, topics: all, unselected } = await source.metadata();
   const listed = new Set(all.map(({ name }) => name));
   const standings = await standingsOf(options, [...listed]);
   const free = all.filter(({ name }) => standings.get(name)!.kind === "free");
@@ -106,6 +109,11 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     if (found instanceof SourceProblem) problems.push(found.text);
     else settings.set(name, found);
   }
+  const known = [...listed, ...unselected, ...stored];
+  const unmatched = (flag: string, patterns: readonly string[]) =>
+    patterns.filter((pattern) => !known.some((name) => isSelected([pattern], name)))
+      .map((pattern) => `${flag} ${pattern} matches no topic that the source shows this user`);
+  problems.push(...unmatched("--topics", source.selection.topics?.filter((name) => name.endsWith("*")) ?? []));
   if (listed.size + named.length === 0) problems.push("the source shows this user no topic that is selected");
   if (neededBytes > roomBytes) {
     risks.push(`the volume has room for ${roomBytes} bytes, and the copy needs ${neededBytes}`);
@@ -115,9 +123,11 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     ...findings("obstacle", problems),
     ...findings("risk", risks),
     ...findings("hidden", seesAllGroups ? [] : [unseen]),
+    // An excluded topic may have been deleted since the command was written, and nothing is lost by that.
+    ...findings("warning", unmatched("--exclude", source.selection.excluded)),
     ...findings("note", notes),
   ];
-  return { clusterId, topics, published, sizes, roomBytes, access, settings, findings: found };
+  return { clusterId, topics, published, unselected, sizes, roomBytes, access, settings, findings: found };
 }
 
 /** Returns why a published topic is not what this import asks for; null if it is. */

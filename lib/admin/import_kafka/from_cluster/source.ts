@@ -50,6 +50,8 @@ export interface SourceMetadata {
   readonly clusterId: string;
   /** The selected topics, sorted by name. */
   readonly topics: readonly SourceTopic[];
+  /** The names of the other topics, without the internal ones. Sorted. */
+  readonly unselected: readonly string[];
   /** The partitions of `__consumer_offsets`; none if the user may not describe that topic. */
   readonly offsetsPartitions: readonly SourcePartition[];
 }
@@ -105,15 +107,17 @@ export class Source {
 
   async metadata(): Promise<SourceMetadata> {
     const { clusterId, topics } = await this.client.metadata(null);
-    const selected = topics.filter(({ name, isInternal, partitions }) =>
-      !isInternal && partitions.length > 0 && this.isSelected(name!)
+    const importable = topics.filter(({ name, isInternal, partitions }) =>
+      !isInternal && !isInternalTopic(name!) && partitions.length > 0
     );
+    const selected = importable.filter(({ name }) => this.isSelected(name!));
     const partitionsOf = ({ name, topicId, partitions }: typeof topics[number]) =>
       partitions.map(({ partitionIndex: partition, leaderId, leaderEpoch }) => (
         { topic: name!, topicId, partition, leaderId, leaderEpoch }
       )).sort((a, b) => a.partition - b.partition);
     return {
       clusterId: clusterId ?? "",
+      unselected: importable.map(({ name }) => name!).filter((name) => !this.isSelected(name)).sort(),
       offsetsPartitions: topics.filter(({ name }) => name === OFFSETS_TOPIC).flatMap(partitionsOf),
       topics: selected.map((topic) => ({
         name: topic.name!,
