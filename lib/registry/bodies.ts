@@ -1,4 +1,7 @@
-/** The bodies of requests. Null means the same as an absent field, except that it clears a field of a config. */
+/**
+ * The bodies of requests. Null means the same as an absent field, except that it clears a field of a config. Unknown
+ * fields are ignored, as in Confluent's registry.
+ */
 
 import * as z from "zod";
 import { MAX_IMPORTS, refuseAtBound, refuseCall, type RegistryCode } from "./api.ts";
@@ -16,13 +19,21 @@ const word = (words: string[]) => z.string().toUpperCase().pipe(z.enum(words));
 const texts = z.record(z.string(), z.union([z.string(), z.number(), z.boolean()]).transform(String));
 const metadata = z.object({ tags: z.record(z.string(), name.array()), properties: texts, sensitive: name.array() })
   .partial();
-const rules = z.object({ name: name.optional() }).catchall(z.union([z.string(), z.boolean(), name.array(), texts]))
-  .array();
+const rules = z.object({
+  name,
+  doc: z.string(),
+  kind: z.string(),
+  mode: z.string(),
+  type: z.string(),
+  tags: name.array(),
+  params: texts,
+  expr: z.string(),
+  onSuccess: z.string(),
+  onFailure: z.string(),
+  disabled: z.union([z.boolean(), z.string()]),
+}).partial().array();
 const ruleSet = z.object({ migrationRules: rules, domainRules: rules, encodingRules: rules, enableAt: name }).partial();
 
-const NO_TAGS = "kaas does not support changing tags; write them into the schema, or into metadata.tags";
-
-/** Other fields are ignored, since clients send back the versions that they have read. */
 const schemaBody = z.object({
   schema: z.string(),
   schemaType: z.enum([...schemaTypes, ""]),
@@ -31,22 +42,24 @@ const schemaBody = z.object({
   ruleSet,
   id: z.int32(),
   version: z.int32(),
-  guid: z.guid().or(z.literal("")),
+  // Only an import uses the next two. Confluent ignores them, whatever their values are.
+  guid: z.guid().catch(""),
   /** An import leaves a soft-deleted version as it is if this is set. */
-  deleted: z.boolean(),
-  schemaTagsToAdd: z.unknown().array().max(0, NO_TAGS),
-  schemaTagsToRemove: z.unknown().array().max(0, NO_TAGS),
-  propagateSchemaTags: z.literal(false, NO_TAGS),
+  deleted: z.boolean().catch(false),
+  schemaTagsToAdd: z.unknown().array(),
+  schemaTagsToRemove: z.unknown().array(),
+  propagateSchemaTags: z.boolean(),
 }).partial();
 export type SchemaBody = z.infer<typeof schemaBody>;
 
-const configBody = z.strictObject({
+const configBody = z.object({
   compatibility: word(LEVELS),
   /** The name in responses, which some clients send back. */
   compatibilityLevel: word(LEVELS),
   compatibilityPolicy: z.literal("STRICT", "kaas supports only STRICT"),
   compatibilityGroup: name,
   alias: name,
+  aliasForDeks: z.literal("", "kaas has no key registry"),
   normalize: z.boolean(),
   validateNewSchemas: z.boolean(),
   validateRules: z.boolean(),
@@ -58,15 +71,17 @@ const configBody = z.strictObject({
 }).partial();
 export type Config = Omit<z.infer<typeof configBody>, "compatibilityLevel">;
 
+export function isConfigField(name: string): boolean {
+  return Object.hasOwn(configBody.shape, name);
+}
+
 /** Each throws `RegistryError`. */
 export const parseBody = {
   schema: parser(schemaBody, "INVALID_SCHEMA"),
   /** A field to clear is present, and undefined. */
   config(body: string): Config {
     const { compatibilityLevel, ...given } = parser(configBody, "INVALID_LEVEL")(body);
-    const cleared = Object.entries(JSON.parse(body)).filter(([key, value]) =>
-      value === null && key in configBody.shape
-    );
+    const cleared = Object.entries(JSON.parse(body)).filter(([key, value]) => value === null && isConfigField(key));
     return {
       ...Object.fromEntries(cleared.map(([key]) => [key, undefined])),
       ...compatibilityLevel && { compatibility: compatibilityLevel },

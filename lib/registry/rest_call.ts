@@ -42,6 +42,16 @@ export class RestCall {
     return this.request.query.get(name)?.toLowerCase() === "true";
   }
 
+  refuseParameter(name: string): never {
+    refuseCall("BAD_REQUEST", `kaas does not support the parameter ${name}=${this.request.query.get(name)}`);
+  }
+
+  /** Refuses the one `format` that kaas lacks. The type is read only then, since that parses the stored content. */
+  checkFormat(schemaType: () => string | undefined): void {
+    if (this.request.query.get("format") !== "ignore_extensions") return;
+    if (schemaType() === "PROTOBUF") this.refuseParameter("format");
+  }
+
   /** Returns the scope in the path. Everyone may describe a context, whose other rights are those on the cluster. */
   scope(operation: AclOperation): string {
     const scope = this.#namedScope();
@@ -154,16 +164,18 @@ export class RestCall {
     const { query, segments, context } = this.request;
     const isElsewhere = splitSubject(query.get("subject") ?? segments[0], context).context !== version.schema.context;
     const format = query.get("format");
-    const form = format === "serialized" && this.flag("skipsMapEntries") ? "padded" : format;
+    this.checkFormat(() => this.registry.store.contentOf(version.schema).schemaType);
+    const isPrinted = format === "serialized" || format === "resolved";
+    // `skipsMapEntries` is kaas's own, for clients that give the entries of Protobuf maps no position.
+    const isPadded = format === "serialized" && this.flag("skipsMapEntries");
     const reveal = (subject: string) => {
       this.require("Describe", subject);
       this.revealed.add(subject);
     };
     this.revealed.add(version.subject);
-    const isPrinted = form === "serialized" || form === "padded" || form === "resolved";
     return this.versionJson(
       version,
-      isPrinted ? { ...more, schema: await this.registry.print(version, form, reveal) } : more,
+      isPrinted ? { ...more, schema: await this.registry.print(version, isPadded ? "padded" : format, reveal) } : more,
       isElsewhere,
     );
   }
@@ -194,6 +206,7 @@ export class RestCall {
     jsonOf: (item: Item) => string = JSON.stringify,
   ): Promise<string> {
     const { query } = this.request;
+    for (const name of ["offset", "limit"]) if (!Number.isInteger(Number(query.get(name)))) this.refuseParameter(name);
     const limit = Number(query.get("limit")) > 0 ? Number(query.get("limit")) : Infinity;
     const texts: string[] = [];
     let toSkip = Number(query.get("offset"));

@@ -1,4 +1,9 @@
-/** Confluent's REST API, as a table from paths to answers. It knows nothing of HTTP servers. */
+/**
+ * Confluent's REST API, as a table from paths to answers. It knows nothing of HTTP servers.
+ *
+ * Clients send parameters and fields that Confluent ignores. So a call is refused only for what Confluent would obey on
+ * the same path, and kaas cannot.
+ */
 
 import { nextTurn } from "../base/clock.ts";
 import { version as kaasVersion } from "../base/version.ts";
@@ -6,7 +11,6 @@ import type { Access } from "../security/authorization/authorizer.ts";
 import { refuseCall, type RegistryCall, type RegistryReply } from "./api.ts";
 import { type Config, parseBody } from "./bodies.ts";
 import { schemaTypes } from "./formats/parsed_schema.ts";
-import { parseQuery } from "./parameters.ts";
 import type { Registry } from "./registry.ts";
 import { RestCall } from "./rest_call.ts";
 import type { ScopeSettings, StoredVersion } from "./store.ts";
@@ -90,7 +94,10 @@ const resources: Readonly<Record<string, Resource>> = {
   "subjects/*/metadata": { GET: latestWithMetadata },
   "subjects/*/versions": { GET: listVersions, POST: register },
   "subjects/*/versions/*": {
-    GET: async (call) => call.describe(await call.version()),
+    async GET(call) {
+      refuseTagSearch(call);
+      return call.describe(await call.version());
+    },
     DELETE: async (call) => (await deleteVersions(call))[0],
   },
   "subjects/*/versions/*/schema": { GET: async (call) => schemaText(call, await call.version()) },
@@ -163,6 +170,16 @@ export async function answerCall(
   return { status: 200, body: typeof answer === "string" ? answer : JSON.stringify(answer), lasts };
 }
 
+/** Confluent's Python client writes `deleted_only` for `deletedOnly`. */
+function parseQuery(text: string): URLSearchParams {
+  const camelCase = (name: string) => name.replace(/_([a-z])/g, (_, letter) => letter.toUpperCase());
+  return new URLSearchParams(Array.from(new URLSearchParams(text), ([name, value]) => [camelCase(name), value]));
+}
+
+function refuseTagSearch(call: RestCall): void {
+  if (call.request.query.get("findTags")) call.refuseParameter("findTags");
+}
+
 function decoded(segment: string): string {
   try {
     return segment.includes("%") ? decodeURIComponent(segment) : segment;
@@ -176,6 +193,7 @@ function distinct(call: RestCall, items: readonly unknown[]): Promise<string> {
 }
 
 function describeId(call: RestCall): Promise<string> {
+  refuseTagSearch(call);
   const [version] = call.versionsOfId();
   const maxId = () => call.registry.store.nextId(version.schema.context) - 1;
   return call.describe(version, call.flag("fetchMaxId") ? { maxId: maxId() } : undefined);
@@ -231,6 +249,7 @@ function listSchemas(call: RestCall): Promise<string> {
 }
 
 function listVersions(call: RestCall): Promise<string> {
+  if (call.flag("deletedAsNegative")) call.refuseParameter("deletedAsNegative");
   const versions = call.registry.versions(call.subject("Describe"), call.lists({ isDeleted: true }));
   return call.page(versions, (one) => call.lists(one) ? [one.version] : []);
 }
@@ -261,6 +280,15 @@ async function latestWithMetadata(call: RestCall): Promise<string> {
 
 async function register(call: RestCall): Promise<string> {
   const submission = call.submission(call.subject("Write"));
+  const { schemaType, schemaTagsToAdd, schemaTagsToRemove, propagateSchemaTags } = submission.body;
+  if (schemaTagsToAdd?.length || schemaTagsToRemove?.length || propagateSchemaTags) {
+    refuseCall(
+      "INVALID_SCHEMA",
+      "kaas does not support changing tags; write them into the schema, or into metadata.tags",
+    );
+  }
+  // The answer would check this only after the registration.
+  call.checkFormat(() => schemaType);
   if (call.flag("force")) {
     refuseCall("BAD_REQUEST", "kaas does not support forced registration; set the level NONE, or the mode IMPORT");
   }

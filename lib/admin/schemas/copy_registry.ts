@@ -3,6 +3,7 @@
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
 import { ignoreMissing, type RegisteredSchema, RegistryCode, RegistryError } from "../../registry/api.ts";
+import { isConfigField } from "../../registry/bodies.ts";
 import {
   contextNamed,
   GLOBAL_SCOPE,
@@ -166,6 +167,11 @@ async function guessedScopes(source: RegistryClient): Promise<string[]> {
 async function importConfig(registry: RegistryClient, scope: string, config: object): Promise<string[]> {
   const problems: string[] = [];
   for (const [field, value] of Object.entries(config).filter(([, value]) => value !== null)) {
+    // The registry would ignore the field, but the source may obey it.
+    if (!isConfigField(field)) {
+      problems.push(`the config of ${scope || "the registry"}: kaas does not know ${field}`);
+      continue;
+    }
     await registry.call("PUT", restPath`/config/${scope}`, { [field]: value }).catch((error) => {
       if (!(error instanceof RegistryError && error.status === 422)) throw error;
       problems.push(`the config of ${scope || "the registry"}: ${error.message}`);

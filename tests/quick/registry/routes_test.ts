@@ -290,10 +290,36 @@ registryTest("The registry applies query parameters such as ruleType, aliases an
   assert.match((await rest.ok("GET /v1/metadata/version")).version, /^\d+\./);
 });
 
-registryTest("The registry rejects unsupported parameters, tags and configs, and invalid rule sets", async (rest) => {
-  for (const query of ["findTags=PII", "format=ignore_extensions", "deleted=1", "limit=many"]) {
-    await rest.refuses(400, `GET /schemas?${query}`, undefined, new RegExp(query));
+registryTest("The registry ignores unknown parameters and values, and parameters of other paths", async (rest) => {
+  await rest.register("s", FIRST);
+  const version = await rest.ok("GET /subjects/s/versions/1");
+  for (const query of ["name=a.proto", "format=new", "format=ignore_extensions", "referenceFormat=new", "limit=many"]) {
+    await rest.is(`GET /subjects/s/versions/1?${query}`, version);
   }
+  for (const query of ["findTags=PII", "deletedOnly=1"]) await rest.is(`GET /subjects?${query}`, ["s"]);
+});
+
+registryTest("The registry ignores unknown body fields, and tags outside a registration", async (rest) => {
+  await rest.ok("PUT /config/s", { compatibility: "FULL", subject: "s" });
+  await rest.is("GET /config/s", { compatibilityLevel: "FULL" });
+  await rest.register("s", FIRST, { guid: "none", deleted: 0, ruleSet: { domainRules: [{ name: "a", rank: 1 }] } });
+  const tagged = submitted(FIRST, { schemaTagsToAdd: [{ tags: ["PII"] }], propagateSchemaTags: true });
+  assert.deepEqual((await rest.ok("POST /subjects/s", tagged)).ruleSet, { domainRules: [{ name: "a" }] });
+  assert.deepEqual(await rest.ok("POST /compatibility/subjects/s/versions", tagged), { is_compatible: true });
+});
+
+registryTest("The registry rejects unsupported parameters, tags and configs, and invalid rule sets", async (rest) => {
+  const message = submitted("message A {}", PROTOBUF);
+  await rest.ok("POST /subjects/p/versions", message);
+  const paths = [
+    "/schemas/ids/1?findTags=PII",
+    "/subjects/p/versions/1?findTags=PII",
+    "/schemas/ids/1?format=ignore_extensions",
+    "/subjects/p/versions?deletedAsNegative=true",
+    "/schemas?limit=many",
+  ];
+  for (const path of paths) await rest.refuses(400, `GET ${path}`, undefined, new RegExp(path.split("?")[1]));
+  await rest.refuses(400, "POST /subjects/s/versions?format=ignore_extensions", message);
   await rest.refuses(400, "POST /subjects/s/versions?force=true", submitted(FIRST));
   for (
     const more of [{ schemaTagsToAdd: [{ tags: ["PII"] }] }, { schemaTagsToRemove: [{}] }, {
@@ -302,7 +328,7 @@ registryTest("The registry rejects unsupported parameters, tags and configs, and
   ) {
     await rest.refuses(42201, "POST /subjects/s/versions", submitted(FIRST, more), /tags/);
   }
-  for (const config of [{ validateFields: true }, { compatibilityPolicy: "LENIENT" }, { compatibilty: "NONE" }]) {
+  for (const config of [{ validateFields: true }, { compatibilityPolicy: "LENIENT" }, { aliasForDeks: "a" }]) {
     await rest.refuses(42203, "PUT /config", config);
   }
   const rule = (mode: string) => ({ name: "a", mode });
@@ -314,7 +340,7 @@ registryTest("The registry rejects unsupported parameters, tags and configs, and
     await rest.refuses(42210, "POST /subjects/s/versions", submitted(FIRST, { ruleSet }));
     await rest.refuses(42210, "PUT /config", { defaultRuleSet: ruleSet });
   }
-  await rest.is("GET /subjects", []);
+  await rest.is("GET /subjects", ["p"]);
   await rest.register("s", FIRST, { schemaTagsToAdd: [], ruleSet: { migrationRules: [rule("UPGRADE")] } });
 });
 

@@ -143,7 +143,7 @@ Deno.test("kaas schemas import keeps a Confluent registry's IDs and settings, an
     "/schemas/ids/9": { maxId: 20 },
     "/schemas": [{ subject: "a", aliases: ["short"] }],
     "/config/short": { alias: "a" },
-    "/config/a": { validateFields: true, compatibilityLevel: "FULL" },
+    "/config/a": { validateFields: true, novel: 1, compatibilityLevel: "FULL" },
   };
   await using source = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, ({ url }) => {
     const answer = answers[new URL(url).pathname];
@@ -153,7 +153,7 @@ Deno.test("kaas schemas import keeps a Confluent registry's IDs and settings, an
   const run = () => commandsOf(target)(`schemas import http://127.0.0.1:${source.addr.port}`);
   const { code, err } = await run().ended;
   assert.equal(code, 1);
-  assert.match(err, /these: version 2 of a \(ID 9\): schemaType.*config of a: validateFields/);
+  assert.match(err, /these: version 2 of a \(ID 9\): schemaType.*config of a: validateFields.*not know novel/);
   const rest = Rest.of(target.broker);
   await rest.is("GET /subjects/short/versions", [1, 3]);
   await rest.is("GET /config/a", { compatibilityLevel: "FULL" });
