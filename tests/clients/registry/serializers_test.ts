@@ -156,3 +156,27 @@ Deno.test("Records with schemas round-trip between client serializers and kaas t
     assert.deepEqual((await broker.search({})).messages.map(({ value }) => JSON.parse(value!.text)), expected);
   });
 });
+
+// This client neither writes nor reads Protobuf's message indexes, so it cannot take part in the test above.
+Deno.test(
+  "KafkaJS's registry client registers and reads schemas with references",
+  needs("schemas-kafkajs"),
+  async () => {
+    await using broker = await startServed();
+    const url = broker.registryUrl;
+    const message =
+      'syntax = "proto3"; package shop; import "shop/city.proto"; message Order { string id = 1; City to = 2; }';
+    const tasks = await Array.fromAsync(FORMATS, async (type) => {
+      const { name, city, order } = formats[type];
+      // The client finds a referenced JSON schema by its `$id`.
+      await Rest.at(url).register(type, type === "JSON" ? { ...formats.JSON.city, $id: name } : city, {
+        schemaType: type,
+      });
+      const schema = type === "PROTOBUF" ? message : order("string", false);
+      return { url, type, topic: type, value: OLD, ...submitted(schema, uses(name, type)) };
+    });
+    const written = await resultsOf<Written>("schemas-kafkajs", "write", tasks);
+    const read = await resultsOf("schemas-kafkajs", "read", written.map(({ data }) => ({ url, data })));
+    assert.deepEqual(read, [OLD, OLD, OLD]);
+  },
+);
