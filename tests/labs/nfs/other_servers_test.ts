@@ -5,9 +5,9 @@ import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { survivesServerReboots } from "./failure_cases.ts";
 import { checkAsPair } from "./healthy_cases.ts";
+import { MOUNT } from "./lab/lab.ts";
 import { TIMEOUT_MS } from "./lab/lab_cluster.ts";
 import { checkVolumeOnVersion4, labTest, LONG_LEASE_SECONDS, openHandles, powerCut, staleCaches } from "./suite.ts";
-import { MOUNT } from "./lab/lab.ts";
 
 const current = { kernel: "current", leaseSeconds: LONG_LEASE_SECONDS } as const;
 const cases = {

@@ -16,6 +16,7 @@ import { offsetCommitRequest, offsetCommitResponse } from "../../../lib/protocol
 import { offsetFetchRequest, offsetFetchResponse } from "../../../lib/protocol/messages/offset_fetch.ts";
 import { checkBatch } from "../../../lib/protocol/records/batch.ts";
 import { ZERO_UUID } from "../../../lib/protocol/schema.ts";
+import { DiskError } from "../../../lib/volume/disk/disk.ts";
 import { loggedLines } from "../../quick/network/server/toy_broker.ts";
 import { damage, HookedDisk } from "../../quick/storage/support.ts";
 import { steadyClock } from "../../support/brokers/steady_clock.ts";
@@ -25,7 +26,6 @@ import { commitOf } from "../../support/groups/group_requests.ts";
 import { tryAdmin } from "../../support/processes/admin.ts";
 import { until } from "../../support/processes/broker_process.ts";
 import { temporaryFolder } from "../../support/volumes/temporary_folder.ts";
-import { DiskError } from "../../../lib/volume/disk/disk.ts";
 
 const PARTITIONS = [0, 1];
 const ERROR_LASTS_MS = 200;
