@@ -36,6 +36,20 @@ jobs:
     uses: ./.github/workflows/task.yaml
     with: { task: "test:ci" }
 
+  container:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: sudo apt-get update && sudo apt-get install --yes kcat
+      - run: docker build -t kaas .
+      - name: Start the README's container, and write and read a record from outside
+        run: |
+          docker run -p 9092:9092 -v kaas-data:/data kaas &
+          timeout 60 sh -c 'until kcat -b localhost:9092 -L; do sleep 1; done'
+          echo hello | kcat -b localhost:9092 -P -t greetings
+          test "$(kcat -b localhost:9092 -C -t greetings -e -q)" = hello
+
   full:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     name: full (${{ matrix.name }})
@@ -88,7 +102,7 @@ jobs:
 
   release:
     if: github.ref_type == 'tag'
-    needs: [full, labs]
+    needs: [container, full, labs]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:

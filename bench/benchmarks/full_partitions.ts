@@ -5,7 +5,7 @@ import { Lab } from "../../tests/labs/nfs/lab/lab.ts";
 import { DATA, LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { bootstrapOf, type Brokers, kaasCommand, withBrokers } from "../support/brokers.ts";
 import { baselineFlag, numberFlag, roundsFlag } from "../support/flags.ts";
-import { findTools, kload, output, pause, secondsOf, type Tools } from "../support/tools.ts";
+import { evictScript, findTools, kload, output, pause, secondsOf, type Tools } from "../support/tools.ts";
 
 const RECORDS_PER_MB = 10;
 const TIMEOUT_SECONDS = 900;
@@ -89,8 +89,4 @@ async function nfsSite(lab: Lab, baseline?: string): Promise<Site> {
     },
     ioCounters: () => broker.guest.sh("cat /proc/$(cat /run/kaas.pid)/io"),
   };
-}
-
-function evictScript(dataFolder: string): string {
-  return `for file in '${dataFolder}'/t/*/*.log; do dd if="$file" iflag=nocache count=0 status=none; done`;
 }

@@ -4,10 +4,12 @@ import { cpus, totalmem } from "node:os";
 import { Argument, Command } from "@commander-js/extra-typings";
 import { version } from "../../lib/base/version.ts";
 import { readSource } from "../../tests/support/source/source_files.ts";
+import type { Results } from "../results/figures.ts";
 import { keyed, keyedNfs, keyedRate } from "../results/keyed.ts";
-import { busyFailover, large, restart } from "../results/many_partitions.ts";
+import { busyFailover, fullFailover, smallFailover } from "../results/lost_broker.ts";
+import { large, restart } from "../results/many_partitions.ts";
 import { nodes } from "../results/nodes.ts";
-import { labelOf, resultFiles, type Results } from "../results/page.ts";
+import { labelOf, resultFiles } from "../results/page.ts";
 import { inThreeRounds, type Measure } from "../results/rows.ts";
 import { failover, local, nfs, queues, start, sync } from "../results/sections.ts";
 import { withBrokers } from "../support/brokers.ts";
@@ -23,6 +25,8 @@ const sections: Record<string, Measure> = {
   "keyed-nfs": inThreeRounds(keyedNfs),
   failover,
   "busy-failover": inThreeRounds(busyFailover),
+  "small-failover": inThreeRounds(smallFailover),
+  "full-failover": inThreeRounds(fullFailover),
   nodes: inThreeRounds(nodes),
   sync: inThreeRounds(sync),
   start,

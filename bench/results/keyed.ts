@@ -5,7 +5,7 @@ import { LabCluster } from "../../tests/labs/nfs/lab/lab_cluster.ts";
 import { startKafkaBeside } from "../benchmarks/nfs.ts";
 import { bootstrapOf } from "../support/brokers.ts";
 import { kload, touchMemory } from "../support/tools.ts";
-import { DEFAULTS, KAAS, REPLICATED } from "./page.ts";
+import { DEFAULTS, KAAS } from "./figures.ts";
 import { eachCluster, type Measure, Rows } from "./rows.ts";
 
 /** Flags of kload. Its records go round the partitions, as records with many keys do. */
@@ -55,21 +55,20 @@ export const keyedRate: Measure = async ({ tools, brokers, isSmall }) => {
   const rows = new Rows();
   const partitions = isSmall ? 10 : 1000;
   if (!isSmall) await touchMemory(brokers.folder("memory"), 4 * 2 ** 30);
-  await eachCluster(tools, [KAAS, DEFAULTS, REPLICATED], async (column, members) => {
+  await eachCluster(tools, [KAAS, DEFAULTS], async (column, members) => {
     const run = async (rate: number, seconds: number) => {
-      const load = `${keyedLoad(partitions, rate, isSmall ? 0.05 : seconds)} --replication ${members.length}`;
+      const load = keyedLoad(partitions, rate, isSmall ? 0.05 : seconds);
       const { ack_ms } = await kload(tools, bootstrapOf(members), load);
       console.error(`${column}: ${rate} records/s for ${seconds} s: p99 ${ack_ms.p99} ms`);
       return ack_ms;
     };
-    await run(5000, 8 * members.length);
+    await run(5000, 8);
     rows.add(column, { name: "Latency at 1,000/s, median", unit: "ms", partitions }, (await run(1000, 5)).p50);
     const rate = await highestRate(async (rate, seconds) => (await run(rate, seconds)).p99 < P99_LIMIT_MS);
     rows.add(column, { name: `Highest rate with p99 under ${P99_LIMIT_MS} ms`, unit: "records/s", partitions }, rate);
   });
-  const note = `The keyed load at other rates. The highest rate held for ${RUN_SECONDS} s; 0 means that none did. ` +
-    "One pause of the machine can fail a rate, so this figure can differ twofold or more between runs. " +
-    `${REPLICATED} is three brokers on the same cores and disk, with \`min.insync.replicas=2\` and no sync.`;
+  const note = `The keyed load at other rates. The highest rate held for ${RUN_SECONDS} s. ` +
+    "One pause of the machine can fail a rate, so this figure can differ twofold or more between runs.";
   return { title: "Highest keyed rate", note, figures: rows.all };
 };
 

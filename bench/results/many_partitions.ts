@@ -2,14 +2,13 @@
 
 import { createTopicsRequest, createTopicsResponse } from "../../lib/protocol/messages/create_topics.ts";
 import { RawClient } from "../../tests/support/clients/raw_client.ts";
-import { bootstrapOf, type ClusterMember, withBrokers } from "../support/brokers.ts";
+import { bootstrapOf, type ClusterMember } from "../support/brokers.ts";
 import { createTopic } from "../support/create_topic.ts";
 import { failoverSeconds, writeToAll, writtenBack } from "../support/many_partitions.ts";
 import { moveTo } from "../support/move_to.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { cpuSeconds, output, pause, secondsOf } from "../support/tools.ts";
-import { KEYED } from "./keyed.ts";
-import { DEFAULTS, KAAS } from "./page.ts";
+import { DEFAULTS, KAAS } from "./figures.ts";
 import { eachCluster, type Measure, Rows } from "./rows.ts";
 
 const TIMEOUT_MS = 300_000;
@@ -33,34 +32,6 @@ export const restart: Measure = async ({ tools, isSmall }) => {
   });
   const note = "One broker with 500 topics. The time runs until librdkafka has written a record to each partition.";
   return { title: "Restart with many partitions", note, figures: rows.all };
-};
-
-export const busyFailover: Measure = async ({ tools, isSmall }) => {
-  const rows = new Rows();
-  const partitions = isSmall ? 10 : 1000;
-  for (const [name, signal] of [["Failover", "SIGSTOP"], ["Controlled shutdown", "SIGTERM"]] as const) {
-    await withBrokers(tools, async (brokers) => {
-      const members = await brokers.kaasCluster("kaas", 3);
-      const [victim, ...others] = members;
-      await createLedBy(victim, "busy", partitions);
-      await writeToAll([victim], "busy");
-      const args = `latency ${KEYED} --topic busy --rate 10000 --duration 10m --brokers ${bootstrapOf(members)}`;
-      const load = new Deno.Command(tools.kload, { args: args.split(" "), stdout: "null" }).spawn();
-      try {
-        await pause(isSmall ? 500 : 15_000);
-        Deno.kill(victim.pid, signal);
-        rows.add(KAAS, { name, unit: "s", partitions }, await secondsOf(() => writeToAll(others, "busy")));
-      } finally {
-        load.kill("SIGKILL");
-        await load.status;
-        members.forEach((one) => one.kill());
-      }
-    });
-  }
-  const note = "Three brokers with default sessions. One leads all partitions of the keyed load, and gets SIGSTOP or " +
-    "SIGTERM. The time runs until the others have acknowledged a record in each partition. In a controlled shutdown, " +
-    "the broker meanwhile serves the partitions that have not moved yet.";
-  return { title: "Losing a busy broker", note, figures: rows.all };
 };
 
 export const large: Measure = async ({ brokers, isSmall }) => {

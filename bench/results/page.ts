@@ -1,38 +1,10 @@
 /** Turns `figures.json` into `bench/results.md` and its charts. Pure. */
 
 import { median } from "../support/tools.ts";
+import { DEFAULTS, type Figure, FSYNC, KAAS, type Results } from "./figures.ts";
 
-/** The names of the compared brokers. */
-export const KAAS = "kaas";
-export const FSYNC = "Kafka with fsync";
-export const DEFAULTS = "Kafka's defaults";
-export const REPLICATED = "Kafka with three replicas";
-
-export interface Figure {
-  readonly name: string;
-  /** More is better if the unit ends with `/s`, and otherwise less. */
-  readonly unit: string;
-  /** Set where the number of partitions is the subject. */
-  readonly partitions?: number;
-  /** The result of each round, by broker or another heading of a column. */
-  readonly rounds: Record<string, number[]>;
-}
-
-export interface Section {
-  readonly title: string;
-  /** What was measured, and how. Markdown. */
-  readonly note: string;
-  readonly figures: readonly Figure[];
-}
-
-/** By section name. `measured` says when and where. */
-export type Results = Record<string, Section & { readonly measured: string }>;
-
-/** The figures in the README's chart, from these sections. */
-const SUMMARY = {
-  sections: ["local", "failover"],
-  names: /^(Write, (large|16)|Latency.*median|Read|Create|Memory|Failover)/,
-};
+/** The figures of the section `local` that are in the README's chart. */
+const SUMMARY = /^(Write, (large|16)|Latency.*median|Read|Create|Memory)/;
 const COLOURS = { [FSYNC]: "#1f6feb", [DEFAULTS]: "#d97706" };
 const LINE_COLOURS = { [KAAS]: "#1a7f37", [DEFAULTS]: COLOURS[DEFAULTS] };
 const WIDTH = 800;
@@ -47,9 +19,7 @@ const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 }).forma
 
 /** Returns the generated files, by their paths in the repository. */
 export function resultFiles(results: Results): Map<string, string> {
-  const summary = SUMMARY.sections.flatMap((name) => results[name]?.figures ?? []).filter(({ name }) =>
-    SUMMARY.names.test(name)
-  );
+  const summary = results.local.figures.filter(({ name }) => SUMMARY.test(name));
   const files = new Map([["bench/results/summary.svg", svg(chart(summary), ...plotsOf(results.keyed?.figures ?? []))]]);
   const parts = [
     "# Benchmark results",

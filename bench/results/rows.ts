@@ -2,7 +2,7 @@
 
 import { type Brokers, type ClusterMember, withBrokers } from "../support/brokers.ts";
 import { output, type Tools } from "../support/tools.ts";
-import { DEFAULTS, type Figure, KAAS, REPLICATED, type Section } from "./page.ts";
+import { DEFAULTS, type Figure, KAAS, type Section } from "./figures.ts";
 
 /** With `isSmall`, a section only shows that it runs. */
 export type Measure = (bench: { tools: Tools; brokers: Brokers; isSmall: boolean }) => Promise<Section>;
@@ -38,7 +38,6 @@ export function inThreeRounds(measure: Measure): Measure {
 const CLUSTERS = {
   [KAAS]: (brokers: Brokers) => brokers.kaasCluster("kaas", 1),
   [DEFAULTS]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 1, "default"),
-  [REPLICATED]: (brokers: Brokers) => brokers.kafkaCluster("kafka", 3, "default", ["min.insync.replicas=2"]),
 };
 
 /** Runs `measure` against each cluster, which has the machine to itself. */

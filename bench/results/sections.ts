@@ -16,7 +16,7 @@ import { type ClusterMember, kaasCommand } from "../support/brokers.ts";
 import { repeat, startKaas, startKafka } from "../support/start_times.ts";
 import { leadersOf } from "../support/steady_producer.ts";
 import { kload, output, pause, slowSyncs, type Tools, touchMemory } from "../support/tools.ts";
-import { DEFAULTS, type Figure, FSYNC, KAAS } from "./page.ts";
+import { DEFAULTS, type Figure, FSYNC, KAAS } from "./figures.ts";
 import type { Measure } from "./rows.ts";
 
 /** For each scenario of kload: name, unit and path in kload's result of the figures that it gives. */

@@ -120,14 +120,21 @@ export class Brokers {
     return await knowEachOther(await Promise.all(members));
   }
 
-  /** Starts several nodes of Apache Kafka, each broker and controller; resolves when all answer. */
-  async kafkaCluster(name: string, count: number, mode: KafkaMode, settings: readonly string[] = []) {
+  /** Starts several brokers of Apache Kafka, of which the first `controllers` are controllers too; resolves when all answer. */
+  async kafkaCluster(
+    name: string,
+    count: number,
+    mode: KafkaMode,
+    settings: readonly string[] = [],
+    { controllers = count } = {},
+  ) {
     const ports = Array.from({ length: count }, freePort);
-    const voters = ports.map((port, at) => `${at + 1}@127.0.0.1:${port + 10_000}`).join();
+    const voters = ports.slice(0, controllers).map((port, at) => `${at + 1}@127.0.0.1:${port + 10_000}`).join();
     const members = ports.map(async (port, at): Promise<ClusterMember> => {
       const nodeId = at + 1;
       const folder = this.folder(`${name}-${at + 1}`);
       const own = [`node.id=${nodeId}`, `controller.quorum.voters=${voters}`, ...settings];
+      if (at >= controllers) own.push("process.roles=broker", `listeners=PLAINTEXT://127.0.0.1:${port}`);
       const start = async () => Number(await output(this.tools.kafka, ["start", String(port), folder, mode, ...own]));
       let pid = await start();
       this.#stops.push(() => endProcess(pid));
@@ -139,7 +146,7 @@ export class Brokers {
         get pid() {
           return pid;
         },
-        kill: () => Deno.kill(pid, "SIGKILL"),
+        kill: () => void (isAlive(pid) && Deno.kill(pid, "SIGKILL")),
         async restart() {
           await endProcess(pid);
           pid = await start();
@@ -155,18 +162,19 @@ export class Brokers {
   }
 }
 
+function isAlive(pid: number): boolean {
+  try {
+    return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));
+  } catch {
+    return false;
+  }
+}
+
 /** SIGTERM, and SIGKILL where that is not obeyed for long. Resolves when the process, which is not our child, is gone. */
 export async function endProcess(pid: number): Promise<void> {
-  const isAlive = () => {
-    try {
-      return !/^State:\s+Z/m.test(Deno.readTextFileSync(`/proc/${pid}/status`));
-    } catch {
-      return false;
-    }
-  };
-  if (!isAlive()) return;
+  if (!isAlive(pid)) return;
   Deno.kill(pid, "SIGTERM");
-  for (const began = performance.now(); isAlive();) {
+  for (const began = performance.now(); isAlive(pid);) {
     if (performance.now() - began > 3 * STOP_WITHIN_MS) Deno.kill(pid, "SIGKILL");
     await new Promise((resolve) => setTimeout(resolve, 20));
   }

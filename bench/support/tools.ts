@@ -99,3 +99,8 @@ export async function slowSyncs(folder: string, ms: number): Promise<string[]> {
   await output("cc", ["-O2", "-shared", "-fPIC", "-o", library, `${toolsFolder}slow_sync.c`]);
   return ["env", `LD_PRELOAD=${library}`, `SLOW_SYNC_MS=${ms}`];
 }
+
+/** Returns a shell script that drops the segments of kaas's topic `t` from the page cache. */
+export function evictScript(dataFolder: string): string {
+  return `for file in '${dataFolder}'/t/*/*.log; do dd if="$file" iflag=nocache count=0 status=none; done`;
+}

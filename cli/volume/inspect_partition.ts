@@ -149,7 +149,7 @@ function sayText(
     `segments        ${live} live (${sizeText(inspection.liveBytes)}), ${inspection.segments.length - live} dead ` +
     `(${sizeText(inspection.deadBytes)}), ${inspection.foreign.length} unrecognized files`,
     `log start       ${inspection.logStartOffset}`,
-    `high watermark  ${inspection.highWatermark ?? "not known"} (manifest)`,
+    `high watermark  ${highWatermarkText(inspection, verification)}`,
     ...inspection.wal ? [`newest records  may be only in the write-ahead log ${inspection.wal}`] : [],
     "",
   ];
@@ -161,6 +161,18 @@ function sayText(
   saySection(terminal, "findings", inspection.findings);
   saySection(terminal, "a takeover would", inspection.takeover);
   if (verification !== null) sayVerification(terminal, inspection.folder, verification);
+}
+
+/** The manifest is current only after a clean close. */
+function highWatermarkText(
+  { highWatermark, openUnderEpoch, wal }: Inspection,
+  verification: PartitionVerification | null,
+): string {
+  if (highWatermark !== null && openUnderEpoch === null) return `${highWatermark} (manifest)`;
+  if (verification) return `${wal ? "at least " : ""}${verification.logEndOffset} (end of the segments)`;
+  return `${
+    highWatermark === null ? "not known" : `at least ${highWatermark}`
+  } (manifest); --verify reads the segments`;
 }
 
 function segmentTable({ segments }: PartitionInspection): string {

@@ -36,3 +36,8 @@ export async function bundleForCompiling(): Promise<(...flags: string[]) => stri
   const included = (await bundle("dist")).map((path) => `--include=${path}`);
   return (...flags) => ["compile", ...runtimeFlags, ...included, ...flags, "dist/main.js"];
 }
+
+/** Whether the error output of `deno compile` says that Deno's runtime, denort, could not be downloaded. */
+export function lacksRuntime(stderr: string): boolean {
+  return stderr.includes("Setting up base binary");
+}

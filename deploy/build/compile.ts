@@ -1,6 +1,14 @@
 /** `deno task compile [FILE]`: makes the executable, `./kaas` by default. The bundle that it holds stays in `dist/`. */
 
-import { bundleForCompiling, deno } from "./bundle.ts";
+import { bundleForCompiling, lacksRuntime } from "./bundle.ts";
+
+const NO_RUNTIME = "cannot download Deno's runtime: set HTTPS_PROXY, set DENORT_BIN to a denort " +
+  `${Deno.version.deno}, or make the npm package instead with "deno task npm"`;
 
 const [output = "kaas"] = Deno.args;
-deno(...(await bundleForCompiling())(`--output=${output}`));
+const compiling = await bundleForCompiling();
+const { code, stderr } = await new Deno.Command(Deno.execPath(), { args: compiling(`--output=${output}`) }).output();
+const messages = new TextDecoder().decode(stderr);
+if (code === 0) console.log(`made ${output}`);
+else console.error(lacksRuntime(messages) ? NO_RUNTIME : messages);
+Deno.exit(code);

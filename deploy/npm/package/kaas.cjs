@@ -1,15 +1,13 @@
 #!/usr/bin/env node
-// The command `kaas`. Without arguments, it starts a broker.
+// The command `kaas`.
 
 const { constants } = require("node:os");
 const process = require("node:process");
 const { spawnDeno } = require("./runtime.cjs");
 
-const args = process.argv.slice(2);
-if (args.length === 0) args.push("broker");
 process.env.KAAS_PARENT_PID = String(process.pid);
 
-const child = spawnDeno("kaas/main.js", args, { stdio: "inherit" });
+const child = spawnDeno("kaas/main.js", process.argv.slice(2), { stdio: "inherit" });
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
   // On Windows the child gets Ctrl-C from the console, and any kill would end it at once.
   process.on(signal, () => process.platform === "win32" || child.kill(signal));

@@ -405,5 +405,6 @@ Deno.test("The README's commands work as written", { ignore: options.ignore || !
       until grep -qs 'controller started' ${log}; do kill -0 $!; sleep 0.1; done
       ${others.join("\n")}`);
     assert.match(output, /^hello\n.*greetings/s);
+    assert.match(output, /^log start +0\nhigh watermark +1 /m);
   });
 });

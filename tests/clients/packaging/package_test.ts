@@ -113,6 +113,10 @@ async function commandLine(t: Deno.TestContext, project: NpmProject): Promise<vo
     assert.equal(await project.says(/Try: +(echo hello \| npx kaas .*)/.exec(broker.log())![1]), "hello\n");
   });
 
+  await t.step("a bare kaas prints the help", async () => {
+    assert.match(await says("kaas 2>&1 || true"), /Usage: kaas/);
+  });
+
   await t.step("serves the console at the logged URL", () => checkConsole(/Console: +(\S+)/.exec(broker.log())![1]));
 
   await t.step("serves the schema registry at the logged URL, and produce and consume use it", async () => {

@@ -44,7 +44,8 @@ export async function compileExecutable(): Promise<Executable | null> {
     return { path, folder, sources: await bundledSources(), remove };
   }
   temporary.remove();
-  const lacksRuntime = !Deno.env.get("DENORT_BIN") && compilerOutput.includes("Setting up base binary");
+  const lacksRuntime = !Deno.env.get("DENORT_BIN") &&
+    /cannot download Deno's runtime|Setting up base binary/.test(compilerOutput);
   if (!lacksRuntime) throw new Error(`deno task compile failed:\n${compilerOutput}`);
   console.error("tests: IGNORED: the executable: deno compile cannot download its runtime; set DENO and DENORT_BIN");
   return null;
