@@ -20,8 +20,10 @@ Deno.test("Write delegations are reported once, only for several machines, and a
   });
   const isReportedAfter = async (result: WriteDelegations) => {
     found = result;
-    clock.advance(600_000);
-    await nextTurn();
+    for (let minute = 0; minute < 12; minute++) {
+      clock.advance(60_000);
+      await nextTurn();
+    }
     return watch.problem !== null;
   };
   watch.start();
