@@ -92,7 +92,8 @@ function damageOf(disk: Disk, losses: readonly PartitionLoss[]): Damage {
   const { path } = readError;
   return {
     files: [path],
-    effect: `The file cannot be read. The repair renames it to *.damaged, for you to remove. ${lost}`,
+    effect: "The file cannot be read now. If the error may pass, do not repair: brokers keep trying. " +
+      `The repair renames the file to *.damaged, and brokers then go on without these records:${list}`,
     async repair() {
       await disk.rename(path, `${path}.damaged`);
       await disk.syncFolder(folderOf(path));

@@ -289,7 +289,9 @@ export class Backups {
     if (clock.monotonicMs() >= this.#ownershipCheckMs) await this.#checkOwnership();
     const { url, pins, lost, gaps, currentMs, sweptMs } = this.#backupLeader.state!;
     const isUrgent = isContinuous(config) && (this.#archiver.isBackupUrgent || lost.length > 0 && gaps.length === 0);
-    const waitMs = isUrgent ? Math.min(intervalMs, URGENT_MS) : intervalMs;
+    // Health reports these gaps until the next base backup, even if their cause has passed.
+    const hasPassingGaps = gaps.some(({ cause }) => cause === "unreadable" || cause === "offline");
+    const waitMs = Math.min(intervalMs, isUrgent ? URGENT_MS : Infinity, hasPassingGaps ? RETRY_MS : Infinity);
     if (intervalMs > 0 && (hasPassed(waitMs, currentMs) || url !== this.#url)) {
       await this.#backUp({}).catch(postpone);
     }

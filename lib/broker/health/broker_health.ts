@@ -39,6 +39,7 @@ export interface MonitoredNode {
   readonly assignment: AssignmentView;
   readonly topics: Topics;
   readonly storage: PartitionStorage;
+  readonly folders: { readonly unusable: readonly string[] };
   readonly lostFiles: Set<string>;
   /** What the settings give up, in a sentence each. */
   readonly risks: readonly string[];
@@ -142,6 +143,9 @@ export class BrokerHealth implements HealthSource {
         isOutage: true,
         text: "another site is being promoted, so no writes are acknowledged",
       });
+    }
+    for (const path of this.#node!.folders.unusable) {
+      problems.push({ check: "volume", isOutage: false, text: `data folder ${path} cannot be used; is it mounted?` });
     }
     for (const { problem } of this.#node!.delegations) {
       if (problem !== null) problems.push({ check: "volume", isOutage: false, text: problem });

@@ -195,6 +195,11 @@ export class DataFolders {
     return this.#others.length > 0 || this.#known.length > 0 || this.#mayLackFolders;
   }
 
+  /** The folders that had no valid identity file when they were last used. */
+  get unusable(): string[] {
+    return this.#others.filter(({ id }) => id === null).map(({ path }) => path);
+  }
+
   /** Returns whether a folder currently has a valid identity file. */
   async isUsable(path: string): Promise<boolean> {
     if (path === this.home) return true;

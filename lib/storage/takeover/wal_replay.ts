@@ -45,7 +45,8 @@ export async function readWalReplay({ fence, state, ...options }: WalReplayOptio
 }
 
 function unreadableText({ readError }: WalLoss, folder: string): string {
-  return `${readError!.path} cannot be read: put a good copy there, or ${repairAdviceAt(folder)}`;
+  const advice = `put a good copy there, or ${repairAdviceAt(folder)}`;
+  return `${readError!.path} cannot be read now, and kaas keeps trying; only if the error stays, ${advice}`;
 }
 
 /** Durably writes the WAL's records into the last segment, without a takeover. See {@link readWalReplay}. */

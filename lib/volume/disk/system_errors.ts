@@ -36,8 +36,13 @@ const NAMES: Readonly<Record<string, string>> = {
   "39": "ENOTEMPTY",
   "95": "EOPNOTSUPP",
   "116": "ESTALE",
+  "121": "EREMOTEIO",
   "122": "EDQUOT",
 };
+
+/** Since 6.19, Linux asks for directory delegations. Older versions of NFS-Ganesha reject that request as illegal. */
+const REMOTE_IO = "Remote I/O error; if the server is NFS-Ganesha, upgrade it, or set the kernel parameter " +
+  "nfsv4.directory_delegations=N on this machine";
 
 /** Returns the errno name, such as `ENOSPC`; null if the error has none. */
 export function systemCodeOf(error: unknown): string | null {
@@ -56,6 +61,7 @@ export function asDiskError(operation: string, path: string, error: unknown): Di
       cause: new Error("expected a regular file, not a pipe or device"),
     });
   }
+  if (systemCodeOf(error) === "EREMOTEIO") return new DiskError("io", operation, path, { cause: new Error(REMOTE_IO) });
   return new DiskError(kindOf(error), operation, path, { cause: error });
 }
 

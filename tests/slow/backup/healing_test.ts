@@ -365,3 +365,16 @@ for (const reader of ["a consumer", "the background verification"]) {
     await until(async () => !/cannot get records|damaged/.test(await health()), "health to recover");
   });
 }
+
+Deno.test("A passing read error that a base backup meets is not reported as a loss, and health recovers", async () => {
+  using store = temporaryFolder();
+  const disk = new HookedDisk();
+  await using wire = await WireBroker.start({ "backup.url": store.url, "backup.interval.ms": 3_600_000 }, { disk });
+  await backedUp(wire, "a");
+  await write(wire, "t", "bc", VALUE_BYTES);
+  disk.hook = failing("read", /\.log$/);
+  const { out, err } = await tryAdmin("backup run", wire);
+  assert.match(out + err, /its files could not be read/);
+  disk.hook = () => {};
+  await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover", 120_000);
+});

@@ -160,8 +160,16 @@ importTest(
     const said = await imported(ends, "--topics app-*,rates");
     assert.match(said, /not imported: another\.\n/);
     assert.doesNotMatch(said, /Streams/);
+    assert.match(await imported(ends, "--topics orders --dry-run"), /imported earlier and may be stale/);
   },
 );
+
+importTest("A cut-over refuses a --since that leaves out keys of a compacted topic", {}, async ({ source, ends }) => {
+  await source.createTopic("state", { "cleanup.policy": "compact" }, 2);
+  await source.append("state", { timestamp: Date.now() - 7_200_000, records: [{ key: "k", value: "v" }] });
+  await assertImportFails(/state: --since leaves out older keys/, ends, "--since 1h");
+  await imported(ends, "--since 3h");
+});
 
 importTest("A pattern that matches no topic is an error in --topics, and a warning in --exclude", {}, async (world) => {
   const { source, target, ends } = world;

@@ -7,7 +7,8 @@ import {
   alterPartitionReassignmentsResponse,
 } from "../../../lib/protocol/messages/alter_partition_reassignments.ts";
 import { askAny, TestCluster } from "../../support/brokers/cluster_load.ts";
-import { adminText } from "../../support/processes/admin.ts";
+import { WireBroker } from "../../support/brokers/wire_broker.ts";
+import { adminText, tryAdmin } from "../../support/processes/admin.ts";
 import {
   brokerIsKaas,
   brokersAreOwned,
@@ -105,3 +106,13 @@ Deno.test(
     await until(async () => await replicas() === "01,01,1,1", "the broker to be used");
   },
 );
+
+Deno.test("Health reports a second data folder that is not mounted, until it is back", async () => {
+  using root = temporaryFolder();
+  const [first, second, away] = ["first", "second", "away"].map((name) => `${root.path}/${name}`);
+  await using wire = await WireBroker.start({ "log.dirs": [first, second] });
+  await wire.restart(() => Deno.rename(second, away).then(() => Deno.mkdir(second)));
+  assert.match((await tryAdmin("health", wire)).out, /second cannot be used; is it mounted/);
+  await Deno.rename(away, second);
+  await until(async () => (await tryAdmin("health", wire)).code === 0, "health to recover");
+});

@@ -22,7 +22,7 @@ import {
   type SourceTopic,
 } from "./source.ts";
 import { type AccessChoice, readAccess, type SourceAccess } from "./source_access.ts";
-import { copiedTopics, examineCopy, FILES_AT_ONCE, standingsOf } from "./topic_copy.ts";
+import { copiedTopics, examineCopy, FILES_AT_ONCE, logConfigFor, standingsOf } from "./topic_copy.ts";
 
 export interface PlanOptions extends StateOptions, AccessChoice {
   readonly source: Source;
@@ -109,6 +109,12 @@ export async function planImport(options: PlanOptions): Promise<Plan> {
     if (found instanceof SourceProblem) problems.push(found.text);
     else settings.set(name, found);
   }
+  for (const { name, partitions } of free) {
+    const holdsState = settings.has(name) && logConfigFor(settings.get(name)!).compacts;
+    if (holdsState && partitions.some((key) => shareOf(key) < 1)) {
+      risks.push(`${name}: --since leaves out older keys of this compacted topic, which may be an application's state`);
+    }
+  }
   const known = [...listed, ...unselected, ...stored];
   const unmatched = (flag: string, patterns: readonly string[]) =>
     patterns.filter((pattern) => !known.some((name) => isSelected([pattern], name)))
@@ -166,7 +172,8 @@ async function sharesSince(source: Source, topics: readonly SourceTopic[], since
     const [start, first, end] = answers.map((all) => all.get(key)).map((one) =>
       one && "offset" in one ? one.offset : -1
     );
-    return first < 0 || end <= start ? 0 : (end - first) / (end - start);
+    if (end <= start) return 1;
+    return first < 0 ? 0 : (end - first) / (end - start);
   };
 }
 

@@ -22,7 +22,8 @@ export async function unselectedTopics(
     const one = standings.get(name)!;
     return one.kind !== "published" || !one.publication.isFinal || one.publication.origin.clusterId !== clusterId;
   });
-  if (left.length === 0) return [];
+  const warnings = findings("warning", streamsWarnings(groups, unselected, new Set(left)));
+  if (left.length === 0) return warnings;
   const copied = new Set(await copiedTopics(volume, { topics: left, excluded: [] }));
   const ofGroups = [];
   const withCopies = [];
@@ -36,13 +37,18 @@ export async function unselectedTopics(
   const more = others.length > MAX_OTHER_NAMES ? ` and ${others.length - MAX_OTHER_NAMES} more` : "";
   const names = [...ofGroups, ...withCopies, ...others.slice(0, MAX_OTHER_NAMES)].join(", ") + more;
   const advice = copied.size > 0 ? " A copy keeps its space and its name in kaas until --discard --topics NAME." : "";
-  const ofStreams = left.filter((name) => STREAMS_ENDING.test(name));
-  const warnings = groups.filter(({ groupId }) => ofStreams.some((name) => name.startsWith(`${groupId}-`)))
-    .map(({ groupId }) =>
-      `the group ${groupId} seems to be a Kafka Streams application, which loses its state unless ${groupId}-* is imported too`
-    );
-  return [
-    { kind: "note", text: `Not selected, and not imported: ${names}.${advice}` },
-    ...findings("warning", warnings),
-  ];
+  return [{ kind: "note", text: `Not selected, and not imported: ${names}.${advice}` }, ...warnings];
+}
+
+/** @param left those of the unselected topics that kaas does not have */
+function streamsWarnings(groups: readonly ObservedGroup[], unselected: readonly string[], left: Set<string>): string[] {
+  const ofStreams = unselected.filter((name) => STREAMS_ENDING.test(name));
+  return groups.flatMap(({ groupId }) => {
+    const own = ofStreams.filter((name) => name.startsWith(`${groupId}-`));
+    if (own.length === 0) return [];
+    const danger = own.some((name) => left.has(name))
+      ? `which loses its state unless ${groupId}-* is imported too`
+      : `whose state was imported earlier and may be stale; select ${groupId}-* too, so that it is compared`;
+    return `the group ${groupId} seems to be a Kafka Streams application, ${danger}`;
+  });
 }

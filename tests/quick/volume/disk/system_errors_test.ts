@@ -46,3 +46,9 @@ Deno.test("asDiskError returns a DiskError unchanged, and classifies unknown err
   assert.equal(asDiskError("read", "/y", new Deno.errors.BadResource("Bad resource ID")).kind, "closed");
   assert.equal(asDiskError("read", "/y", new Deno.errors.NotCapable("no read access")).kind, "permission");
 });
+
+Deno.test("EREMOTEIO comes with the way out for an old NFS-Ganesha", () => {
+  const { kind, cause } = asDiskError("stat", "/data", new Error("Remote I/O error (os error 121): stat '/data'"));
+  assert.equal(kind, "io");
+  assert.match(String(cause), /directory_delegations=N/);
+});

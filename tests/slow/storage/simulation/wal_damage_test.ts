@@ -177,8 +177,9 @@ Deno.test("An unreadable WAL file blocks only the partitions that need it", asyn
     const predicted = await lossesIn(world, successor.disk);
     for (const index of world.all) {
       const leading = successor.lead([index]);
-      if (predicted[index]) await assert.rejects(leading, /cannot be read: put a good copy there, or run kaas repair/);
-      else await leading.then(() => successor.check([index]));
+      if (predicted[index]) {
+        await assert.rejects(leading, /keeps trying; only if the error stays, .* or run kaas repair/);
+      } else await leading.then(() => successor.check([index]));
     }
     assert.equal(predicted[QUIET], undefined);
     const sweeper = world.node(0);
