@@ -20,6 +20,8 @@ export interface Section {
   readonly title: string;
   /** What was measured, and how. Markdown. */
   readonly note: string;
+  /** Set if the section is a row of the README's table of waits: what the lost broker had. */
+  readonly lostBroker?: { readonly partitions: number; readonly gigabytes: number };
   readonly figures: readonly Figure[];
 }
 

@@ -91,7 +91,8 @@ function section(title: string, fullLoad: Load, note: string): Measure {
         });
       }
     }
-    return { title, note, figures: rows.all };
+    const { partitions, gigabytes } = load;
+    return { title, note, lostBroker: { partitions, gigabytes }, figures: rows.all };
   };
 }
 

@@ -399,6 +399,7 @@ export class TransactionCluster implements Servers {
     return {
       addresses: () => alive().map((id) => ({ nodeId: id, host: "advertised", port: 1, rack: null })),
       nodeIds: alive,
+      registeredIds: alive,
       isAlive: (id) => alive().includes(id),
       isListed: (id) => alive().includes(id) && !this.#unreachable.has(id),
       isDrained: () => false,
