@@ -36,7 +36,8 @@ export function replaceFile(disk: Disk, path: string, bytes: Uint8Array): Promis
  * 2. Rename them over the targets, in order. A crash leaves each file with either its old or its new content.
  * 3. Sync the folder. The new contents are now durable.
  *
- * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced. The change lock passes its `fence` for step 2.
+ * `meanwhile` runs concurrently with step 1. If it fails, nothing is replaced. The change lock passes its `fence` for
+ * step 2.
  * @throws {DiskError} after a failure in step 2 or 3, a crash may leave each file with either content
  */
 export async function replaceFiles(

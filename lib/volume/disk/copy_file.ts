@@ -4,7 +4,9 @@ import { type Disk, DiskError, type FileHandle, type ReadOnlyDisk } from "./disk
 
 const PIECE_BYTES = 1 << 20;
 
-/** The bytes `[start, end)` of a file; by default all. `onPiece` may throttle. */
+/**
+ * The bytes `[start, end)` of a file; by default all. `onPiece` is awaited after each piece, so it can slow the copy.
+ */
 export interface CopiedRange {
   readonly start?: number;
   readonly end?: number;
@@ -40,13 +42,16 @@ export async function copyFile(disk: Disk, from: string, to: string, range: Copi
   await copyInto(disk, source, to, range).finally(() => source.close());
 }
 
-/** Like {@link FileHandle.read}. The file is open only meanwhile, so a slow reader keeps no removed file alive. */
+/**
+ * Opens a file, reads as {@link FileHandle.read} does, and closes the file. A slow reader that kept the file open would
+ * keep its space allocated after an unlink.
+ */
 export async function readAt(disk: ReadOnlyDisk, path: string, position: number, into: Uint8Array): Promise<number> {
   const file = await disk.open(path, "read");
   return await file.read(position, into).finally(() => file.close());
 }
 
-/** Links a file, or copies it if the volume has no hard links, or no more for this file. @throws {DiskError} */
+/** Hard-links a file. Copies it if the volume has no hard links, or the file has too many. @throws {DiskError} */
 export function linkOrCopy(disk: Disk, from: string, to: string): Promise<void> {
   return disk.link(from, to).catch((error) => {
     if (error instanceof DiskError && (error.kind === "permission" || error.kind === "io")) {

@@ -1,9 +1,10 @@
 /**
- * Finds out whether an NFS server delegates the files that a client writes, as current Linux does. No open flag
- * that a broker can use declines those delegations, so a dead machine would block its partitions for the NFS lease.
+ * Finds out whether an NFS server grants write delegations, as current Linux does. A broker cannot decline those, so a
+ * machine that dies would block its partitions until its NFS lease expires.
  *
- * kaas cannot read `/proc`, so it goes by time: opening a delegated file takes no round trip. O_DIRECT declines the
- * delegation, and gives the control. Measured ratios are 0.16 to 0.30 with a delegation, and 0.66 to 1.44 without.
+ * kaas cannot read `/proc`, so the probe measures time: opening a delegated file takes no round trip to the server. An
+ * open with O_DIRECT declines the delegation, and serves as the baseline. A plain open was measured at 0.16 to 0.30 of
+ * that baseline with a delegation, and at 0.66 to 1.44 without.
  */
 
 import { closeSync, constants, openSync } from "node:fs";

@@ -1,6 +1,9 @@
 /** The system calls on an open file. */
 
-/** For one call at a time. Reads and writes return the bytes moved, and may be short. Failures are system errors. */
+/**
+ * An open file descriptor. Calls must not overlap. Reads and writes return the number of bytes transferred, which may
+ * be fewer than requested. Failures are the system's errors, not yet wrapped in a `DiskError`.
+ */
 export interface Descriptor {
   read(position: number, into: Uint8Array): Promise<number | null>;
   write(position: number, bytes: Uint8Array): number | Promise<number>;

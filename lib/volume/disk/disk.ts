@@ -57,7 +57,7 @@ export interface FileStat {
  */
 export type OpenMode = "read" | "write" | "create" | "create-private";
 
-/** What the caller knows about the future of a file that it opens. */
+/** How a file will be used after it is opened. */
 export interface OpenHints {
   /** Whether no process will write to the file again, so that this machine may cache it; see `nfs_delegations.ts`. */
   readonly isSealed?: boolean;
@@ -77,7 +77,10 @@ export interface FileHandle {
   read(position: number, into: Uint8Array): Promise<number>;
   /** Writes all of `bytes` at byte `position` (page cache, not durable). They must not change before it resolves. */
   write(position: number, bytes: Uint8Array): Promise<void>;
-  /** Makes everything written so far durable (fdatasync). A failure must never be retried. */
+  /**
+   * Makes everything written so far durable (fdatasync). Never retry a failed sync: the kernel may have dropped the
+   * unwritten pages, and would report success the second time.
+   */
   sync(): Promise<void>;
   /** Truncates or extends the file to `size` bytes. Not durable before `sync`. */
   truncate(size: number): Promise<void>;
@@ -105,7 +108,8 @@ export interface Disk {
    */
   list(path: string): Promise<Entry[]>;
   /**
-   * Ends the caching of the names in a folder, as `list` does, where possible without reading them.
+   * Makes later calls see the names that other machines have changed in a folder. `list` has the same effect, but this
+   * method avoids reading the entries where the file system allows that.
    * @throws {DiskError} also if another machine has just removed the folder
    */
   refresh(path: string): Promise<void>;
@@ -157,7 +161,7 @@ export function isHung(error: unknown): boolean {
   return error instanceof DiskError && error.kind === "hung";
 }
 
-/** Returns whether a file or folder is missing. NFS calls one `"stale"` that another machine has removed. */
+/** Returns whether an error says that a path is missing. NFS may report a removal by another machine as ESTALE. */
 export function isGone(error: unknown): boolean {
   return error instanceof DiskError && (error.kind === "not-found" || error.kind === "stale");
 }

@@ -1,8 +1,9 @@
 /**
- * The machine's file systems through helper threads, so that the calling thread makes no system call on the volume.
+ * Runs file operations on helper threads, so that a hung network volume cannot block the calling thread.
  *
- * A disk thread runs `real_disk.ts` with a runtime pool of its own, so many calls are in flight together. The few system
- * calls that Deno makes on the disk thread itself can block it. The calls that it has not begun are then withdrawn.
+ * A disk thread runs `real_disk.ts`. Deno gives each such thread its own pool of I/O threads, so many calls are in
+ * flight together. But Deno makes a few system calls, such as close(2), on the disk thread itself, and those can block
+ * it. The calls that a blocked thread has not begun then fail with {@link WithdrawnError}, and can be run elsewhere.
  */
 
 import { Thread } from "../../base/async/thread.ts";
@@ -28,7 +29,10 @@ const BUFFER_BYTES = 1 << 20;
 /** The names of segments, journals and write-ahead logs. */
 const COMMITTED_TO = /\.(log|wal)$/;
 
-/** A method of the disk or the locks or, with `handle`, of the file that the call with that id has opened. */
+/**
+ * A message to a disk thread: a method to call on the disk, the file locks or an open file. For an open file, `handle`
+ * is the `id` of the call that opened the file.
+ */
 export interface DiskCall {
   readonly id: number;
   readonly handle?: number;
@@ -68,7 +72,7 @@ export class DiskThread {
   #lastId = 0;
   #checks: Timer | null = null;
   #starting: Promise<unknown> | null = null;
-  /** Calls in flight and open files. */
+  /** The number of calls in flight plus open files. The thread is idle at 0. */
   #uses = 0;
   #idle: Timer | null = null;
   readonly #buffers: Uint8Array[] = [];
@@ -107,7 +111,11 @@ export class DiskThread {
     }
   }
 
-  /** Like {@link call}, for what no other thread can do: waits while this thread is blocked. @throws {DiskError} */
+  /**
+   * Like {@link call}, but sends a withdrawn call again. For work that no other thread can take over, such as closing a
+   * file that this thread has opened.
+   * @throws {DiskError}
+   */
   async insist<T>(...call: Parameters<DiskThread["call"]>): Promise<T> {
     for (;;) {
       try {
@@ -193,7 +201,8 @@ export class DiskThread {
 
 /**
  * Returns the disk that `thread` serves. Its files must be used by one call at a time, as `GuardedDisk` does.
- * @param logThread keeps the files that commits go to, so that commits do not wait for the opens and closes of other files
+ * @param logThread serves the open `.log` and `.wal` files, so that their writes and syncs do not wait for the opens
+ *   and closes of other files
  */
 export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
   return {

@@ -1,4 +1,4 @@
-/** The thread of `disk_thread.ts`. */
+/** The code that runs inside a disk thread: executes the calls that `disk_thread.ts` sends. */
 
 import { serveCalls } from "../../base/async/thread.ts";
 import { probeDelegations } from "./delegation_probe.ts";
@@ -11,7 +11,7 @@ import { asDiskError } from "./system_errors.ts";
 
 const volume = { ...realDisk, ...machineLocks, probeDelegations };
 const files = new Map<number, FileHandle>();
-/** A thread serves one data folder. */
+/** Determined at the first open. That is enough, because a thread serves only one data folder. */
 let isOnNfs: boolean | undefined;
 /** The id of the last call that was begun or withdrawn. */
 let taken: BigInt64Array;
@@ -26,7 +26,7 @@ function failureOf(error: unknown, { method }: DiskCall): DiskFailure {
   return { kind, operation, path, cause: String(cause) };
 }
 
-/** Returns false if the main thread has withdrawn the call, and so drops its result. */
+/** Marks a call as begun. Returns false if the main thread has withdrawn the call first, so that it must not run. */
 function take({ id, method, args }: DiskCall): boolean {
   const own = BigInt(id);
   if (method !== "start") return Atomics.compareExchange(taken, 0, own - 1n, own) === own - 1n;
@@ -52,8 +52,8 @@ async function open(
   hints: OpenHints,
   identifies: boolean,
 ): Promise<[number, string?]> {
-  // After an asynchronous write, Deno closes a duplicate descriptor on this thread. On NFS that close sends the data and
-  // waits, so only one file would be written at a time. A synchronous write leaves the sending to the sync.
+  // After an asynchronous write, Deno closes a duplicate descriptor on this thread. On NFS that close sends the data
+  // and waits, so only one file would be written at a time. A synchronous write leaves the sending to the sync.
   isOnNfs ??= await fileSystemOf(path) === "nfs";
   const file = await openFile(path, mode, hints, isOnNfs);
   try {

@@ -20,7 +20,10 @@ const FILE_SYSTEMS: Readonly<Record<number, FileSystem>> = {
   0x65735546: "fuse",
 };
 
-/** Returns the file system that holds `path`, or would hold it. Always `local` outside Linux. @throws the system error */
+/**
+ * Returns the file system that holds `path`, or would hold it. Always `local` outside Linux.
+ * @throws the system error
+ */
 export async function fileSystemOf(path: string): Promise<FileSystem> {
   if (Deno.build.os !== "linux") return "local";
   try {

@@ -3,7 +3,7 @@
  * names only with all permissions.
  */
 
-/** A pipe can be read only once, but a token is needed for each authentication. */
+/** The content of each pipe, by path. A pipe can be read only once, but a token file is read at each authentication. */
 const pipes = new Map<string, Promise<Uint8Array>>();
 
 /** Returns `-` for any name of standard input, and otherwise a name that Deno may open. */

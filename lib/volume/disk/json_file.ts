@@ -2,7 +2,8 @@
  * The one way to keep a small file on the volume: a JSON object with a checksum, replaced atomically.
  *
  * State that nothing else on the volume can restore also has a copy, `<name>.copy`. The file is replaced first, and is
- * authoritative while it is valid. Both are durable before a write resolves, so the copy never lacks an answered change.
+ * authoritative while it is valid. Both are durable before a write resolves, so the copy never lacks an answered
+ * change.
  */
 
 import { Buffer } from "node:buffer";
@@ -24,7 +25,10 @@ export interface FileReplacer {
   replace(files: readonly Replacement[]): Promise<void>;
 }
 
-/** For files that have no owner to depose: those that are not shared yet, and those whose last write may win. */
+/**
+ * Returns a replacer that checks no ownership. Only for files that no other process uses yet, or for which a late write
+ * by a former owner does no harm.
+ */
 export function unfenced(disk: Disk): FileReplacer {
   return { replace: (files) => replaceFiles(disk, files) };
 }
@@ -58,7 +62,10 @@ interface Version<T> {
   readonly value: T;
 }
 
-/** Retries for a file that may be briefly invisible. Bounded, because the leftovers of a crash can look the same. */
+/**
+ * How often a missing file is read again while its folder suggests that the file is being replaced. Bounded, because a
+ * temporary file left by a crash gives the same impression.
+ */
 const REREADS = 20;
 /** The names that NFS and FUSE give to a file that is replaced or removed while open. */
 const SILLY_RENAMED = /^\.(nfs[0-9a-f]+|fuse_hidden[0-9a-f]+)$/i;
@@ -71,7 +78,7 @@ export class JsonFile<T> {
   /** The file's path, followed by that of the copy. */
   readonly paths: readonly string[];
   #last: Version<T> | null = null;
-  /** A read can find this version before its write has returned. */
+  /** The version that is being written. A concurrent read may find its bytes on the volume before the write returns. */
   #writing: Version<T> | null = null;
 
   /** @param parse validates the object, and throws if it is invalid */
@@ -122,7 +129,10 @@ export class JsonFile<T> {
     return this.paths.map((path) => ({ path, bytes, isPrivate: this.options.isPrivate }));
   }
 
-  /** Returns the path of the file or the copy if that one can be restored from the other; otherwise null. */
+  /**
+   * If the file and its copy disagree, returns the path to rewrite: that of the copy if the file is valid, otherwise
+   * that of the file. Returns null if they agree, or if neither is valid.
+   */
   async findRestorable(): Promise<string | null> {
     const file = await this.#read(this.paths[0]);
     const copy = await this.#read(this.paths[1]);
@@ -168,7 +178,10 @@ export class JsonFile<T> {
     return content;
   }
 
-  /** A network volume caches that a name was missing, and briefly renames an open file away before replacing it. */
+  /**
+   * Returns whether a file that was not found may exist after all. A network volume caches that a name was missing, and
+   * briefly renames an open file away before replacing it.
+   */
   async #mayBeHidden(path: string): Promise<boolean> {
     const own = path.slice(path.lastIndexOf("/") + 1);
     return (await listIfExists(this.disk, folderOf(path))).some(({ name }) =>

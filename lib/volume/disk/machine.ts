@@ -11,7 +11,7 @@ import { asDiskError } from "./system_errors.ts";
 
 /** A free lock is acquired within this time. */
 const LOCK_TEST_TIMEOUT_MS = 20;
-/** Each wait for a lock occupies one of the few threads for file operations. */
+/** How many locks {@link isLockFree} waits for at a time. Each wait occupies one of the few file I/O threads. */
 const MAX_AWAITED = 2;
 /** A lock that blocks a second handle for this long counts as exclusive, even on a slow volume. */
 const PROBE_TIMEOUT_MS = 300;
@@ -25,7 +25,6 @@ export interface MachineIdentity {
   readonly bootMs: number;
 }
 
-/** Returns this machine's identity. */
 export function machineIdentity(): MachineIdentity {
   return { host: Deno.hostname(), bootMs: Date.now() - Deno.osUptime() * 1000 };
 }
@@ -109,8 +108,9 @@ export async function probeLocks(path: string, otherPath: string): Promise<LockF
 }
 
 /**
- * Just enough for other threads to run first when they wake up. A killed process exits and closes its connections only
- * after each of its threads has been scheduled again. At the lowest priority that takes seconds on a busy machine.
+ * The nice value of the cleaner thread: just enough for other threads to run first when they wake up. A killed process
+ * exits and closes its connections only after each of its threads has been scheduled again. At the lowest priority that
+ * takes seconds on a busy machine.
  */
 const NICENESS = 5;
 
@@ -180,7 +180,10 @@ const awaited = new Set<string>();
 /** Referenced so that the garbage collector does not close them, which would release the locks. */
 const locked = new Map<string, Deno.FsFile>();
 
-/** Returns the memory limit of this process's cgroup, v1 or v2, in bytes. Infinity if none binds, or Deno cannot tell. */
+/**
+ * Returns the memory limit of this process's cgroup, v1 or v2, in bytes. Infinity if the limit is unknown, or not below
+ * the machine's memory.
+ */
 export function memoryLimit(): number {
   const bytes = process.constrainedMemory?.() ?? 0;
   return bytes > 0 && bytes < Deno.systemMemoryInfo().total ? bytes : Infinity;

@@ -1,14 +1,16 @@
 /**
  * Opens files on NFS without keeping a delegation (RFC 8881, section 10.4).
  *
- * A server delegates a file to a client that opens it. If that client dies, no other client can write, replace or remove
- * the file until the NFS lease has expired, which takes 90 s or more. Three rules keep that from delaying a takeover:
+ * A server delegates a file to a client that opens it. If that client dies, no other client can write, replace or
+ * remove the file until the NFS lease has expired, which takes 90 s or more. Three rules keep that from delaying a
+ * takeover:
  *
  * - Writes use a write-only `Deno.FsFile`, which gets no read delegation. Linux's server makes an exception if a reader
- *   has the file open at that moment. So a leader keeps the handle that has created its segment, and closes its own reader
- *   before it opens a segment for writing again. For other readers, a chmod returns the delegation.
- * - Reads use O_DIRECT, for which Linux's client declines the delegation (NFS 4.1 and later). `Deno.open` has no O_DIRECT,
- *   so these opens use `node:fs`. Writes cannot do the same: `node:fs` would block its thread until the server has synced.
+ *   has the file open at that moment. So a leader keeps the handle that has created its segment, and closes its own
+ *   reader before it opens a segment for writing again. For other readers, a chmod returns the delegation.
+ * - Reads use O_DIRECT, for which Linux's client declines the delegation (NFS 4.1 and later). `Deno.open` has no
+ *   O_DIRECT, so these opens use `node:fs`. Writes cannot do the same: `node:fs` would block its thread until the
+ *   server has synced.
  * - Consumers read a sealed segment, which no takeover changes, through the page cache. A chmod returns its delegation.
  *
  * A server that grants write delegations defeats the first rule; `delegation_probe.ts` detects that.
@@ -33,13 +35,19 @@ export async function readUndelegated(path: string): Promise<Uint8Array> {
   }
 }
 
-/** Returns the delegation of a file that was just opened. `mode` is the file's present mode. Never rejects. */
+/**
+ * Gives the delegation of a file that was just opened back to the server, by a chmod that changes nothing. `mode` is
+ * the file's present mode. Never rejects.
+ */
 export async function returnDelegation(path: string, mode: number): Promise<void> {
   // The client returns the delegation first, so a server that refuses the chmod does no harm.
   await Deno.chmod(path, mode & 0o7777).catch(() => {});
 }
 
-/** Opens a file for reading past the page cache. With `"write"`, the server recalls the delegations of others. @throws the system error */
+/**
+ * Opens a file for reading past the page cache. With `"write"`, the server recalls the delegations of others.
+ * @throws the system error
+ */
 export async function openUndelegated(path: string, mode: "read" | "write"): Promise<Descriptor> {
   const file = await open(path, mode === "read" ? DIRECT : DIRECT | constants.O_RDWR);
   const refuse = () => Promise.reject(new DiskError("permission", "write", path));

@@ -46,15 +46,15 @@ const OPEN_OPTIONS: Readonly<Record<OpenMode, Deno.OpenOptions>> = {
   "create-private": { write: true, createNew: true, mode: 0o600 },
 };
 
-/** A temporary file's name is unique. On NFS, O_EXCL would cost a SETATTR. */
+/** Temporary files are created without O_EXCL: their names are unique anyway, and on NFS the flag costs a SETATTR. */
 const TEMPORARY: Deno.OpenOptions = { write: true, create: true, mode: 0o660 };
 
-/** A file that is replaced while it is being read can be gone from an NFS server before the READ. */
+/** How often `readFile` tries if it gets ESTALE, as when another NFS client replaces the file between OPEN and READ. */
 const STALE_READS = 5;
 
 const IS_WINDOWS = Deno.build.os === "windows";
 
-/** Set in commands only. */
+/** The user to whom new files are given. Null unless a command-line tool has called {@link keepOwnerOf}. */
 let owner: VolumeOwner | null = null;
 
 /** From now on, what this process creates on the volume belongs to the brokers' user; see `volume_owner.ts`. */
@@ -62,7 +62,7 @@ export async function keepOwnerOf(dataFolder: string): Promise<void> {
   owner = await VolumeOwner.of(dataFolder);
 }
 
-/** By device number. */
+/** The type of each file system seen so far, by device number. */
 const fileSystems = new Map<number, FileSystem>();
 
 function hasSeenOnlyLocal(): boolean {
@@ -115,7 +115,7 @@ async function openExisting(
 }
 
 async function create(path: string, mode: "create" | "create-private"): Promise<Deno.FsFile> {
-  // Like `lookUp`, without the cost of an error for a name that is new.
+  // Look the path up on an I/O thread first, as `lookUp` does. Unlike a stat, `exists` does not throw for a new name.
   await new Promise((resolve) => exists(path, resolve));
   const file = await Deno.open(
     path,
@@ -317,7 +317,11 @@ async function makeFolder(path: string, recursive: boolean): Promise<void> {
   if (owner) await owner.adopt(path);
 }
 
-/** After a failed removal: removes a folder that has only foreign entries. @throws `error` otherwise */
+/**
+ * Handles a failed removal. If `path` is a folder that has only entries which listings hide, such as `.DS_Store`,
+ * removes those entries and the folder.
+ * @throws `error` otherwise
+ */
 async function removeIfListedEmpty(path: string, error: unknown): Promise<void> {
   const entries = systemCodeOf(error) === "ENOTEMPTY" ? await Array.fromAsync(Deno.readDir(path)) : [];
   if (entries.length === 0 || !entries.every(({ name }) => isForeignEntry(name))) throw error;

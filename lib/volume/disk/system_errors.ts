@@ -55,7 +55,7 @@ export function systemCodeOf(error: unknown): string | null {
 /** Wraps the error of a file operation in a {@link DiskError}. */
 export function asDiskError(operation: string, path: string, error: unknown): DiskError {
   if (error instanceof DiskError) return error;
-  // Deno's own text advises to allow everything.
+  // Deno opens pipes and devices only with all permissions. Replace its message, which advises `--allow-all`.
   if (error instanceof Deno.errors.NotCapable && error.message.includes("--allow-all")) {
     return new DiskError("permission", operation, path, {
       cause: new Error("expected a regular file, not a pipe or device"),
