@@ -51,8 +51,8 @@ export class Ballast {
   }
 
   /**
-   * Fills the ballast file durably with `bytes`, and proves that `spareBytes` more fit. Ends early when `signal` is
-   * aborted.
+   * Fills the ballast file durably to a size of `bytes`. Writes `spareBytes` more and truncates them again, to prove
+   * that the volume has that much room left. Ends early when `signal` is aborted.
    */
   async fill(bytes: number, spareBytes: number, signal: AbortSignal): Promise<void> {
     await createMarker(this.disk, this.path);
@@ -85,7 +85,7 @@ export class Ballast {
   }
 }
 
-/** Returns a suffix for the message of a failed start or session: the way out, if `error` is a lack of space. */
+/** Returns advice to append to an error message if `error` is a lack of space; otherwise an empty string. */
 export function adviceIfFull(error: unknown, dataFolder: string): string {
   if (!(error instanceof DiskError) || error.kind !== "no-space") return "";
   return `; enlarge the volume, or run "kaas free-space --data ${shellWord(dataFolder)}"`;

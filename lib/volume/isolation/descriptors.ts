@@ -11,23 +11,23 @@ import { DiskError } from "../disk/disk.ts";
 
 /** Descriptors kept for listings and whole-file reads in flight, helper threads, and connections to other brokers. */
 const RESERVE = 64;
-/** Enough for the journals and a few logs. */
+/** The smallest budget of open files: enough for the journals and a few logs. */
 const MIN_FILES = 32;
-/** Enough for a full cache of segment handles. */
+/** The largest budget of open files: enough for a full cache of segment handles. */
 const MAX_FILES = 6000;
-/** The most common low limit. Probing further would slow every start. */
+/** How many descriptors the probe opens. 1024 is the most common low limit, and more would slow every start. */
 const PROBED = 1024;
 /** After an EMFILE, this long is allowed for closing descriptors before another one lowers the limit again. */
 export const SETTLE_MS = 1000;
 /** Interval between evictions while opens are waiting. */
 const EVICT_INTERVAL_MS = 10;
 
-/** The threads that use the same descriptors. */
+/** The workers of one broker. They are threads of one process, and so share its descriptor limit. */
 export interface DescriptorWorkers {
   readonly size: number;
-  /** Holds the limit that one of them has found, or 0. */
+  /** Holds the descriptor limit once any worker has found it; 0 until then. */
   readonly limit: Int32Array<SharedArrayBuffer>;
-  /** Adds to a count that they share. Returns the sum. */
+  /** Adds to a counter that all workers share, and returns its new value. */
   count(key: string, added: number): number;
 }
 
@@ -50,7 +50,7 @@ export class Descriptors {
 
   constructor(private readonly clock: Clock, private readonly logger: Logger) {}
 
-  /** Whether the process has reached its limit. */
+  /** Whether the process has ever run into its descriptor limit, so that open files are rationed. */
   get areScarce(): boolean {
     return this.#maxFiles < Infinity;
   }
@@ -140,7 +140,7 @@ export class Descriptors {
   }
 
   #evict(): void {
-    // The rest is for journals, and for the side files of takeovers and checkpoints.
+    // Segments get under three quarters of the budget. The rest is for journals and small files, such as checkpoints.
     this.cache?.shrinkTo(Math.floor(0.75 * this.#maxFiles - MIN_FILES / 2));
     if (this.#waiting.length > 0) return;
     this.#evictions?.cancel();

@@ -2,13 +2,14 @@
  * Reserves space in a data folder for everything but new records: sessions, offsets, transaction markers and takeovers.
  *
  * Producers are refused in two states:
- * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, or sooner, while records arrive.
+ * - *Low*: the reported free space has shrunk to the reserve. It is measured every second, or sooner, while records
+ *   arrive.
  * - *Exhausted*: an operation found no space, whatever was reported, as with NFS quotas. The ballast is then released.
  *   This state ends only when the ballast has been written again, with room to spare.
  *
- * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by new records.
- * The ballast grows by what a replay of the write-ahead log would need. A broker that is down cannot release its ballast,
- * so its successors do.
+ * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by new
+ * records. The ballast grows by what a replay of the write-ahead log would need. A broker that is down cannot release
+ * its ballast, so its successors do.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -26,7 +27,10 @@ const CHECK_INTERVAL_MS = 1000;
 const IDLE_CHECKS = 4;
 /** An attempt to write the ballast may fill the folder for a moment, so failed attempts back off up to this. */
 const MAX_FILL_PAUSE_MS = 16_000;
-/** Space is measured again when this part of the headroom is used, since other brokers use it too. */
+/**
+ * Free space is measured again once this process has used this fraction of the space above the reserve. Other brokers
+ * write to the same volume, so counting its own bytes is not enough.
+ */
 const REMEASURE_FRACTION = 1 / 16;
 /** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
 const RESUME_MARGIN = 1 / 4;
@@ -51,15 +55,15 @@ export interface FolderSpaceOptions {
 /** The broker that writes records to the folder. */
 export interface FolderWriter {
   readonly nodeId: number;
-  /** Returns whether another node's ballast is left over, and for this writer to remove. */
+  /** Returns whether a node will not return, and this broker should remove that node's ballast file. */
   isRetired(nodeId: number): boolean;
   /** Returns the nodes that have no session. */
   downNodeIds(): readonly number[];
-  /** Returns false if the folder is only a mount point now. */
+  /** Returns false if the volume was unmounted, and has left only its mount point. */
   isMounted(): Promise<boolean>;
   /** Returns the bytes that the writer has accepted but not written yet. */
   unwrittenBytes(): number;
-  /** Returns those of them that are acknowledged already, because the write-ahead log has them. */
+  /** Returns how many of the unwritten bytes are acknowledged already, because the write-ahead log has them. */
   loggedBytes(): number;
   /** Resolves when the accepted bytes are durable, or their write has failed. */
   flush(): Promise<unknown>;
@@ -91,7 +95,10 @@ export class FolderSpace {
   #measuring: Promise<void> | null = null;
   #releasing: Promise<void> | null = null;
   readonly #ballastMutex = new Mutex();
-  /** The most logged bytes since the folder was last exhausted. */
+  /**
+   * The peak of `loggedBytes()` since the folder was last exhausted. The ballast is larger by this much, so that a
+   * successor has room to replay the write-ahead log.
+   */
   #replayBytes = 0;
   #fillAtMs = -Infinity;
   readonly #fillBackoff = new Backoff({ minMs: CHECK_INTERVAL_MS, maxMs: MAX_FILL_PAUSE_MS });
@@ -174,7 +181,7 @@ export class FolderSpace {
   async #release(): Promise<void> {
     const { disk, clock, config, folder } = this.options;
     const writer = this.#writer;
-    // A controller has no ballast, and a starting broker does not know its node id yet.
+    // Release any broker's ballast: a controller has none, and a starting broker does not know its node id yet.
     if (writer === null) return await (await Ballast.any(disk, folder))?.release();
     const candidates = [...new Set([writer.nodeId, ...writer.downNodeIds()])].map((id) => Ballast.of(disk, folder, id));
     const sizes = await settleAll(candidates.map((ballast) => ballast.size()));
@@ -198,7 +205,8 @@ export class FolderSpace {
     this.#replayBytes = this.#isExhausted ? 0 : Math.max(this.#replayBytes, loggedBytes);
     const ofWorker = Math.floor(ofBroker / config.workers);
     const wanted = ofWorker + this.#replayBytes;
-    // Some file systems report a total size that varies. The tolerance for that takes no room from a replay.
+    // Tolerate a small difference, because some file systems report a total size that varies. The tolerance is a
+    // fraction of `ofWorker` only, so the ballast still covers a replay.
     const isRight = !this.#isExhausted && Math.abs((size ?? 0) - wanted) <= ofWorker / 8;
     if (isRight || this.#freeBytes < 2 * wanted || clock.monotonicMs() < this.#fillAtMs) return;
     this.#fillAtMs = clock.monotonicMs() + this.#fillBackoff.nextMs();
@@ -238,7 +246,10 @@ export class FolderSpace {
     for (const reclaim of this.reclaimers) await reclaim(() => this.#isStillShort()).catch(ignoreDiskError);
   }
 
-  /** Under a quota, only writing the ballast shows that there is room again. */
+  /**
+   * Returns whether more space must be freed. If the folder is exhausted, tries to write the ballast first: under a
+   * quota, the reported free space does not show whether there is room again.
+   */
   async #isStillShort(): Promise<boolean> {
     await this.#measure();
     if (this.#isExhausted) {

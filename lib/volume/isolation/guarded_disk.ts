@@ -28,7 +28,7 @@ import { FolderSpace } from "./folder_space.ts";
 import { GuardedHandle, type HandleGuard } from "./guarded_handle.ts";
 import { IoQueue, type Operation, POOL_THREADS } from "./io_queue.ts";
 
-/** Threads of a shared pool for the leases, and as many again for the other control files. */
+/** If all queues share one thread pool, the leases get this many threads, and the other control files as many again. */
 const CONTROL_THREADS = 3;
 /** The names in `__cluster` that hold leases, with their temporary files and folders. */
 const LEASE_NAME = /^brokers$|controller/;
@@ -36,7 +36,9 @@ const LEASE_NAME = /^brokers$|controller/;
 const BACKOFF = { minMs: 16, maxMs: SETTLE_MS / 2 };
 /** Retries after ENOSPC last about a second. */
 const SPACE_RETRIES = 6;
-/** Retries after EMFILE last `SETTLE_MS` longer: an overestimated descriptor limit is corrected only after that time. */
+/**
+ * Retries after EMFILE last `SETTLE_MS` longer: an overestimated descriptor limit is corrected only after that time.
+ */
 const DESCRIPTOR_RETRIES = SPACE_RETRIES + 2;
 /** How long a shutdown keeps closing healthy files once a file is hung. */
 const STOP_GRACE_MS = 8000;
@@ -59,16 +61,19 @@ export interface GuardedDiskOptions {
   };
 }
 
-/** Where a path belongs. */
+/** The I/O queue and the data folder that are responsible for a path. */
 interface Route {
   readonly threads: IoQueue;
   readonly space: FolderSpace;
-  /** The partition, shard or single file. */
+  /** The partition, shard or single file that the path belongs to. A hung operation affects its whole scope. */
   readonly scope: string;
   readonly isClusterState: boolean;
 }
 
-/** Operations fail with `"hung"` in a scope where one has not returned for the session timeout. */
+/**
+ * Once an operation has not returned for the session timeout, further operations on paths of the same partition, shard
+ * or file fail with `"hung"`. Operations on files that are open already keep waiting.
+ */
 export class GuardedDisk implements Disk {
   readonly writerId: string;
   readonly descriptors: Descriptors;
@@ -92,7 +97,8 @@ export class GuardedDisk implements Disk {
         affordablePools: affordableSpareThreads(config),
         isQuiet,
         hungMs,
-        // All busy partitions wait for a write-ahead log, also while a thousand others are opened or closed.
+        // The write-ahead log goes first. All busy partitions wait for it, so it must not queue behind the opening or
+        // closing of a thousand other partitions.
         isUrgent: (scope) => scope.startsWith(WAL_FOLDER),
         onHung: this.#onHung,
       });

@@ -1,6 +1,6 @@
 /**
- * An open file whose operations can run in any thread pool. A descriptor belongs to one pool, so the file is opened again
- * when it moves to another. That fails with `"stale"` if the path names another file by then.
+ * An open file whose operations can run in any thread pool. A descriptor belongs to one pool, so the file is opened
+ * again when it moves to another. That fails with `"stale"` if the path names another file by then.
  *
  * Invariant: a descriptor with unsynced writes stays open until a sync has succeeded. That sync may use another
  * descriptor: it covers all writes to the file, and reports errors that no descriptor has reported yet.
@@ -88,7 +88,8 @@ export class GuardedHandle implements FileHandle {
   #exclusively<T>(name: string, run: (pool: DiskPool) => Promise<T>): Promise<T> {
     const { path, guard } = this;
     return this.#mutex.run(() => {
-      // On NFS, a write may report the failure of an earlier one. Repeating it would hide that loss.
+      // Retry a write after ENOSPC only if all earlier writes are synced. On NFS, the error may belong to an earlier
+      // write, and a successful retry would hide that loss.
       const mayRepeat = name === "write" && !this.#isUnsynced;
       return guard.run({ name, path, scope: guard.scope, ifHung: "wait", preferred: this.pool, run }, mayRepeat);
     });

@@ -32,7 +32,9 @@ export interface Operation<T> {
    * `abandon`: it fails even then, which suits operations that change nothing.
    */
   readonly ifHung: "wait" | "refuse" | "abandon";
-  /** The pool to stay in while spare pools are in use. */
+  /**
+   * The pool in which the file is open. Chosen if possible while spare pools are in use, to avoid reopening the file.
+   */
   readonly preferred?: DiskPool;
   run(pool: DiskPool): Promise<T>;
 }
@@ -44,13 +46,16 @@ export interface IoQueueOptions {
   /** How many threads of the main pool the queue may use. */
   readonly threads: number;
   readonly hungMs: number;
-  /** Whether operations are rare. Stopping the timer after each then costs less than the wake-up for its last tick. */
+  /**
+   * Whether operations are rare. The timer that detects hangs is then stopped as soon as the queue is empty, which is
+   * cheaper than waking up for one more tick.
+   */
   readonly isQuiet?: boolean;
   /** Returns the same volume with a new thread pool. */
   readonly sparePool?: () => DiskPool;
   /** How many spare pools the memory allows. */
   readonly affordablePools?: number;
-  /** Returns whether the operations of a scope go before those that wait for a thread. */
+  /** Returns whether the operations of a scope go to the front of the queue. */
   isUrgent?(scope: string): boolean;
   /** Called when an operation has become hung, and when it has returned after all. */
   onHung(operation: Operation<unknown>, isHung: boolean): void;
@@ -99,7 +104,6 @@ export class IoQueue {
     this.#hungTicks = Math.max(SLOW_TICKS, Math.ceil(options.hungMs / TICK_MS));
   }
 
-  /** The number of hung operations. */
   get hungCount(): number {
     return this.#hung;
   }

@@ -1,8 +1,8 @@
 /**
  * Decides on which threads a broker or controller uses its data folders.
  *
- * A folder that may be on a network gets disk threads. A local folder does not need them (see `disk/real_disk.ts`), and is
- * spared their memory and two thread hops for each operation.
+ * A folder that may be on a network gets disk threads. A local folder does not need them (see `disk/real_disk.ts`), and
+ * is spared their memory and two thread hops for each operation.
  */
 
 import { within } from "../../base/clock.ts";
@@ -20,7 +20,7 @@ const SPARE_IDLE_MS = 10_000;
 interface VolumeAccess {
   readonly disk: GuardedDisk;
   readonly locks: MachineLocks;
-  /** For each data folder that may be on a network. */
+  /** A probe for NFS write delegations, for each data folder that may be on a network. */
   readonly delegationProbes: { readonly folder: string; probe(): Promise<WriteDelegations> }[];
 }
 
