@@ -4,9 +4,10 @@
  * A process creates a *claim*, an {@link OwnerFolder} in `DATA/__cluster/changes/`, and then lists the claims. It
  * holds the lock if its own is the only one. Of two processes, the later one always sees the claim of the earlier.
  *
- * A change reads the current state, and commits with a rename that passes through the claim ({@link ChangeFence}). Once the
- * claim is removed, the volume itself refuses that rename, however late it arrives. So removing a claim is always safe,
- * and clocks affect only how long a change waits. Claims have no content that could be damaged, and need not be durable.
+ * A change reads the current state, and commits with a rename that passes through the claim ({@link ChangeFence}). Once
+ * the claim is removed, the volume itself refuses that rename, however late it arrives. So removing a claim is always
+ * safe, and clocks affect only how long a change waits. Claims have no content that could be damaged, and need not be
+ * durable.
  */
 
 import { KeyedMutex } from "../../base/async/mutex.ts";
@@ -26,7 +27,10 @@ import { clusterPath, DELETED_FOLDER } from "../layout.ts";
 export const DEFAULT_CHANGE_TIMEOUT_MS = 30_000;
 /** Most changes that run under one claim. After them, other processes get their turn. */
 const CHANGES_PER_CLAIM = 64;
-/** Changes with the same key run one after the other, so a client gets only this many of them into one claim. */
+/**
+ * Most changes of one client to one key under one claim. Such changes cannot run concurrently, so many of them would
+ * hold the lock for long.
+ */
 const REPEATS_PER_CLAIM = 4;
 const MIN_POLL_MS = 2;
 const MAX_POLL_MS = 100;
@@ -55,7 +59,11 @@ export interface ChangeFence extends FileReplacer {
    * @throws {ChangeTimeoutError} @throws {DiskError}
    */
   rename(from: string, to: string, transitName?: string): Promise<void>;
-  /** Makes the claim durable, so that a power failure cannot lose what a rename has in transit. @throws {DiskError} */
+  /**
+   * Makes the claim's folder durable. A rename passes through that folder, so a power failure could otherwise lose the
+   * renamed file together with the folder.
+   * @throws {DiskError}
+   */
   syncClaim(): Promise<unknown>;
   /** Lists the data folder, with all changes made before the lock was acquired. @throws {DiskError} */
   listDataFolder(): Promise<readonly Entry[]>;
@@ -71,7 +79,7 @@ export interface ChangeLockOptions {
   readonly holder: string;
   /** Time without progress after which a claim is removed. */
   readonly expiryMs: number;
-  /** Returns whether the cluster may acknowledge no change any more. Only brokers are ever frozen. */
+  /** Returns whether changes must fail because another site is being promoted. Only ever true in a broker. */
   isFrozen(): boolean;
 }
 
@@ -240,7 +248,9 @@ export class ChangeLock {
     return [...live.keys()];
   }
 
-  /** Takes the changes for one claim out of the queue. Clients take turns, and each client's changes keep their order. */
+  /**
+   * Takes the changes for one claim out of the queue. Clients take turns, and each client's changes keep their order.
+   */
   #nextChanges(): WaitingChange[] {
     const changes: WaitingChange[] = [];
     // A client that is put back comes up again in this loop, after the others.
@@ -254,7 +264,10 @@ export class ChangeLock {
     return changes;
   }
 
-  /** Runs the next changes and releases the lock. Changes that hang are fenced and left behind. */
+  /**
+   * Runs the next changes and releases the lock. Stops waiting for them after `expiryMs` without a rename. The
+   * unfinished changes then fail, and cannot commit later because the claim is gone.
+   */
   async #runWaiting(claim: LockClaim): Promise<void> {
     const { clock, expiryMs } = this.options;
     const changes = this.#nextChanges();

@@ -13,9 +13,12 @@ import { listIfExists } from "../disk/list_if_exists.ts";
 
 /** The interval of watches that need not be quick. Checks on the same ticks share their listings. */
 export const WATCH_INTERVAL_MS = 1000;
-/** Two writes that are this far apart have different modification times. */
+/**
+ * A changed file is read once more after this time, because a second write soon after the first may leave the same size
+ * and modification time.
+ */
 const SETTLE_MS = 1000;
-/** Damage changes no attribute, so files count as changed this often. */
+/** Files are read this often even if they look unchanged, because corruption changes neither size nor mtime. */
 const DISTRUST_MS = 300_000;
 
 const listings = new WeakMap<Disk, CoalescedTask<readonly Entry[]>>();
@@ -25,7 +28,7 @@ export class FileWatch {
   readonly #listings: CoalescedTask<readonly Entry[]>;
   #seen = { attributes: "", trustedUntilMs: -Infinity };
 
-  /** @param isMark selects further files of the folder, of which only the names matter */
+  /** @param isMark selects marker files in the same folder, whose creation or removal also counts as a change */
   constructor(
     private readonly disk: Disk,
     private readonly clock: Clock,

@@ -1,7 +1,7 @@
 /**
- * The version of all file formats on a volume, kept in `cluster.json`. Every process checks the version before its first
- * write, because files of an unknown format would look damaged, and be "repaired". Brokers and controllers check it
- * again in each session; see `lib/cluster/controller/format_upgrade.ts`.
+ * The version of all file formats on a volume, kept in `cluster.json`. Every process checks the version before its
+ * first write, because files of an unknown format would look damaged, and be "repaired". Brokers and controllers check
+ * it again in each session; see `lib/cluster/controller/format_upgrade.ts`.
  */
 
 import * as z from "zod";
@@ -13,7 +13,7 @@ import { clusterFolderOf, clusterPath } from "../layout.ts";
 /** The format that this version writes. It reads all earlier ones; docs/reference/versions.md lists them. */
 export const FORMAT_VERSION = 3;
 
-/** Another format may change everything else in the file. */
+/** Requires only `formatVersion`, because a later format may change everything else in `cluster.json`. */
 const versioned = z.object({ formatVersion: z.json() });
 const unversioned = z.object({ clusterId: z.string() }).transform(() => ({ formatVersion: null }));
 
@@ -57,7 +57,10 @@ export async function requireKnownFormat(
   return format.data ?? null;
 }
 
-/** A version counts even if the checksum is wrong: restoring the file would relabel the volume with our own version. */
+/**
+ * Reads the version from a `cluster.json` that seems damaged, ignoring the checksum. A newer kaas may have written the
+ * file, and "repairing" it would label the volume with this program's older version.
+ */
 function legibleVersion(bytes: Uint8Array): z.infer<typeof versioned> | null {
   try {
     return versioned.parse(JSON.parse(new TextDecoder().decode(bytes)));

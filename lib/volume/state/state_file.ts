@@ -2,8 +2,8 @@
  * A JSON file of cluster state in `DATA/__cluster/configs/` that any process may change and all processes follow.
  * Changes hold the {@link ChangeLock}, and the file has a copy.
  *
- * If both are damaged or gone, a running process keeps its values, and a starting one uses the format's fallback. The next
- * change rewrites the file.
+ * If both are damaged or gone, a running process keeps its values, and a starting one uses the format's fallback. The
+ * next change rewrites the file.
  */
 
 import { repairAdvice } from "../../base/advice.ts";
@@ -60,7 +60,10 @@ export type StateFormat<T> = StateLocation & {
   readonly isLarge?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
-  /** The content to assume if the file and its copy are lost: safe whatever they held. Absent if no loss matters. */
+  /**
+   * The content to assume if the file and its copy are lost. Must be safe whatever the lost content was. Absent if
+   * losing the file does no harm; `initial` is used then.
+   */
   readonly fallback?: T;
   /** Throws if the content is invalid. */
   parse(json: unknown): T;

@@ -25,7 +25,10 @@ export class Witness {
     return entries.map(({ name }) => new Witness(disk, dataFolder, name.replaceAll("+", "/")));
   }
 
-  /** Ask before reading the state: state that is created in between would otherwise seem lost. */
+  /**
+   * Returns whether the state has ever existed. Call this before reading the state. In the other order, state that is
+   * created between the two calls would seem lost.
+   */
   exists(): Promise<boolean> {
     return exists(this.disk, this.path);
   }
