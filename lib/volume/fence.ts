@@ -17,6 +17,9 @@
  * - Checking before the temporary exists. The successor would find nothing to remove.
  *
  * Writes to an open file are not fenced. Owner folders need not be durable: a lost folder only deposes its owner.
+ *
+ * For example, the leader of epoch 4 writes a temporary manifest, finds its owner folder in place, and is paused. The
+ * leader of epoch 5 removes that folder and the temporary file. When the first leader resumes, its rename fails.
  */
 
 import { basename, dirname } from "node:path";
@@ -43,7 +46,7 @@ const OWNER_NAME = /^\.owner\.([\w-]+)\.([^.]*)\.(\d+)\.\w+-\w+$/;
 /** `.<target>.<role>.<writer>-<n>.tmp` */
 const TEMPORARY_NAME = /^\..*\.([\w-]+)\.\w+-\w+\.tmp$/;
 
-/** Bounds the removal of names that keep appearing, as they do in a listing that is wrongly cached. */
+/** How often a removal lists its folder again before giving up. A stale cached listing could show a name for ever. */
 const MAX_ROUNDS = 100;
 
 /** Another owner has taken over, or the folder is gone. Every later change through the same fence fails too. */
@@ -54,17 +57,20 @@ export class FencedError extends DiskError {
   }
 }
 
-/** Who acquires a fence. */
+/** A process that wants to become the owner of a folder's files. */
 export interface FenceCandidate {
-  /** Letters, digits, `_` and `-`. Roles that share a folder do not affect each other. */
+  /**
+   * The kind of ownership, such as `backup`; made of letters, digits, `_` and `-`. Owners of different roles in one
+   * folder do not depose each other.
+   */
   readonly role: string;
   /** A candidate yields to an owner with a higher epoch, and deposes all others. */
   readonly epoch: number;
-  /** Epochs start again with each topic of a name, so only those of the same topic are compared. */
+  /** Epochs are compared only within one topic ID, because they start again when a topic is deleted and recreated. */
   readonly topicId?: string | undefined;
   /**
-   * Returns whether the candidate is still entitled. Called once the owner folder exists and before anyone is deposed,
-   * so whoever becomes entitled later will find that folder.
+   * Returns whether the candidate should still become the owner. Called after its owner folder is created, and before
+   * anyone is deposed. So a successor that is appointed after this check is sure to find that folder, and remove it.
    */
   verify?(): boolean | Promise<boolean>;
 }
@@ -95,7 +101,10 @@ export function syncedFile(file: Replacement): NewFile {
 
 let names = 0;
 
-/** The right to change the files of one folder. Methods take full paths, and throw {@link FencedError} or {@link DiskError}. */
+/**
+ * The right to change the files of one folder. Methods take full paths, and throw {@link FencedError} or
+ * {@link DiskError}.
+ */
 export class Fence implements AsyncDisposable {
   readonly #disk: Disk;
   readonly #own: OwnerFolder;
@@ -112,8 +121,11 @@ export class Fence implements AsyncDisposable {
   }
 
   /**
-   * Deposes the role's earlier owners in `folder`, which must exist. Of two candidates, at least one sees the other.
-   * An owner that has released its fence leaves no trace, so the caller must still compare the epoch in the files.
+   * Makes the candidate the owner of `folder`, which must exist, and deposes the role's earlier owners. Each candidate
+   * creates its owner folder before it lists the others, so of two concurrent candidates at least one sees the other.
+   *
+   * An owner that has released its fence leaves no trace: epoch 4 can acquire the fence after epoch 5 has released it.
+   * So the caller must still compare its epoch with the epoch in the files.
    */
   static async acquire(disk: Disk, folder: string, candidate: FenceCandidate): Promise<Fence> {
     const fence = new Fence(disk, folder, candidate);
@@ -123,7 +135,8 @@ export class Fence implements AsyncDisposable {
       if (await candidate.verify?.() === false) throw new FencedError(folder);
       fence.#entries = await depose(disk, folder, candidate.role, (entries) => {
         const others = entries.filter(({ name }) => name !== ownName);
-        // This also catches Deno 2.6, which reports an unreadable folder as empty.
+        // The candidate's own folder is not listed: a rival has removed it, or Deno 2.6 has reported an unreadable
+        // folder as empty.
         if (others.length === entries.length) throw new FencedError(folder);
         for (const { name } of others) {
           const [, role, topicId, epoch] = OWNER_NAME.exec(name) ?? [];
@@ -135,7 +148,8 @@ export class Fence implements AsyncDisposable {
       });
       return fence;
     } catch (error) {
-      // After a fault of the volume, the next candidate must still see that an owner has not released its fence.
+      // If an I/O error came after an earlier owner was found, leave the new owner folder in place. The earlier folder
+      // may be gone already, and the next candidate must still learn that the fence was not released cleanly.
       if (error instanceof FencedError || !fence.#hasDeposed) await fence.release();
       throw error;
     }
@@ -146,7 +160,10 @@ export class Fence implements AsyncDisposable {
     await depose(disk, folder, role, (entries) => entries).catch(ignoreGone);
   }
 
-  /** Fails the later checks of a role's owners up to `epoch`, and spares their successors. Needs no free space. */
+  /**
+   * Removes the owner folders of a role with epochs up to and including `epoch`, so that those owners fail their next
+   * check. Temporary files stay, since they may be a successor's. Needs no free space.
+   */
   static async revokeUpTo(disk: Disk, folder: string, role: string, epoch: number): Promise<void> {
     for (const { name } of await disk.list(folder)) {
       const [, ownerRole, , ownerEpoch] = OWNER_NAME.exec(name) ?? [];
@@ -176,12 +193,18 @@ export class Fence implements AsyncDisposable {
     return this.#hasDeposed;
   }
 
-  /** Throws if this owner has been deposed. Proves that earlier reads saw its own files, but permits no change. */
+  /**
+   * Throws if this owner has been deposed. Success proves that no successor had changed the files read so far. It does
+   * not make a later unfenced change safe, because a successor can take over right after the check.
+   */
   check(): Promise<void> {
     return this.#own.check();
   }
 
-  /** Opens a file. The handle is never that of a successor's file, or of the next topic's. */
+  /**
+   * Opens a file, and then checks the fence. So the handle never refers to a file that a successor, or a recreated
+   * topic of the same name, has put at `path`.
+   */
   async open(path: string, mode: "read" | "write", hints?: OpenHints): Promise<FileHandle> {
     const handle = await this.#own.explaining(this.#disk.open(path, mode, hints));
     try {
@@ -194,8 +217,8 @@ export class Fence implements AsyncDisposable {
   }
 
   /**
-   * Like {@link open}, for a caller that checks the fence later, once for several files. Until that check, the caller must
-   * neither write to the file nor act on what it has read.
+   * Like {@link open}, for a caller that checks the fence later, once for several files. Until that check, the caller
+   * must neither write to the file nor act on what it has read.
    */
   openUnchecked(path: string, mode: "read" | "write"): Promise<FileHandle> {
     return this.#own.explaining(this.#disk.open(path, mode));
@@ -215,7 +238,8 @@ export class Fence implements AsyncDisposable {
 
   /**
    * Like {@link replace}, but durable only after {@link sync}.
-   * @param followsNames whether no crash may keep these files and lose a name that was created before
+   * @param followsNames whether to sync the folder before the renames, so that a crash cannot keep these files and lose
+   *   the name of a file that was created earlier
    */
   put(files: readonly Replacement[], { followsNames = false } = {}): Promise<void> {
     return this.write(files.map(({ path }) => path), async (temporary, at) => {
@@ -231,7 +255,9 @@ export class Fence implements AsyncDisposable {
     return this.write([path], (temporary) => copyInto(this.#disk, source, temporary, range));
   }
 
-  /** Has `fill` create a temporary for each path, concurrently, and renames them in order. Durable after {@link sync}. */
+  /**
+   * Has `fill` create a temporary for each path, concurrently, and renames them in order. Durable after {@link sync}.
+   */
   write(paths: readonly string[], fill: (temporary: TemporaryPath, at: number) => Promise<void>): Promise<void> {
     return this.add(paths.map((path, at) => ({ path, create: (temporary) => fill(temporary, at) })));
   }
@@ -244,8 +270,9 @@ export class Fence implements AsyncDisposable {
   }
 
   /**
-   * Creates the temporaries of `files`, checks the fence once, and runs `apply`, which installs each file when its time
-   * has come. However late that is, no further check is needed: a successor removes the temporaries.
+   * Creates `files` under temporary names, checks the fence once, and runs `apply`, which calls `install` to rename
+   * each file into place. However late a rename comes, it needs no further check: a successor removes the temporary
+   * files, which makes the rename fail.
    */
   async stage<T>(
     files: readonly NewFile[],
@@ -300,8 +327,8 @@ export class Fence implements AsyncDisposable {
   }
 
   /**
-   * Removes a file whose name no other owner uses, and that nobody needs any more. That is right however late it happens,
-   * and so takes no fence. Skips a missing file. Durable after {@link sync}.
+   * Removes a file without checking the fence. Only for a file that nobody needs any more, and whose name no other
+   * owner uses, so that even a deposed owner does no harm. Skips a missing file. Durable after {@link sync}.
    */
   removeObsolete(path: string): Promise<void> {
     return this.#disk.remove(path).catch(ignoreGone);
@@ -322,7 +349,10 @@ export class Fence implements AsyncDisposable {
   }
 }
 
-/** An owner folder. The change lock uses this half of a fence alone, because its files are in many folders. */
+/**
+ * The folder whose existence shows that its owner has not been deposed. The change lock uses this class without a
+ * {@link Fence}, because a fence covers only the files of one folder.
+ */
 export class OwnerFolder {
   constructor(private readonly disk: Disk, readonly path: string) {}
 
@@ -345,7 +375,7 @@ export class OwnerFolder {
     }
   }
 
-  /** Renames a file or folder by way of this folder, where it is called `transitName`. */
+  /** Renames `from` into the owner folder as `transitName`, and then to `to`. Both fail once the owner is deposed. */
   async move(from: string, to: string, transitName = basename(to)): Promise<void> {
     const transit = `${this.path}/${transitName}`;
     await this.explaining(this.disk.rename(from, transit));
@@ -353,8 +383,9 @@ export class OwnerFolder {
   }
 
   /**
-   * Removes the folder. Anything in transit goes to the folder `salvage`, by default the parent: a recursive removal
-   * could empty a topic that the owner can still rename into place.
+   * Removes the owner folder, which deposes its owner. Whatever an unfinished {@link move} has left inside is moved to
+   * `salvage`, by default the parent folder. A recursive removal would be unsafe: the owner could still rename a
+   * half-emptied topic folder into place.
    */
   async revoke(salvage?: string): Promise<void> {
     const { disk, path } = this;
@@ -373,7 +404,10 @@ export class OwnerFolder {
   }
 }
 
-/** Removes a role's owner folders, and then its temporaries. Returns a listing with neither. `select` sees each listing. */
+/**
+ * Removes a role's owner folders, and then its temporary files, until a listing shows neither. Returns that listing.
+ * @param select filters each listing, to spare the caller's own folder; may throw to stop the removal
+ */
 async function depose(disk: Disk, folder: string, role: string, select: (all: Entry[]) => Entry[]): Promise<Entry[]> {
   for (let round = 0; round < MAX_ROUNDS; round++) {
     const entries = select(await disk.list(folder));

@@ -16,17 +16,17 @@ export const CLUSTER_FOLDER = "__cluster";
 export const DELETED_FOLDER = ".deleted";
 /** Holds the write-ahead logs. Backups take their records from the partitions. */
 export const WAL_FOLDER = ".wal@kaas";
-/** Several file systems use `.snapshots` themselves. */
+/** Holds the snapshots. The name has a suffix because several file systems use `.snapshots` themselves. */
 export const SNAPSHOTS_FOLDER = ".snapshots@kaas";
 /** Holds the copies that an import from a running cluster has not published yet. */
 export const IMPORT_FOLDER = ".import@kaas";
-/** The checkpoint in the folder of such a copy. While it exists, the topic's name is reserved. */
+/** The checkpoint file of a topic that is being imported. While it exists, the topic's name is reserved. */
 export const COPY_NAME = "copy.json";
 /** Holds all files of a standby. */
 export const STANDBY_FOLDER = ".standby@kaas";
 /** Holds the records of incremental backups, below the root of a restore. */
 export const TAILS_FOLDER = ".tails@kaas";
-/** Followed by a node id. */
+/** A ballast file is named by this prefix and its broker's node id; see `isolation/ballast.ts`. */
 export const BALLAST_PREFIX = ".ballast@";
 /** Identifies an additional data folder. */
 export const FOLDER_IDENTITY = ".kaas-folder.json";
@@ -39,13 +39,13 @@ export const UNFINISHED_RESTORE = "unfinished restore";
 type BackupRule =
   /** Nothing: the entry describes running processes or this volume, or a restore makes it anew. */
   | { readonly backup: "none" }
-  /** They copy the file, and its `.copy`. */
+  /** The file is copied, and so is its `.copy`. */
   | { readonly backup: "file" }
-  /** They copy the matching files of the folder. */
+  /** The matching files of the folder are copied; by incremental backups only with `isInIncrements`. */
   | { readonly backup: "folder"; readonly files: RegExp; readonly isInIncrements: boolean }
-  /** They take the journal of each shard from its coordinator. */
+  /** The journal of each shard is taken from the shard's coordinator. */
   | { readonly backup: "journals" }
-  /** They write the file from the running broker's settings. */
+  /** The file is generated from the running broker's settings. */
   | { readonly backup: "generated" };
 
 const CLUSTER_ENTRIES = {
@@ -60,7 +60,7 @@ const CLUSTER_ENTRIES = {
   // A restore drops the reservations of producer IDs, so incremental backups need not follow those.
   "producer_ids": { backup: "folder", files: /^[^.]/, isInIncrements: false },
   "secure": { backup: "folder", files: /^ca\.(pem|crt)$/, isInIncrements: true },
-  // With its witness, a state file that is lost also counts as lost in the copy.
+  // A witness records that a state file has existed. With the witness, a restored cluster also notices a lost file.
   "witnesses": { backup: "folder", files: /^[^.].*\.json$/, isInIncrements: true },
   "groups": { backup: "journals" },
   "schemas": { backup: "journals" },
@@ -109,7 +109,7 @@ export function entryPath(clusterFolder: string, entry: ClusterEntry): string {
   return `${clusterFolder}/${entry}`;
 }
 
-/** A base backup is made from a snapshot. */
+/** `snapshot` covers base backups too, since they are made from snapshots. `increment` is an incremental backup. */
 export type BackupKind = "snapshot" | "increment";
 
 /** Returns the folders from which files are copied, relative to the data folder. */
@@ -118,7 +118,10 @@ export function copiedFolders(kind: BackupKind): string[] {
   return [CLUSTER_FOLDER, ...names.map((name) => `${CLUSTER_FOLDER}/${name}`)];
 }
 
-/** Returns whether a file is copied. No such path leads out of the cluster folder. @param path relative to the data folder */
+/**
+ * Returns whether this kind of backup copies a file. False for every path outside the cluster folder.
+ * @param path relative to the data folder
+ */
 export function isCopied(path: string, kind: BackupKind): boolean {
   const [top, entry = "", file, ...deeper] = path.split("/");
   if (top !== CLUSTER_FOLDER || deeper.length > 0) return false;
