@@ -39,8 +39,9 @@ export async function isOwnIncrement(
 }
 
 /**
- * An ID is `<writer>.<count>`, and stands for that writer's earlier attempts too. A write that has seemed to fail may be in
- * the object store, however many attempts have followed.
+ * Returns whether `id` is one of `lastIds`, or an earlier attempt of the same writer. An ID is `<writer>.<count>`, so
+ * `a.7` covers `a.5`, but neither `a.8` nor `b.5`. Earlier attempts count because a write that seemed to fail may have
+ * reached the object store.
  */
 export function isAmongAttempts(id: string, lastIds: readonly string[]): boolean {
   const [writer, count] = id.split(".");

@@ -15,7 +15,7 @@ import {
   type Part,
 } from "./increment.ts";
 
-/** Enough for the changes of some thousand partitions. */
+/** How much of an object is read to get its metadata without its records. Enough for some thousand partitions. */
 const HEAD_BYTES = 64 << 10;
 
 /** An incremental backup in the object store. */
@@ -25,7 +25,7 @@ export interface StoredIncrement extends Increment {
   readParts(): AsyncIterable<{ readonly key: string; readonly object: Uint8Array; readonly bytes: Uint8Array }>;
 }
 
-/** Every method throws `StoreError`. */
+/** The incremental backups after one base backup. Every method throws `StoreError`. */
 export class Chain {
   /** The number of the last incremental backup before the base backup. */
   readonly after: number;

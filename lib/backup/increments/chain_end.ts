@@ -1,4 +1,7 @@
-/** What the object store has of a cluster at the end of the chain. The next incremental backup holds the difference. */
+/**
+ * The state of the cluster according to its last incremental backup. The next incremental backup holds the difference
+ * between this state and the running cluster.
+ */
 
 import { exactJson } from "../../base/int64.ts";
 import { partitionKey } from "../../partition_state.ts";
@@ -9,18 +12,18 @@ import { isInIncrements } from "../snapshots/cluster_files.ts";
 import { Chain } from "./chain.ts";
 import { type Changes, type Increment, type LogChange, logKey, type LogPosition } from "./increment.ts";
 
-/** Plain data, which the object store's thread can send. */
+/** Plain data, so that it can be sent between threads. */
 export interface ChainEnd extends Pick<Increment, "origin" | "backupId" | "takenMs" | "gaps" | "number"> {
-  /** Belongs to the last incremental backup; null if the chain ends at the base backup. */
+  /** The ID of the last incremental backup; null if none follows the base backup. */
   id: string | null;
   timeline: number;
-  /** Of the incremental backups since the latest base backup. */
+  /** The size of the data in the incremental backups since the latest base backup. */
   bytes: number;
-  /** The JSON of each definition, by topic ID. */
+  /** The JSON of each topic's definition, by topic ID. */
   readonly topics: Map<string, string>;
-  /** By `logKey`. */
+  /** How far each partition is backed up, by `logKey`. */
   readonly logs: Map<string, LogPosition>;
-  /** Versions and hashes, by path. */
+  /** The version of each journal, by path. `files` likewise has the hash of each file of `__cluster`. */
   readonly journals: Map<string, string>;
   readonly files: Map<string, string>;
 }
@@ -29,7 +32,7 @@ export const EMPTY_LOG: LogPosition = { startOffset: 0, endOffset: 0, epoch: -1,
 /** Differs from every definition, version and hash, so that the next incremental backup always includes the item. */
 export const UNKNOWN = "unknown";
 
-/** @throws {StoreError} */
+/** Computes the state after the base backup and all its incremental backups. @throws {StoreError} */
 export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
   const { repository, backup } = chain;
   const topics = await readTopics(repository, backup);
@@ -64,7 +67,7 @@ export async function readChainEnd(chain: Chain): Promise<ChainEnd> {
   return end;
 }
 
-/** Moves the end past an incremental backup. */
+/** Updates `end` in place with the changes of the next incremental backup. */
 export function advance(end: ChainEnd, increment: Increment, { logs, journals, files }: Changes): void {
   const { timeline, number, id, takenMs, gaps, deletedIds } = increment;
   Object.assign(end, { timeline, number, id, takenMs, gaps });
@@ -86,8 +89,9 @@ export function advance(end: ChainEnd, increment: Increment, { logs, journals, f
 }
 
 /**
- * Returns whether a change leaves no hole behind a log that ends at `endOffset`. A base backup may have kept an older
- * log.
+ * Returns whether a change can be appended to a log that ends at `endOffset` without leaving a gap. For example, a base
+ * backup has a partition only up to offset 100, because the partition was offline. A change from offset 120 does not
+ * continue that log, unless the log start offset has reached 120 too.
  */
 export function continues({ fromOffset, startOffset }: LogChange, endOffset: number): boolean {
   return fromOffset <= Math.max(endOffset, startOffset);

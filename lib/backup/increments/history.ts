@@ -1,4 +1,7 @@
-/** Finds the timelines of a repository, and the attempts at a switch; see `../repository/promotions.ts`. No single object decides. */
+/**
+ * Finds the timelines of a repository, and the attempts at a promotion; see `../repository/promotions.ts`. A timeline
+ * is recognized by its heartbeat, its decision or the names of its backups, so one lost object does not hide it.
+ */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { ignoreLost } from "../../storage/remote/object_store.ts";
@@ -58,8 +61,8 @@ export async function readHistory(repository: Repository): Promise<History> {
 }
 
 /**
- * Finds a timeline after `known` of which only base backups and incremental backups are left. Its first incremental
- * backup names its branch.
+ * Finds a timeline after `known` whose heartbeat and decision are lost, by the names of its backups. The timeline's
+ * first incremental backup shows where it branched off.
  */
 async function findUnrecorded(repository: Repository, known: Timeline): Promise<Timeline | undefined> {
   const later = timelineText(known.number + 1);

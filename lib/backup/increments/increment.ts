@@ -24,7 +24,10 @@ export const INCREMENTS = "increments/";
 const LENGTHS_BYTES = 8;
 const ENTRY_HEADER_BYTES = 9;
 
-/** `shares` is the JSON of a log's share state. Entries of the other kinds continue each other. */
+/**
+ * What an entry holds. `shares` is the JSON of a partition's whole share group state. Data of the other kinds may be
+ * split over several entries, which are applied in order.
+ */
 export const EntryKind = { records: 0, shares: 1, journal: 2, file: 3 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
@@ -32,37 +35,39 @@ const partSchema = z.object({ key: z.string().regex(/^increments\/\w[\w.-]+$/), 
 export type Part = z.infer<typeof partSchema>;
 
 const incrementSchema = z.object({
-  /** See `ChainPlace`. */
+  /** The repository's original name. Shows whether the object belongs to another repository. */
   origin: z.string(),
   timeline: z.int(),
   number: z.int(),
   id: z.string(),
-  /** Null if the writer has begun at a base backup. */
+  /** The ID of the previous incremental backup; null if the writer has begun at a base backup. */
   previousId: z.string().nullable(),
-  /** The oldest backup from which the chain leads here. */
+  /** The ID of the oldest base backup from which a replay can reach this incremental backup. */
   backupId: z.string(),
   /**
-   * The latest base backup at the cut, so this incremental backup has all that is in that base backup. Version 0.2.0
-   * did not record it.
+   * The ID of the latest base backup when this incremental backup was taken. A replay up to here includes all that is
+   * in that base backup. Absent in version 0.2.0.
    */
   latestBackupId: z.string().optional(),
-  /** Of the cut, in wall-clock ms. */
+  /** When the cluster's state was captured, in wall-clock ms. */
   takenMs: z.number(),
-  /** Those that are new or changed. */
+  /** The topics that are new or changed. */
   topics: topicsSchema,
   deletedIds: z.array(z.string()),
-  /** The partitions that stay as they were, by {@link logKey}. Their changes and entries are void. */
+  /**
+   * The partitions that could not be backed up, and why, by {@link logKey}. Readers ignore their changes and entries.
+   */
   gaps: z.record(z.string(), gapSchema.shape.cause),
   /** The last part is stored at the end of the incremental backup's own object, and has that object's key. */
   parts: z.array(partSchema),
 });
 export type Increment = z.infer<typeof incrementSchema>;
 
-/** How far the object store has a partition. */
+/** The offsets of a partition that are backed up. */
 export interface LogPosition {
   readonly startOffset: number;
   readonly endOffset: number;
-  /** Of the leader that has reported the offsets; −1 if they are a base backup's. */
+  /** The epoch of the leader that reported the offsets; −1 if they come from a base backup. */
   readonly epoch: number;
   /** Changes with the share state; empty if there is none. */
   readonly sharesVersion: string;
@@ -70,14 +75,14 @@ export interface LogPosition {
 
 export interface LogChange extends LogPosition {
   readonly key: string;
-  /** Where the log ended before. */
+  /** The end offset of the backed-up log before this change. */
   readonly fromOffset: number;
 }
 
-/** Paths are relative to the data folder. */
+/** The logs, journals and files that an incremental backup changes. Paths are relative to the data folder. */
 export interface Changes {
   readonly logs: readonly LogChange[];
-  /** See `JournalChanges`. */
+  /** With `isWhole`, the entries replace the journal's state instead of adding to it; see `JournalChanges`. */
   readonly journals: readonly { readonly path: string; readonly version: string; readonly isWhole: boolean }[];
   /** The hash of a removed file is null. */
   readonly files: readonly { readonly path: string; readonly hash: string | null }[];
@@ -100,7 +105,7 @@ export function partOf(key: string, bytes: Uint8Array): Part {
   return { key, length: bytes.length, crc: crc32c(bytes) };
 }
 
-/** @param increment without its last part */
+/** Returns the object of an incremental backup. `increment.parts` must not list `lastPart` yet. */
 export function encodeIncrement(increment: Increment, changes: Changes, lastPart: Uint8Array): Uint8Array {
   const parts = [...increment.parts, partOf(incrementKey(increment), lastPart)];
   const sections = [exactJson({ ...increment, parts }), JSON.stringify(changes)].map((json) =>
@@ -111,7 +116,7 @@ export function encodeIncrement(increment: Increment, changes: Changes, lastPart
   return concatenate([lengths, ...sections, lastPart]);
 }
 
-/** Returns how many bytes {@link decodeIncrement} needs of an object that begins like this. */
+/** Given the first bytes of an object, returns how many bytes {@link decodeIncrement} needs. */
 export function headLength(bytes: Uint8Array): number {
   return bytes.length < LENGTHS_BYTES ? 0 : LENGTHS_BYTES + readUint32(bytes, 0) + readUint32(bytes, 4);
 }
@@ -132,7 +137,7 @@ export function forEachEntry(part: Uint8Array, visit: (kind: number, index: numb
   }
 }
 
-/** Collects copies of entries. */
+/** Builds a part from entries. Copies their bytes, so the caller may reuse its buffers. */
 export class PartBuffer {
   length = 0;
   #bytes = new Uint8Array(0);

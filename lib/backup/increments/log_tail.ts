@@ -30,18 +30,20 @@ interface TailSegment extends SegmentName {
   readonly unwritten: Uint8Array[];
 }
 
-/** Asynchronous methods throw `DiskError`. */
+/** Writes the new segments of one partition. Asynchronous methods throw `DiskError`. */
 export class LogTail {
   endOffset: number;
   shares: readonly StoredShare[];
   #startOffset: number;
   #epoch: number;
-  /** No segment may have a lower epoch than the segment before. */
+  /**
+   * The leader epoch of the last segment. It never falls: no segment may have a lower epoch than the segment before.
+   */
   #segmentEpoch: number;
   #producers = new ProducerState();
   #segments: TailSegment[] = [];
 
-  /** @param prefix begins the paths of the files */
+  /** @param prefix is put before the name of each new file to form its path */
   constructor(private readonly disk: Disk, private readonly prefix: string, base: LogImage) {
     this.endOffset = base.logEndOffset;
     this.shares = base.shares;
@@ -52,7 +54,7 @@ export class LogTail {
     for (const producer of base.producers) this.#producers.restore(producer);
   }
 
-  /** Comes before the batches of a change. */
+  /** Applies the log start offset and leader epoch of a change. Call before appending the change's batches. */
   begin({ startOffset, epoch }: LogChange): void {
     this.#epoch = Math.max(this.#epoch, epoch);
     this.#startOffset = Math.max(this.#startOffset, startOffset);
@@ -64,8 +66,9 @@ export class LogTail {
   }
 
   /**
-   * Adds the batches that the log lacks. Keeps `batches` until {@link write}.
-   * @param takenMs that of their incremental backup
+   * Appends the batches that reach past the log's end. `batches` is not copied, and must not change until
+   * {@link write}.
+   * @param takenMs the wall-clock time of the incremental backup that has the batches
    */
   append(batches: Uint8Array, takenMs: number): void {
     for (let at = 0; at < batches.length; at += sizeInBytes(batches, at)) {
@@ -80,7 +83,10 @@ export class LogTail {
     }
   }
 
-  /** Comes after the batches. An empty batch stands for last records that compaction has removed. */
+  /**
+   * Call after appending the batches of a change. If the change ends at offset 100 but compaction has removed 95 to 99,
+   * appends an empty batch at offset 99, so that the log still ends at 100.
+   */
   end({ endOffset }: LogChange): void {
     if (this.endOffset >= endOffset) return;
     this.append(

@@ -1,4 +1,4 @@
-/** Follows the incremental backups after a base backup to a *point*: the cluster as it was at one cut. */
+/** Follows the incremental backups after a base backup to a *point*: the state of the cluster at one moment. */
 
 import { intersection } from "../../base/offset_range.ts";
 import type { TopicDefinition } from "../../cluster/topics/deleted_topics.ts";
@@ -23,14 +23,14 @@ export interface Point extends Pick<Increment, "number" | "takenMs" | "latestBac
   readonly topics: readonly TopicDefinition[];
   /** The records that the point lacks. */
   readonly gaps: readonly Gap[];
-  /** The object that keeps a later point from being reached. */
+  /** The error for the missing or damaged object that ended the search early, if any. */
   readonly loss: StoreError | undefined;
-  /** Of the records that were taken for intact because the object store lists their objects. */
+  /** The bytes that were not read, and are assumed intact because the object store lists their objects. */
   readonly unreadBytes: number;
 }
 
 export interface PointQuery {
-  /** In wall-clock ms. Default: the last point. */
+  /** Ignore the incremental backups taken after this time, in wall-clock ms. Default: no limit. */
   readonly untilMs?: number | undefined;
   /** The number of the last incremental backup to consider. Default: the last that the object store lists. */
   readonly last?: number | undefined;
@@ -38,7 +38,7 @@ export interface PointQuery {
   readonly expected?: number | undefined;
   /** Selects the last point that has a topic of this name, if there is such a point. */
   readonly topic?: string | undefined;
-  /** See `VerificationScope`. */
+  /** How many bytes to read and verify; see `VerificationScope`. */
   readonly readBytes: number;
   readonly suspects?: readonly string[] | undefined;
   /** What is wrong with the base backup itself. */
@@ -87,7 +87,7 @@ export async function findPoint(chain: Chain, query: PointQuery): Promise<Point>
 interface LogEnd {
   startOffset: number;
   endOffset: number;
-  /** Set while the log is older than the point. */
+  /** Why the log lacks its newest records; undefined if the log is up to date. */
   cause?: Gap["cause"] | undefined;
   readonly holes: Gap[];
   /** Whether the base backup's description of the log is lost, so that no incremental backup can continue the log. */
@@ -133,7 +133,7 @@ class LogEnds {
     log.endOffset = Math.max(log.endOffset, change.endOffset);
   }
 
-  /** @param leftOut the gaps of the last incremental backup */
+  /** Returns the offsets that a replay would lack. @param leftOut the gaps of the last incremental backup */
   gaps(topics: readonly TopicDefinition[], leftOut: Increment["gaps"]): Gap[] {
     return partitionsOf(topics).flatMap(({ topic: { name, topicId }, index }) => {
       const named = { topic: name, partition: index };

@@ -34,7 +34,7 @@ export interface ReplayOrder {
   readonly last: number;
   /** The topics whose records are wanted. */
   readonly topics: readonly TopicDefinition[];
-  /** Has the base backup's `__cluster`, which is brought up to date. */
+  /** The folder into which the base backup's `__cluster` was downloaded. The replay updates those files. */
   readonly root: string;
   /** An existing folder for the new segments. Their names begin with the `linkPrefix` of their partition. */
   readonly tailsFolder: string;
@@ -43,12 +43,11 @@ export interface ReplayOrder {
 /** The logs that the incremental backups have changed, by `logKey`. */
 export type Replayed = ReadonlyMap<string, TailImage>;
 
-/** One replay. */
 export class Replay {
   readonly #wanted: ReadonlyMap<string, { topicId: string; index: number }>;
   readonly #tails = new Map<string, LogTail>();
   readonly #journals = new Map<string, { readonly state: JournalState; readonly epoch: number }>();
-  /** Null for a removed file. */
+  /** The pieces of each changed file of `__cluster`, by path; null for a removed file. */
   readonly #files = new Map<string, Uint8Array[] | null>();
   #unwrittenBytes = 0;
 
@@ -106,7 +105,10 @@ export class Replay {
     if (base) this.#tails.set(key, new LogTail(this.disk, linkPrefix(this.order.tailsFolder, partition), base));
   }
 
-  /** Returns undefined for a log that the change does not continue. The point's gaps name that log. */
+  /**
+   * Begins a change of a log. Returns undefined, so that the change is skipped, if the log is unwanted or unreadable,
+   * or the change would leave a gap. `findPoint` reports such losses.
+   */
   #begin(log: LogChange): LogTail | undefined {
     const tail = this.#tails.get(log.key);
     if (tail === undefined || !continues(log, tail.endOffset)) return undefined;
