@@ -19,7 +19,7 @@ import { type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.t
 interface Target {
   readonly disk: Disk;
   readonly repository: Repository;
-  /** Exists, and is empty. */
+  /** The folder to write into. Must exist and be empty. */
   readonly folder: string;
 }
 
@@ -40,17 +40,17 @@ export async function downloadTree({ disk, repository, folder }: Target, tree: T
 
 /** What to take of a partition in a backup. */
 export interface LogSelection {
-  /** See `partitionPath`. */
+  /** The partition's path in the backup; see `partitionPath`. */
   readonly path: string;
-  /** The segments below this offset have been deleted since. */
+  /** The log start offset at the restored point. Segments that lie wholly below it are skipped. */
   readonly startOffset: number;
-  /** The offsets to do without. Their segments are downloaded now. */
+  /** The offsets that are lost or damaged. The rest of their segments is downloaded at once, in place of a stub. */
   readonly holes: readonly OffsetRange[];
 }
 
 /**
- * Writes the stubs and indexes of a partition, and returns the image of what it has written. A segment that the mirror has
- * takes the place of its stub. The caller syncs the folder.
+ * Writes the stubs and indexes of a partition, and returns the image of what it has written. A segment that the mirror
+ * has takes the place of its stub. The caller syncs the folder.
  */
 export async function downloadLog(target: Target, log: StoredLog, selection: LogSelection): Promise<LogImage> {
   const { disk, repository, repository: { mirror }, folder } = target;
@@ -87,7 +87,7 @@ export async function downloadLog(target: Target, log: StoredLog, selection: Log
   };
 }
 
-/** Writes what is left of a segment, and resolves to its size. */
+/** Downloads the intact batches of a damaged segment into a .log file, and resolves to the size of that file. */
 async function downloadRemains({ disk, repository, folder }: Target, { files }: StoredLog, segment: BoundedSegment) {
   const stubNode = files.get(segmentFileName(segment.stem, "remote"));
   const abortedNode = files.get(segmentFileName(segment.stem, "txnindex"));

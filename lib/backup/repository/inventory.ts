@@ -11,13 +11,13 @@ export class Inventory {
   readonly extents: Extent[] = [];
   /** The keys of damaged pins and of lost backups, trees and stubs. If there are any, more extents may be in use. */
   readonly unreadable: string[] = [];
-  /** The locations of nodes and extents. The versions of a growing segment share most of their extents. */
+  /** The locations of the nodes and extents visited so far. Backups share most of them, and each should count once. */
   readonly #seen = new Set<string>();
 
-  /** @param repository a new one: its cache would hide losses */
+  /** @param repository must be newly opened, since a cached object would hide that the object store has lost it */
   constructor(private readonly repository: Repository, private readonly progress: SharedProgress) {}
 
-  /** @param keys of backups and pins */
+  /** Adds the extents that these backups use. @param keys the object keys of backups or pins */
   async addBackups(keys: readonly string[]): Promise<this> {
     for (const key of keys) {
       const backup = await this.repository.backup(key).catch((error) => this.#note(error));

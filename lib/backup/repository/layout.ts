@@ -36,10 +36,12 @@ export const gapSchema = z.object({
   /** Exclusive. Null if nobody knows where the partition ended. */
   endOffset: z.int().nullable(),
   /**
-   * `damaged`: on the volume, before the upload. `lost`: in the object store. For the other causes, the backup has the
-   * partition as an earlier backup had it: the partition was `offline`, `unreadable` or `unhealed`, or its topic had `vanished`.
-   * Only an incremental backup says `uploading`. `remote`: the records are only in an object store that cannot be
-   * reached.
+   * Why the records are missing:
+   * - `damaged`: they were damaged on the volume before the upload.
+   * - `lost`: their object is missing or damaged in the object store.
+   * - `remote`: they are only in an object store that cannot be reached.
+   * - `offline`, `unreadable`, `unhealed`, `vanished`, `uploading`: the partition could not be backed up, and is as an
+   *   earlier backup had it; see {@link CAUSES}. Only incremental backups use `uploading`.
    */
   cause: z.enum(["damaged", "lost", "offline", "unreadable", "unhealed", "vanished", "uploading", "remote"]),
 });
@@ -67,7 +69,10 @@ export function gapText({ topic, partition, firstOffset, endOffset, cause }: Gap
   return `${topic}/${partition} lacks ${offsets}: ${CAUSES[cause]}`;
 }
 
-/** Whether a gap lies inside what the backup should have. Otherwise the partition is whole, but older than the rest. */
+/**
+ * Returns whether a gap comes from damage or loss within the log, such as offsets 20 to 29 of 0 to 99. By contrast, a
+ * partition that was offline is intact, and lacks only its newest records.
+ */
 export function isHole({ cause }: Gap): boolean {
   return cause === "damaged" || cause === "lost";
 }
@@ -76,7 +81,7 @@ export function isHole({ cause }: Gap): boolean {
 export interface StoredLog {
   readonly tree: TreeNode;
   readonly image: LogImage;
-  /** By name. Each stub has `records`. */
+  /** The partition's files, by name. `records` is set in the node of each segment's stub. */
   readonly files: ReadonlyMap<string, TreeNode>;
 }
 
@@ -99,7 +104,7 @@ export async function readTopics(repository: Repository, { root }: Backup): Prom
   return topicsSchema.parse(parseExactJson(decoder.decode(bytes)));
 }
 
-/** The coverage of a backup by version 0.1.0 is empty. */
+/** Reads the offsets that a backup has of each partition, and its known gaps. Empty for a backup of version 0.1.0. */
 export async function readCoverage(repository: Repository, { root }: Backup): Promise<Coverage> {
   const node = await repository.find(root, COVERAGE_NAME);
   if (node === undefined) return { offsets: {}, gaps: [] };
@@ -118,7 +123,10 @@ export async function readLog(repository: Repository, backup: Backup, path: stri
   return { tree, image, files };
 }
 
-/** Stands in for the check of a segment that version 0.1.0 has uploaded before `takenMs`. */
+/**
+ * Returns a check result that assumes an intact segment, with no timestamp after `takenMs`. For the segments of version
+ * 0.1.0, which uploaded them without checking their batches.
+ */
 export function assumedRecords(endOffset: number, takenMs: number): CheckedRecords {
   return { endOffset, gaps: [], maxTimestamp: takenMs, isAssumed: true };
 }
@@ -129,7 +137,7 @@ export function gapsOfSegment({ baseOffset, endOffset }: BoundedSegment, records
   return intersection([...records?.gaps ?? [], rest], { firstOffset: baseOffset, endOffset });
 }
 
-/** Returns the offsets of missing first segments. */
+/** Returns the offsets between the log start offset and the first segment. Empty unless segments are missing there. */
 export function gapInFront(image: LogImage): OffsetRange[] {
   return intersection([{ firstOffset: 0, endOffset: image.segments[0]?.baseOffset ?? Infinity }], offsetsOf(image));
 }

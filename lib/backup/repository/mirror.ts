@@ -26,7 +26,7 @@ const TIMEOUT_MS = 600_000;
 
 /** Methods throw `DiskError`. */
 export class Mirror {
-  /** Everything but the segments. */
+  /** The mirror's folder as an object store. Used for everything but the segments. */
   readonly objects: ObjectStore;
   readonly #disk: Disk;
 
@@ -42,7 +42,8 @@ export class Mirror {
 
   /**
    * Returns whether the mirror has a segment.
-   * @param partition its path in a backup @param isRead whether to compare the content too
+   * @param partition the partition's path in a backup
+   * @param isRead whether to read the file and verify its checksums too
    */
   async hasSegment(partition: string, segment: BoundedSegment, stub: Stub, isRead: boolean): Promise<boolean> {
     const path = `${this.folder}/${mirroredName(partition, segment, stub)}`;
@@ -51,7 +52,10 @@ export class Mirror {
     return file !== undefined && await hasBlocks(file, blocksOf(stub.extents)).finally(() => file.close());
   }
 
-  /** Like {@link link}. The standby appends the next version of a growing segment to the same file. */
+  /**
+   * Like {@link link}, for a segment. A growing segment is copied instead if the standby has appended to its file or
+   * still may, because a hard link would show those bytes too.
+   */
   async linkSegment(partition: string, segment: BoundedSegment, stub: Stub, path: string): Promise<boolean> {
     const name = mirroredName(partition, segment, stub);
     if (!segment.isGrowing) return await this.link(name, path);

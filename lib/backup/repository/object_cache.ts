@@ -2,7 +2,9 @@
 
 import type { ObjectStore } from "../../storage/remote/object_store.ts";
 
-/** Returns a view of `store` that answers the read of a range from the whole object, and keeps the latest such objects. */
+/**
+ * Returns a view of `store` that answers the read of a range from the whole object, and keeps the latest such objects.
+ */
 export function withObjectCache(store: ObjectStore, maxBytes: number): ObjectStore {
   /** Least recently used first. */
   const cache = new Map<string, { readonly bytes: Promise<Uint8Array>; length: number }>();

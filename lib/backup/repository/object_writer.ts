@@ -1,4 +1,7 @@
-/** Turns bytes into extents of new objects, and uploads those in the background with bounded memory. */
+/**
+ * Stores bytes in new objects, which are uploaded in the background with bounded memory. Each write returns an
+ * *extent*: the object's key, a byte range in the object, and checksums.
+ */
 
 import { Mutex } from "../../base/async/mutex.ts";
 import type { Random } from "../../base/clock.ts";
@@ -6,15 +9,18 @@ import { checksumsOf, type Extent } from "../../storage/remote/extent.ts";
 import type { ObjectStore } from "../../storage/remote/object_store.ts";
 import { SharedProgress } from "./progress.ts";
 
-/** The largest object. No upload needs several parts, so an interrupted upload leaves nothing hidden in a bucket. */
+/** The size of the largest object. It needs no multipart upload, which would leave hidden parts if interrupted. */
 export const OBJECT_BYTES = 4 << 20;
-/** Smaller extents share a pack of at most this size. */
+/** Extents below this size are collected in shared objects, called *packs*, of at most this size. */
 export const PACK_BYTES = 1 << 20;
 
 /** Fills a buffer completely. */
 type Fill = (into: Uint8Array) => void | Promise<void>;
 
-/** A large upload keeps these apart, so that its trees and stubs can be read with few requests. */
+/**
+ * Once an upload has filled a pack, records and metadata go into separate packs, so that the trees and stubs can be
+ * read with few requests.
+ */
 export type PackKind = "records" | "metadata";
 
 /** An extent is durable once {@link flush} has resolved. After a failed upload, every method throws its error. */

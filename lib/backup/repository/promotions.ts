@@ -1,7 +1,7 @@
 /**
- * A promotion or a restore passes a repository to another site, and begins a new *timeline*, as in PostgreSQL. Backups and
- * incremental backups have their timeline in their names, so nothing that the old site still writes is mistaken for the
- * new site's.
+ * A promotion or a restore passes a repository to another site, and begins a new *timeline*, as in PostgreSQL. Backups
+ * and incremental backups have their timeline in their names, so nothing that the old site still writes is mistaken for
+ * the new site's.
  *
  * Each *attempt* at such a switch has a number that is never used again, and that becomes the number of the timeline:
  *
@@ -20,7 +20,9 @@
 import * as z from "zod";
 
 /**
- * Where a timeline leaves the timeline before: after this base backup, and after the incremental backup of this number.
+ * Where a timeline branches off its parent: the base backup and the last incremental backup that were restored. With
+ * `timeline` 2 and `increment` 500, incremental backups up to 500 are read from earlier timelines, and those from 501
+ * on from timeline 2.
  */
 const branchSchema = z.object({ timeline: z.int(), backupId: z.string(), increment: z.int() });
 /** The branches that lead to a timeline, oldest first. Empty for the first timeline. */
@@ -28,7 +30,7 @@ export type Lineage = readonly z.infer<typeof branchSchema>[];
 
 export const timelineSchema = z.object({
   number: z.int(),
-  /** Lets a site recognize its own promotion. */
+  /** The ID of the promotion that began the timeline, by which a site recognizes its own promotion. */
   id: z.string().optional(),
   lineage: z.array(branchSchema),
   /** When the promotion took place, in wall-clock ms. */
@@ -50,16 +52,20 @@ export type LogEnd = z.infer<typeof logEndSchema>;
 
 export const promotionSchema = branchSchema.extend({
   id: z.string(),
-  /** The earlier branches of the lineage. Version 0.2.0 always continued the latest timeline, and did not record these. */
+  /**
+   * The earlier branches of the lineage. Version 0.2.0 always continued the latest timeline, and did not record these.
+   */
   ancestors: z.array(branchSchema).optional(),
   beganMs: z.number().optional(),
   /** The new site has all that was acknowledged before this wall-clock time. */
   takenMs: z.number(),
-  /** Whether the old site has acknowledged nothing else. */
+  /** Whether the new site has everything that the old site ever acknowledged. */
   isLossless: z.boolean(),
-  /** By `<topic id>/<partition>`. */
+  /** What the new site has of each partition, by `<topic id>/<partition>`. */
   logs: z.record(z.string(), logEndSchema),
-  /** The first and the last of each run of schema IDs that the new site has, by context. */
+  /**
+   * The schema IDs that the new site has, by context, as inclusive ranges: IDs 1, 2, 3 and 7 are `[[1, 3], [7, 7]]`.
+   */
   schemaIds: z.record(z.string(), z.tuple([z.int(), z.int()]).array()).default({}),
 });
 export type Promotion = z.infer<typeof promotionSchema>;
@@ -68,13 +74,13 @@ const cancellationSchema = z.object({ timeline: z.int(), id: z.undefined().optio
 
 const stepSchema = z.enum(["answer", "prepare", "stop"]);
 /**
- * `prepare`: bring the object store up to date, and continue serving. `stop`: acknowledge nothing more, and upload the
- * rest.
+ * What the new site asks of the old site. `answer`: only show that it is alive. `prepare`: bring the object store up to
+ * date, and continue serving. `stop`: acknowledge nothing more, and upload the rest.
  */
 export type SwitchStep = z.infer<typeof stepSchema>;
 
 const requestSchema = z.object({
-  /** Of the promotion. */
+  /** The ID of the promotion, which the answer repeats. */
   id: z.string(),
   step: stepSchema,
   /** The keys of the objects that the new site has found missing or damaged. */
@@ -130,7 +136,7 @@ export function promotionKey(number: number, kind: keyof SwitchObjects): string 
   return `${PROMOTIONS}${timelineText(number)}.${kind}`;
 }
 
-/** Sorts as the numbers do. */
+/** Pads a timeline's number with zeros, so that keys sort in numeric order. */
 export function timelineText(timeline: number): string {
   return String(timeline).padStart(6, "0");
 }
@@ -139,13 +145,19 @@ export function timelineOf(backupId: string): number {
   return Number(/^t(\d+)-/.exec(backupId)?.[1] ?? 0);
 }
 
-/** @param before the lineage of the timeline before, for a promotion of version 0.2.0 */
+/**
+ * Returns the timeline that a promotion begins.
+ * @param before the lineage of the previous timeline; used for a promotion of version 0.2.0, which has no `ancestors`
+ */
 export function timelineBegunBy(promotion: Promotion, before: Lineage = []): Timeline {
   const { timeline, id, backupId, increment, ancestors = before, takenMs, beganMs = takenMs } = promotion;
   return { number: timeline, id, beganMs, lineage: [...ancestors, { timeline, backupId, increment }] };
 }
 
-/** Returns whether a backup is part of the past of a timeline. */
+/**
+ * Returns whether a base backup belongs to a timeline or its past. If timeline 1 was restored from backup 7 of timeline
+ * 0, then backups up to 7 of timeline 0 belong to its past, and backup 8 does not.
+ */
 export function isInLineage(backupId: string, lineage: Lineage): boolean {
   const own = timelineOf(backupId);
   const isOfAncestor = own === 0 || lineage.some(({ timeline }) => timeline === own);

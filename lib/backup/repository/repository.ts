@@ -4,7 +4,7 @@
  *     backups/<id>.json    a backup: its time and its root tree; written last
  *     increments/…         what has changed since, see `../increments/increment.ts`
  *     promotions/…         which site owns the repository, see `promotions.ts`
- *     pins/<name>.json     a copy of a backup's file, which keeps its objects alive for another cluster; see `../pins.ts`
+ *     pins/<name>.json     a copy of a backup's file, which keeps its objects for another cluster; see `../pins.ts`
  *     pins/<name>.all      the same for all objects
  *     claims/<n>-<uuid>    empty; shows which data folder may delete, see `ownership.ts`
  *     data/<uuid>          up to 4 MiB of one file, or a *pack* of small extents
@@ -12,6 +12,9 @@
  *
  * As in Git, a *tree* lists the files and trees of one folder, and backups share all that has not changed. A segment's
  * .log file is listed as its stub, so a restore only has to write out the trees' files.
+ *
+ * An *extent* is a range of bytes in a `data/` object. A *stub* is a `.remote` file that lists the extents of a
+ * segment, so that a broker can read the segment from the object store.
  */
 
 import { Buffer } from "node:buffer";
@@ -32,18 +35,20 @@ export const REQUESTS_AT_ONCE = 16;
 export const PINS_ALL = ".all";
 
 const nodeSchema = z.object({
-  /** No name leads out of its folder. */
+  /** `.`, `..` and slashes are rejected, so that a backup cannot make a restore write outside its folder. */
   name: z.string().regex(/^(?!\.\.?$)[^/\\]*$/),
   /** A tree's content is a gzipped JSON array of nodes. */
   isTree: z.literal(true).optional(),
-  /** Of the content; see {@link hashOf}. */
+  /** The hash of the content; see {@link hashOf}. */
   hash: z.string().regex(/^[\w-]+$/),
   /** A very small content, in base64. There are no extents then. */
   inline: z.string().optional(),
   extents: z.array(extentSchema),
-  /** The segment's file that this node was made from, to recognize that file without reading it. */
+  /**
+   * The attributes of the file that this node was made from. The next backup need not read a file that still has them.
+   */
   source: z.object({ size: z.int(), modifiedMs: z.number(), identity: z.string().optional() }).optional(),
-  /** Of a stub. */
+  /** Only for a stub: the result of checking the segment's batches. */
   records: checkedRecordsSchema.optional(),
 });
 /** A file or tree. */
@@ -54,20 +59,20 @@ export const summarySchema = z.object({
   id: z.string().regex(/^[\w.-]+$/),
   /** The backup holds everything that was acknowledged before this wall-clock time. */
   takenMs: z.number(),
-  /** Of all segments. */
+  /** The total size of all segments. */
   bytes: z.int(),
 });
 export type BackupSummary = z.infer<typeof summarySchema>;
 
-/** Where a base backup's cut lies among the incremental backups. */
+/** Where a base backup lies in the sequence of incremental backups. */
 const chainPlaceSchema = z.object({
-  /** The repository's first name, which all its incremental backups repeat. */
+  /** The repository's original name. Each incremental backup repeats it, so an object from elsewhere is detected. */
   origin: z.string(),
-  /** The number of the last incremental backup before the cut. */
+  /** The number of the last incremental backup that was taken before the base backup. */
   after: z.int(),
   /**
-   * The IDs of the attempts at the next incremental backup that were cut before the base backup, and may still reach
-   * the object store.
+   * The IDs of unconfirmed attempts to write incremental backup `after + 1`. Such an attempt may still reach the object
+   * store. Its content is older than the base backup, so a restore must not end there.
    */
   earlierIds: z.array(z.string()),
 });
@@ -106,9 +111,9 @@ export function hashOf(bytes: Uint8Array): string {
   return createHash("sha256").update(bytes).digest("base64url").slice(0, 22);
 }
 
-/** Reads and verifies. Every method throws {@link StoreError}. */
+/** Reads the objects of a repository, and verifies their checksums. Every method throws {@link StoreError}. */
 export class Repository {
-  /** Contents by location: those used since the last {@link age}, and those of the period before. */
+  /** Cached contents, by {@link locationOf}: those used since the last {@link age}, and those of the period before. */
   #recent = new Map<string, Uint8Array>();
   #older = new Map<string, Uint8Array>();
   readonly #parsed = new WeakMap<Uint8Array, ReadonlyMap<string, TreeNode>>();
@@ -181,12 +186,14 @@ export class Repository {
     if (known !== undefined) return known;
     const nodes = z.array(nodeSchema).parse(JSON.parse(gunzipSync(content).toString()));
     const byName = new Map(nodes.map((node) => [node.name, node]));
-    // Each partition is looked up through the same few trees of trees.
+    // Keep the parsed form of trees that have subtrees: there are few, and each lookup of a partition passes them.
     if (nodes.some(({ isTree }) => isTree)) this.#parsed.set(content, byName);
     return byName;
   }
 
-  /** Stored stubs have no URL, so a repository may be copied elsewhere. */
+  /**
+   * Reads a stub, and adds this repository's URL. Stubs are stored without a URL, so that a repository can be moved.
+   */
   async stub(node: TreeNode): Promise<Stub> {
     const stored = JSON.parse(Buffer.from(await this.cached(node)).toString());
     return stubSchema.parse({ ...stored, url: this.store.url, records: node.records });
@@ -212,7 +219,7 @@ export class Repository {
     }
   }
 
-  /** Adds to what {@link cached} finds. */
+  /** Puts a node's content into the cache, so that {@link cached} need not download it. */
   remember(node: TreeNode, content: Uint8Array): void {
     if (node.extents.length > 0) this.#recent.set(locationOf(node), content);
   }
@@ -223,7 +230,7 @@ export class Repository {
     this.#recent = new Map();
   }
 
-  /** Like {@link content}, for what each backup reads again: trees, stubs and images. */
+  /** Like {@link content}, but through the cache. For what each backup reads again: trees, stubs and images. */
   async cached(node: TreeNode): Promise<Uint8Array> {
     const location = locationOf(node);
     const content = this.#recent.get(location) ?? this.#older.get(location) ?? await this.content(node);

@@ -2,8 +2,8 @@
  * Erases the unused parts of packs. A pack mixes the records of many topics, so waiting until all of it is unused could
  * keep a purged topic for ever.
  *
- * `trimmed/<uuid>` is `data/<uuid>` with zeros in place of the unused bytes, gzipped. Positions stay, so no backup, pin or
- * stub has to change. A reader looks there when the pack is missing.
+ * `trimmed/<uuid>` is `data/<uuid>` with zeros in place of the unused bytes, gzipped. Positions stay, so no backup, pin
+ * or stub has to change. A reader looks there when the pack is missing.
  */
 
 import { Buffer } from "node:buffer";
@@ -15,9 +15,9 @@ import { PACK_BYTES } from "./object_writer.ts";
 /** What is to stay of a pack. */
 export interface PackUse {
   readonly key: string;
-  /** These are verified. */
+  /** The extents in use. Their checksums are verified before and after the trim. */
   readonly extents: readonly Extent[];
-  /** All that stays, the extents included. */
+  /** All byte ranges to keep, including those of `extents`. */
   readonly ranges: readonly ByteRange[];
 }
 
@@ -35,7 +35,7 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
       }),
     async list(folder, after) {
       const names = await store.list(folder, after);
-      // Listed second: a pack is deleted after its trimmed form is stored.
+      // List `trimmed/` after `data/`. A trim writes the new object before it deletes the old, so no pack is missed.
       return isData(folder) ? [...new Set([...names, ...await store.list(trimmedKey(folder), after)])].sort() : names;
     },
     async delete(key) {
@@ -46,8 +46,9 @@ export function withTrimmedPacks(store: ObjectStore): ObjectStore {
 }
 
 /**
- * Durably erases all other bytes of a pack. A crash may leave both forms, and the next call continues from there.
- * @param store without the view of {@link withTrimmedPacks}
+ * Durably erases the bytes of a pack outside `ranges`. A crash may leave both the original and the trimmed object, and
+ * the next call continues from there.
+ * @param store the plain store, not wrapped by {@link withTrimmedPacks}
  * @throws {StoreError} the pack stays as it is then
  */
 export async function trimPack(store: ObjectStore, { key, extents, ranges }: PackUse): Promise<void> {

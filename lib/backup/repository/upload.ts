@@ -25,7 +25,7 @@ import { hashOf, type Repository, type TreeNode } from "./repository.ts";
 
 /** A content up to this size is kept in its tree, which saves a restore one request. */
 const INLINE_BYTES = 1024;
-/** Larger extents are never uploaded again to merge them. */
+/** Only extents below this size are uploaded again to merge them with new bytes; see {@link withoutSmallEnd}. */
 const SMALL_EXTENT_BYTES = 256 << 10;
 const COPIED_AT_ONCE = 2;
 const UPLOADS_AT_ONCE = 6;
@@ -47,17 +47,20 @@ export interface UploadOptions {
 /** A segment that has been examined, but not stored yet. */
 export interface ExaminedSegment {
   readonly records: CheckedRecords;
-  /** Whether the previous backup has a flawless segment of this name, with other bytes. */
+  /** Whether the previous backup has an intact segment of the same name whose bytes differ from this segment's. */
   readonly differs: boolean;
-  /** Resolves to the node of the stub. */
+  /** Uploads what the repository lacks of the segment. Resolves to the tree node of the segment's stub. */
   store(): Promise<TreeNode>;
 }
 
 type LocalSegment = Pick<BoundedSegment, "baseOffset" | "endOffset" | "bytes">;
 
-/** One upload. `previous` is always a node of the same repository. Methods throw `DiskError` or `StoreError`. */
+/**
+ * Uploads the files of one backup. A parameter `previous` is the file's node in an earlier backup of the same
+ * repository, whose objects are reused where possible. Methods throw `DiskError` or `StoreError`.
+ */
 export class Upload {
-  /** The stubs that lead to lost objects, with the keys of those. The volume has no copy of their records. */
+  /** The keys of the lost objects that each stub still refers to. The volume has no copy from which to replace them. */
   readonly stillLost = new Map<TreeNode, string[]>();
   readonly #writer: ObjectWriter;
   readonly #begun = new Map<string, { readonly known: readonly Extent[]; readonly extents: Extent[] }>();
@@ -83,7 +86,7 @@ export class Upload {
     });
   }
 
-  /** Lets the next upload continue with the segments that have not reached a backup. */
+  /** Remembers the extents already stored for segments that did not get into a backup, for the next upload to reuse. */
   saveUnfinished(isInBackup: (path: string) => boolean = () => false): void {
     const { unfinished } = this.options;
     for (const [path, { known, extents }] of this.#begun) {
@@ -125,7 +128,10 @@ export class Upload {
     return node;
   }
 
-  /** Checks those batches of a .log file that `previous` lacks. @param path that of the stub in the tree */
+  /**
+   * Compares a .log file with `previous`, and checks the batches that are new or changed. Uploads nothing yet.
+   * @param path the path of the segment's stub in the backup
+   */
   async examine(path: string, logPath: string, segment: LocalSegment, previous?: TreeNode): Promise<ExaminedSegment> {
     const { disk, repository, progress, lost, unfinished } = this.options;
     const { endOffset } = segment;
@@ -172,13 +178,13 @@ export class Upload {
     }
   }
 
-  /** Stores a stub. Records in another repository are copied, as far as that repository still gives them. */
+  /** Stores a stub. If it points to another repository, the extents that can still be read are copied into this one. */
   async stub(path: string, stub: Stub, previous?: TreeNode): Promise<TreeNode> {
     const { repository, extentSource, lost, unfinished } = this.options;
     let { extents } = stub;
     let missing: Extent[] = [];
     if (stub.url === repository.store.url) {
-      // Somebody may have put an object back.
+      // Try the lost objects again, since an operator may have put them back.
       for (const extent of extents.filter(({ key }) => lost.has(key))) {
         if (!await extentSource(stub.url, extent).catch(ignoreLost)) missing.push(extent);
       }
@@ -194,8 +200,9 @@ export class Upload {
   }
 
   /**
-   * Fills `copies` with a stub's extents in this repository. Returns those that could not be read; they keep their keys.
-   * @param known an earlier copy, of which the intact extents are used again
+   * Copies a stub's extents into this repository, and puts the new extents into `copies`. Returns the extents that
+   * could not be read, which go into `copies` unchanged.
+   * @param known the extents of an earlier copy, which are reused if they are intact
    */
   async copy({ url, extents }: Stub, known: readonly Extent[], copies: Extent[]): Promise<Extent[]> {
     const { progress, lost } = this.options;
@@ -242,7 +249,10 @@ export class Upload {
     return this.content({ name: basename(path), source, records }, content, previous);
   }
 
-  /** Returns extents for the first `size` bytes of a file, which begins with the `known` extents. */
+  /**
+   * Uploads the first `size` bytes of a file, and returns their extents. `known` covers a prefix that is stored
+   * already.
+   */
   async #extend(path: string, logPath: string, known: readonly Extent[], size: number): Promise<Extent[]> {
     const { disk, progress, lost } = this.options;
     const kept = withoutSmallEnd(known, size);
@@ -266,7 +276,13 @@ export class Upload {
   }
 }
 
-/** Small extents merge like the digits of a binary counter, so frequent backups leave only a few of them. */
+/**
+ * Drops the small last extents of a segment that has grown to `size`, so that they are uploaded again together with the
+ * new bytes. Frequent backups would otherwise leave thousands of tiny extents.
+ *
+ * A small extent is dropped if it is less than twice as long as all that follows it. With extents of 64, 8 and 4 KiB
+ * and 4 KiB of new bytes, only the first stays, and 16 KiB are uploaded as one extent.
+ */
 function withoutSmallEnd(extents: readonly Extent[], size: number): Extent[] {
   const kept = [...extents];
   for (
@@ -288,7 +304,7 @@ function isMadeFrom({ source }: TreeNode, size: number, modifiedMs: number): boo
   return source?.size === size && source.modifiedMs === modifiedMs;
 }
 
-/** Equal trees must have equal hashes, whether their nodes were parsed or built. */
+/** Fixes the order of a node's keys, so that equal trees have equal JSON and hashes, whether parsed or built. */
 function inCanonicalOrder({ name, isTree, hash, inline, extents, source, records }: TreeNode): TreeNode {
   return { name, isTree, hash, inline, extents, source, records };
 }

@@ -1,4 +1,4 @@
-/** Finds out which records a backup cannot give back. */
+/** Finds out which records and files of a base backup cannot be restored. */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { difference, intersection, type OffsetRange } from "../../base/offset_range.ts";
@@ -26,23 +26,28 @@ import {
 import type { SharedProgress } from "./progress.ts";
 import { type Backup, backupKey, type Repository, REQUESTS_AT_ONCE, type TreeNode } from "./repository.ts";
 
-/** Each holds up to two objects in memory. */
+/** How many segments of a partition are verified at a time. Each holds up to two objects in memory. */
 const SEGMENTS_AT_ONCE = 2;
 
 /** An object that is missing or damaged. */
 export interface Loss {
   readonly key: string;
   readonly problem: string;
-  /** The files and folders that cannot be read without the object. Each begins with a topic's name or `__cluster`, or is `/`. */
+  /**
+   * The files and folders that cannot be read without the object. Each begins with a topic's name or `__cluster`, or is
+   * `/`.
+   */
   readonly paths: string[];
 }
 
 export interface Verification {
   readonly id: string;
   readonly losses: readonly Loss[];
-  /** Only the holes; see `isHole`. */
+  /**
+   * The offsets that are damaged or lost. Partitions that only lack their newest records are not listed; see `isHole`.
+   */
   readonly gaps: readonly Gap[];
-  /** Of the records that were taken for intact because the object store lists their objects. */
+  /** The bytes of records that were not read, and are assumed intact because the object store lists their objects. */
   readonly unreadBytes: number;
 }
 
@@ -53,13 +58,16 @@ export interface VerificationScope {
   readonly readDownloadBytes?: number | undefined;
   /** The keys of objects that are read in any case, since somebody has found them damaged. */
   readonly suspects?: readonly string[] | undefined;
-  /** Whether the mirror's segments count against `readDownloadBytes`, and are taken for intact beyond that. */
+  /**
+   * Whether to limit the check of a standby's local segments that replace lost objects. If so, they are read only
+   * within `readDownloadBytes`, and the rest is assumed intact.
+   */
   readonly trustsMirror?: boolean | undefined;
-  /** Default: all topics. */
+  /** The only topic to verify. Default: all topics. */
   readonly topicId?: string | undefined;
 }
 
-/** One verification. */
+/** Verifies one base backup. An instance accumulates its findings, so it serves only one run. */
 export class Verifier {
   readonly #losses = new Map<string, Loss>();
   readonly #unread = new Set<string>();
@@ -100,7 +108,9 @@ export class Verifier {
     return holes.flat();
   }
 
-  /** Notes the objects that are not listed, or lack the checksums from their upload. Reads each object at most once. */
+  /**
+   * Records the objects that are not listed and, within `readBytes`, those with wrong checksums. Reads each only once.
+   */
   async #checkObjects(trees: readonly TreeNode[], listed: ReadonlySet<string>): Promise<void> {
     const { repository, progress, scope } = this;
     const inventory = new Inventory(repository, progress);
@@ -149,7 +159,7 @@ export class Verifier {
     const found = await mapLimited(boundedSegments(log.image), SEGMENTS_AT_ONCE, async (segment) => {
       const node = log.files.get(segmentFileName(segment.stem, "remote"));
       const known = gapsOfSegment(segment, node?.records);
-      // A damaged object is still listed.
+      // Read a segment that the backup itself records as lost: a damaged object looks fine in a listing.
       const isSuspect = recorded.some((gap) =>
         gap.cause === "lost" && gap.topic === topic.name && gap.partition === index &&
         gap.endOffset === segment.endOffset
@@ -173,7 +183,7 @@ export class Verifier {
     const lost = stub?.extents.filter(({ key }) => this.#losses.has(key)) ?? [];
     const isRead = (lost.length > 0 || isSuspect) && (!scope.trustsMirror || this.#mayDownload(segment.bytes));
     if (stub && await repository.mirror?.hasSegment(partition, segment, stub, isRead)) return { gaps: [], cause };
-    // An upload checks the batches, except in version 0.1.0.
+    // Version 0.1.0 uploaded segments without checking their batches, so a full verification checks them now.
     const isUnchecked = scope.readBytes === Infinity && node?.records?.isAssumed;
     if (stub && lost.length === 0 && !isSuspect && !isUnchecked) {
       const unread = stub.extents.filter(({ key }) => this.#unread.has(key));
@@ -195,7 +205,7 @@ export class Verifier {
     };
     const extents = [...unread];
     const { gaps } = await checkRecords(concatenated(extents, load), wholeSegment(segment, lengthOf(extents)));
-    // A download also needs the bytes behind the last batch.
+    // Read the extents that the check skipped, such as any after the last batch, because a download needs them too.
     for (const extent of unread) await load(extent);
     return { gaps, cause };
   }
