@@ -1,6 +1,6 @@
 /**
- * `DATA/__cluster/inherited.json`: what a restored data folder knows of the lost cluster's static settings. Every broker
- * and controller reads the file at each start, and none changes it. `saved_settings.ts` has the rules.
+ * `DATA/__cluster/inherited.json`: what a restored data folder knows of the lost cluster's static settings. Every
+ * broker and controller reads the file at each start, and none changes it. `saved_settings.ts` has the rules.
  *
  * A backup's file is made from the settings in force, so it passes inherited settings on to the next restore.
  */
@@ -37,7 +37,7 @@ const inheritanceSchema = z.object({
   settings: savedSettingsSchema.nullable(),
   /** The URL of the repository that the folder was restored from. */
   repository: z.string().optional(),
-  /** A drill makes no backups in the object store of that repository. */
+  /** Whether the restore was a drill. A drill makes no backups in the object store that it was restored from. */
   isDrill: z.boolean().optional(),
   /** Whether a standby's copies have stood in for an object store that was not mounted. */
   wasStoreAway: z.boolean().optional(),
@@ -79,12 +79,12 @@ export async function recordInheritance(
   });
 }
 
-/** Returns the saved settings on which those of topics depend, during a restore. @throws {DiskError} */
+/** Returns the saved broker settings that are defaults of topic settings, for a restore. @throws {DiskError} */
 export async function savedTopicDefaults(disk: ReadOnlyDisk, dataFolder: string): Promise<BrokerConfig> {
   const { value } = await inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`).read();
   const names = new Set(Object.values(brokerSynonyms).flat().map(({ name }) => name));
   const defaults = Object.entries(value?.settings?.values ?? {}).filter(([name]) => names.has(name));
-  // A cluster that has a backup had an object store for tiered topics.
+  // Allow tiered topics: the backed-up cluster had an object store, so its topics may have used tiered storage.
   return BrokerConfig.of({ ...Object.fromEntries(defaults), "remote.log.storage.system.enable": true });
 }
 
@@ -92,14 +92,15 @@ export async function savedTopicDefaults(disk: ReadOnlyDisk, dataFolder: string)
 export async function readInheritance(disk: ReadOnlyDisk, dataFolder: string): Promise<Inheritance | null> {
   await refuseUnfinishedRestore(disk, dataFolder);
   const file = inheritanceFile(disk, `${dataFolder}/${INHERITANCE_PATH}`);
-  // The volume has no threads of its own yet. Reading a missing file would list its folder on the serving thread.
+  // Stat before reading. Reading a missing file lists its folder, which could block the main thread, because the disk
+  // threads have not started yet.
   const isRestored = (await Promise.all(file.paths.map((path) => exists(disk, path)))).includes(true);
   return isRestored ? (await file.read()).value ?? { settings: null } : null;
 }
 
 /**
- * Returns a controller's settings with the inherited ones. A controller serves no clients and applies no retention, so it
- * needs neither secrets nor listeners.
+ * Returns a controller's settings with the inherited ones. A controller serves no clients and applies no retention, so
+ * it needs neither secrets nor listeners.
  * @throws {Error} during a restore @throws {DiskError}
  */
 export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
@@ -109,7 +110,8 @@ export async function inheritAsController(setup: Setup): Promise<BrokerConfig> {
 
 /**
  * Returns a broker's settings with the inherited ones.
- * @throws {Error} that names all that is missing, if the broker would be less safe than the lost one @throws {DiskError}
+ * @throws {Error} that names all that is missing, if the broker would be less safe than the lost one
+ * @throws {DiskError}
  */
 export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   const [dataFolder] = dataFoldersOf(setup.config);
@@ -120,7 +122,7 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   const given = givenTexts(config);
   const problems = await missingMounts({ ...setup, config }, inheritance);
   if (settings !== null) {
-    // The command line has checked the secrets of the console.
+    // Check only the broker's own settings. The command-line code has already checked the secrets of the console.
     const secrets = settings.secrets.filter(definitionOf);
     problems.push(...missingProtections({ ...settings, secrets }, config, given));
     if (settings.isSecure && config.get("authorizer.class.name") === "" && !isWaived("secure", given)) {
@@ -137,7 +139,7 @@ export async function inheritAsBroker(setup: Setup): Promise<BrokerConfig> {
   return config;
 }
 
-/** A setting that an operator removes is still inherited, so each start names them. */
+/** Logs the inherited settings at each start, because an operator may not expect a removed flag to stay in effect. */
 export function reportInherited(logger: Logger, names: readonly string[]): void {
   if (names.length > 0) {
     logger.info("settings inherited from the backup", { settings: names.join(), waiver: WAIVER_SETTING });
@@ -160,8 +162,8 @@ async function isUnmounted(disk: ReadOnlyDisk, url: string | null | undefined): 
 }
 
 /**
- * Names the stores that the first broker does not find. Later, an object store that is unavailable must not keep
- * brokers down.
+ * Returns a message for each `file:` object store that is not mounted. Checks only until the first broker has started
+ * on the restored folder: after that, an unavailable object store must not keep brokers down.
  */
 async function missingMounts({ disk, config }: Setup, { repository, wasStoreAway }: Inheritance): Promise<string[]> {
   const records = await listIfExists(disk, brokersFolder(dataFoldersOf(config)[0]));

@@ -1,13 +1,13 @@
 /**
  * The static settings in a backup, and the rule that a restored cluster is as safe as the lost one. Pure.
  *
- * - A restored broker *inherits* each setting that it is not given. Only the {@link LOCAL} settings are exempt, so a new
- *   setting needs no code here.
+ * - A restored broker *inherits* each setting that it is not given. Only the {@link LOCAL} settings are exempt, so a
+ *   new setting needs no code here.
  * - Of a secret, only the name is saved. The broker must be given that setting again.
  * - No listener may be more open than before.
  *
- * The settings are those of the broker that makes the backup. Partitions move between brokers, so the lost cluster was no
- * safer than any one of them.
+ * The settings are those of the broker that makes the backup. Partitions move between brokers, so the lost cluster was
+ * no safer than any one of them.
  */
 
 import * as z from "zod";
@@ -24,7 +24,7 @@ import { isWildcard } from "../../network/server/listener_plan.ts";
 
 export const WAIVER_SETTING = "restore.waived.settings";
 
-/** Settings that say who and where one process is. */
+/** Settings that belong to one process, such as its ID, addresses and folders. They are never inherited. */
 const LOCAL: ReadonlySet<string> = new Set([
   "advertised.listeners",
   "broker.id",
@@ -60,11 +60,14 @@ const listenerSchema = z.object({
 type Listener = z.infer<typeof listenerSchema>;
 
 export const savedSettingsSchema = z.object({
-  /** In wire format, by name. The console's settings are among them. */
+  /** The value of each setting as text, by name. Includes the console's settings. */
   values: z.record(z.string(), z.string()),
   /** The names of the settings whose values were withheld. */
   secrets: z.array(z.string()),
-  /** The names of the settings that several sources had. Without its flag, such a setting gets another value. */
+  /**
+   * The names of the settings that were given in several places, such as a flag and a configuration file. A restored
+   * broker with only the file would get the file's value, so {@link startFlags} repeats them.
+   */
   overriding: z.array(z.string()),
   listeners: z.array(listenerSchema),
   /** Whether the broker ran with `--secure`. */
@@ -116,7 +119,10 @@ export function inheritedValues({ values }: SavedSettings, given: GivenTexts): [
     .filter(([name]) => !given.has(name) && !isWaived(name, given) && !synonymsOf(name).some(isChanged));
 }
 
-/** Says what has protected the lost cluster and is neither in force nor waived, and how to give it. */
+/**
+ * Returns a message, with the remedy, for each secret and each listener protection (such as TLS) that the backed-up
+ * cluster had and this broker lacks, unless the operator has waived it.
+ */
 export function missingProtections(saved: SavedSettings, config: BrokerConfig, given: GivenTexts): string[] {
   const problems = saved.secrets.filter((name) => !given.has(name) && !isWaived(name, given)).map((name) =>
     `${name}: the backed-up cluster had this setting, and a backup holds no secrets; ` +
@@ -157,7 +163,7 @@ export function givenTexts(config: BrokerConfig): GivenTexts {
   return new Map(Object.entries(config.given()).map(([name, value]) => [scopeOf(name), String(value)]));
 }
 
-/** Returns undefined for the settings of the process, which only the command line knows. */
+/** Returns the definition of a broker setting; undefined for other settings of the process, such as the console's. */
 export function definitionOf(name: string): Setting | undefined {
   return scopedSetting(name)?.setting ?? brokerSetting(name);
 }
