@@ -19,7 +19,7 @@ export interface ClusterFileSource {
   readonly dataFolder: string;
   readonly nodeId: number;
   readonly config: BrokerConfig;
-  /** Default: what follows from `config`. */
+  /** The static settings to save. Default: derived from `config`. */
   readonly savedSettings?: SavedSettings | undefined;
 }
 
@@ -36,7 +36,7 @@ export async function readClusterFiles(source: ClusterFileSource): Promise<Repla
   return files;
 }
 
-/** Returns whether incremental backups follow a file. No such path leads out of `__cluster`. */
+/** Returns whether incremental backups include a file. False for every path outside `__cluster`. */
 export function isInIncrements(path: string): boolean {
   return isCopied(path, "increment") || path.replace(/\.copy$/, "") === INHERITANCE_PATH;
 }

@@ -1,5 +1,6 @@
 /**
- * The snapshots on a volume. Each has one folder in every data folder that it needs, since a link cannot leave its volume.
+ * The snapshots on a volume. Each has one folder in every data folder that it needs, since a link cannot leave its
+ * volume.
  *
  *     HOME/.snapshots@kaas/<id>/snapshot.json                     written last, removed first
  *     HOME/.snapshots@kaas/<id>/<node id>.json                    the images of the partitions that this broker led
@@ -34,11 +35,11 @@ const snapshotSchema = z.object({
   isOfCluster: z.boolean(),
   topics: z.array(topicDefinition),
   nodeIds: z.array(z.int()),
-  /** Of all its segments, most of which it shares. */
+  /** The total size of its segments. They are hard links, so most take no additional space. */
   bytes: z.number(),
   /** The longest time for which a broker held its acknowledgements. */
   heldMs: z.number(),
-  /** Equal for two snapshots only if their contents are. */
+  /** A hash of the snapshot's state. If two snapshots have the same digest, they have the same content. */
   digest: z.string(),
 });
 export type Snapshot = z.infer<typeof snapshotSchema>;
@@ -98,7 +99,7 @@ export class SnapshotStore {
     return this.#partFile(id, nodeId).write(unfenced(this.options.disk), { partitions });
   }
 
-  /** Makes a snapshot exist, once all its parts are saved. */
+  /** Writes `snapshot.json`, which makes the snapshot visible. Every broker must have called {@link savePart}. */
   async commit(snapshot: Snapshot): Promise<void> {
     const { disk, dataFolder } = this.options;
     const folder = this.folderOf(snapshot.id);
@@ -116,7 +117,10 @@ export class SnapshotStore {
     return found.flatMap((file) => file?.value ?? []).sort((a, b) => a.takenMs - b.takenMs);
   }
 
-  /** Returns whether a snapshot exists. If so, whatever was read from it before was complete. */
+  /**
+   * Returns whether a snapshot exists. A removal deletes `snapshot.json` first, so true also proves that earlier reads
+   * did not see a half-removed snapshot.
+   */
   async has(id: string): Promise<boolean> {
     const entries = await this.options.disk.list(this.folderOf(id)).catch(ignoreGone) ?? [];
     return entries.some(({ name }) => this.#file(id).paths.includes(`${this.folderOf(id)}/${name}`));
@@ -179,7 +183,8 @@ export class SnapshotStore {
       for (const id of await this.#idsIn(path)) {
         const found = await disk.stat(this.folderOf(id, path)).catch(ignoreGone);
         if (!found || clock.wallMs() - found.modifiedMs < MAX_UNFINISHED_MS) continue;
-        // Only a home folder that is mounted can tell that a snapshot does not exist.
+        // This throws if the home folder is not mounted. Every snapshot would otherwise seem unfinished, and be
+        // removed.
         await disk.refresh(`${dataFolder}/${SNAPSHOTS_FOLDER}`);
         if ((await this.#file(id).read()).kind === "missing") await this.remove(id);
       }

@@ -13,13 +13,13 @@ import { DamagedFileError } from "../../volume/disk/json_file.ts";
 
 /** What the journals of a snapshot or a data folder say. */
 export interface StoredCoordinators {
-  /** The producers whose transactions are committed but may lack markers, and when, in wall-clock ms. */
+  /** The transactions in PrepareCommit, whose markers may be missing: the wall-clock ms of each, by producer ID. */
   readonly committing: ReadonlyMap<number, number>;
-  /** The offsets in the topic, as they are once those transactions have ended. */
+  /** The groups' committed offsets for the topic, including those that the `committing` transactions commit. */
   readonly offsets: GroupOffset[];
 }
 
-/** The event loop runs whenever so many entries have been read. */
+/** After this many entries, the reader yields to the event loop. */
 const READ_AT_ONCE = 4096;
 
 /**
@@ -55,7 +55,7 @@ export function latestOf(offsets: readonly GroupOffset[]): GroupOffset[] {
   return [...new Map(offsets.map((one) => [`${one.partition} ${one.groupId}`, one])).values()];
 }
 
-/** @throws {DiskError} @throws {DamagedFileError} */
+/** Reads the current entries of a journal without taking it over. @throws {DiskError} @throws {DamagedFileError} */
 export async function readJournal(disk: Disk, folder: string): Promise<Pick<Journal, "entries" | "get">> {
   const find = () => findJournalFiles({ disk, folder, epoch: Infinity }, false);
   const found = await find();
