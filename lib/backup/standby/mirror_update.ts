@@ -1,6 +1,7 @@
 /**
- * Brings a mirror to a backup, so that retention, compaction and tiering reach the standby too. A file gets its name once its
- * content is durable. No name needs to be durable: what is missing is downloaded again.
+ * Updates a standby's local copy (its *mirror*) to match a base backup, so that retention, compaction and tiering reach
+ * the standby too. A file gets its final name once its content is durable. No name needs to be durable: a file that a
+ * crash loses is downloaded again.
  */
 
 import { Buffer } from "node:buffer";
@@ -22,7 +23,9 @@ interface WantedSegment {
   readonly node: TreeNode;
 }
 
-/** What earlier updates of this process have verified: the blocks of each growing segment, by its name in the mirror. */
+/**
+ * What earlier updates of this process have verified: the blocks of each growing segment, by its name in the mirror.
+ */
 export type KnownBlocks = Map<string, readonly Block[]>;
 
 interface UpdateOptions {
@@ -34,7 +37,6 @@ interface UpdateOptions {
   readonly progress: SharedProgress;
 }
 
-/** One update. */
 export class MirrorUpdate {
   readonly #losses: StoreError[] = [];
   #unusedFiles = new Set<string>();
@@ -42,7 +44,11 @@ export class MirrorUpdate {
 
   constructor(private readonly options: UpdateOptions) {}
 
-  /** Resolves to the objects that are lost. Everything else is mirrored then, beside the former backup. @throws {DiskError} */
+  /**
+   * Downloads what the mirror lacks of a backup. Resolves to the errors for lost objects; everything else is mirrored.
+   * The files of the former backup stay until {@link removeUnused}, unless the volume fills up.
+   * @throws {DiskError}
+   */
   async run(backup: Backup): Promise<StoreError[]> {
     const { fence, repository, progress } = this.options;
     repository.age();
@@ -52,7 +58,7 @@ export class MirrorUpdate {
     const unused = this.#unusedSegments = new Set(names.filter((name) => /\.(sealed|growing|partial)$/.test(name)));
     const missing = wanted.filter(({ name }) => !unused.delete(name));
     const versions = Map.groupBy(unused, (name) => name.split(".", 2).join("."));
-    // Below a lost tree, nobody knows what is still wanted.
+    // If a tree or stub is lost, `wanted` is incomplete, and segments that seem unused may still be needed.
     const isWantedKnown = this.#losses.length === 0;
     progress.expect(missing.reduce((sum, { node }) => sum + node.source!.size, 0));
     try {
@@ -79,7 +85,10 @@ export class MirrorUpdate {
     for (const name of names) known.delete(name);
   }
 
-  /** Resolves to the names of the files that the backup does not have. */
+  /**
+   * Mirrors all of a backup but its segments. Resolves to the hashes of the mirror's files that the backup does not
+   * use.
+   */
   async #copyFiles({ root }: Backup): Promise<Set<string>> {
     const { repository, mirror: { objects }, progress } = this.options;
     const present = new Set(await objects.list(fileKey("")));
@@ -96,7 +105,7 @@ export class MirrorUpdate {
     return present.difference(used);
   }
 
-  /** Tiered segments stay in the object store. */
+  /** Returns the segments to mirror: all but the tiered segments, which stay only in the object store. */
   async #segmentsOf(backup: Backup): Promise<WantedSegment[]> {
     const { repository } = this.options;
     const wanted: WantedSegment[] = [];
@@ -114,8 +123,10 @@ export class MirrorUpdate {
   }
 
   /**
-   * Extends the file of an earlier version, whose right blocks stay. That version keeps its name unless its bytes change.
-   * @param versions the names of the segment's other versions
+   * Downloads a segment. If the mirror has a partial file or an earlier, growing version, that file is reused, and only
+   * the blocks that are missing or differ are downloaded. The earlier version keeps its name, as a hard link, unless
+   * its bytes are overwritten or truncated.
+   * @param versions the names of the segment's other versions in the mirror
    */
   async #download({ prefix, name, node }: WantedSegment, versions: readonly string[]): Promise<void> {
     const { fence, fence: { folder }, repository, mirror, known, progress } = this.options;
@@ -123,7 +134,7 @@ export class MirrorUpdate {
     const blocks = blocksOf(extents);
     const partial = `${prefix}.partial`;
     const path = `${folder}/${partial}`;
-    // A drill may share the file of a sealed segment.
+    // Never write in place once a version is sealed: the cluster of a drill may have a hard link to that file.
     const growing = versions.some((one) => one.endsWith(".sealed")) ? [] : versions.filter((one) => one !== partial);
     const former = versions.includes(partial) ? undefined : growing.at(0);
     if (former !== undefined) await mirror.link(former, path);

@@ -1,4 +1,6 @@
-/** The data folder of a cluster whose repository another site has taken over. No broker may be running on that folder. */
+/**
+ * The data folder of a cluster whose repository another site has taken over. No broker may be running on that folder.
+ */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
 import { CommandFailure } from "../../base/command_errors.ts";
@@ -38,11 +40,11 @@ export interface Divergence {
   readonly partition: number;
   firstOffset: number;
   records: number;
-  /** So many of the records belong to transactions that are still open. */
+  /** How many of `records` belong to transactions that are still open. */
   uncommitted: number;
 }
 
-/** Gets a batch that is valid only during the call. */
+/** Called for each batch that only the old site has. The batch's bytes are valid only during the call. */
 export type DivergedVisitor = (partition: OldPartition, batch: Uint8Array, isUncommitted: boolean) => void;
 
 /** Methods throw `DiskError`, `KafkaError` or `DamagedFileError`. */
@@ -134,7 +136,7 @@ export class OldSite {
 }
 
 interface Kept {
-  /** When the sites parted, in wall-clock ms. */
+  /** The time up to which the new site has this site's data, in wall-clock ms; 0 if unknown. */
   readonly takenMs: number;
   readonly schemaIds: Promotion["schemaIds"] | "all";
   logOf(key: string): LogEnd;
@@ -156,7 +158,8 @@ async function findKept(
     (state.replacedTimeline === undefined && owner.lineage.some(({ timeline }) => timeline === state.timeline));
   const later = owner.lineage.filter(({ timeline }) => timeline > (state.replacedTimeline ?? state.timeline));
   const decisions = await Array.fromAsync(later, ({ timeline }) => stores.switchObject(url, timeline, "done"));
-  // A later restore may have gone back further, even to before this site's own promotion.
+  // Find the promotion that kept the least. A later restore may have gone back further than the first, even to before
+  // this site's own promotion.
   const promotions = [...decisions, ...isAncestor ? [] : [own]].map((one) => one?.id === undefined ? undefined : one);
   const first = promotions.reduce((a, b) => a && b && (b.increment < a.increment || b.takenMs < a.takenMs ? b : a));
   const isReached = first && typeof best !== "string" && (best.increment >= first.increment);
@@ -182,7 +185,7 @@ async function findKept(
   };
 }
 
-/** Returns the URL of a repository, given that URL or the URL above. */
+/** Returns the URL of the repository `name`. `store` is that URL itself, or its parent. */
 export function repositoryIn(store: string, name: string): string {
   const url = store.replace(/\/$/, "");
   return url.endsWith(`/${name}`) ? url : `${url}/${name}`;
@@ -191,6 +194,9 @@ export function repositoryIn(store: string, name: string): string {
 /**
  * Visits the batches that only this site has. Some lie below `kept.endOffset`: a transaction that the new site has
  * aborted may have been committed here.
+ *
+ * For example, the new site has offsets 0 to 99, and has aborted a transaction that began at 90. If this site committed
+ * that transaction at 105, its batches from 90 on are visited too.
  */
 async function forEachDiverged(
   log: PartitionLog,

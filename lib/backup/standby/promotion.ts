@@ -1,6 +1,6 @@
 /**
- * Makes a standby's data folder the cluster, which takes the repository over. A restore is the same, for a standby that has
- * copied nothing yet. Each step is durable before the next:
+ * Makes a standby's data folder the cluster, which takes the repository over. A restore is the same, for a standby that
+ * has copied nothing yet. Each step is durable before the next:
  *
  * 1. Stop the standby, and ask whether the old site is alive; see `../repository/promotions.ts`.
  * 2. Assess the repository. An old site that has answered uploads whatever the object store lacks.
@@ -58,7 +58,7 @@ const BUSY_SITE_MS = 10_000;
 export interface PromotionOptions
   extends StandbyVolume, Omit<PointChoice, "topic">, Pick<RestoreOptions, "configs" | "progress"> {
   readonly acceptsLosses?: boolean | undefined;
-  /** Whether to read every byte first. */
+  /** Whether to read and verify the whole backup before restoring it, instead of a sample. */
   readonly verifies?: boolean | undefined;
   /** How long to wait for the old site to respond. */
   readonly waitMs: number;
@@ -69,7 +69,10 @@ export interface PromotionOptions
 }
 
 export interface PromotionReport extends RestoreReport {
-  /** What became of the old site. Absent if the folder is a separate cluster. */
+  /**
+   * `stopped`: the old site answered, and was told to stop. `silent`: it did not answer. `unasked`: the object store
+   * was unavailable. Absent if the restore made a separate cluster, as a drill does.
+   */
   readonly oldSite?: "stopped" | "silent" | "unasked";
   /** Whether this folder has all that the old site has acknowledged. */
   readonly isLossless?: boolean;
@@ -87,7 +90,7 @@ export async function restore(options: PromotionOptions, store: string): Promise
   if (await exists(disk, file.path)) throw new CommandFailure(`${dataFolder} belongs to a standby; use kaas promote`);
   await requireEmpty(options);
   const url = await findBackups(new StoreWork(options, options.access), store, options.id);
-  // No cluster could continue in a repository that was renamed.
+  // A cluster cannot take over a repository that was renamed, so restore a separate cluster.
   if (!isRepositoryName(basename(url))) return await restoreApart(options, { url }, { dataFolder, isDrill: false });
   return await promote(options, { url, isRestore: true });
 }
@@ -116,7 +119,8 @@ async function restoreApart(
 }
 
 /**
- * @param first the state for a folder that is not a standby's yet
+ * Promotes a standby's folder, by the steps at the top of this file.
+ * @param first the initial state, for a restore into a folder that is not a standby's yet
  * @throws {CommandFailure} @throws {KafkaError} for invalid `configs` @throws {DiskError}
  */
 export async function promote(options: PromotionOptions, first?: StandbyState): Promise<PromotionReport> {
@@ -127,7 +131,7 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
   try {
     return await new Promoter(options, folder).run();
   } catch (error) {
-    // The decision may have reached the object store, and only its answer been lost.
+    // The promotion may have succeeded despite the error, if the decision was written and only the response was lost.
     const finished = await folder.settle({ isLast: true }).catch((cause) => {
       throw folder.state.attempt?.report ? cause : error;
     });
@@ -146,7 +150,8 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
 }
 
 /**
- * Calls an unfinished promotion off at both sites. If it has been decided already, finishes it, and resolves to its report.
+ * Calls an unfinished promotion off at both sites. If it has been decided already, finishes it, and resolves to its
+ * report.
  * @throws {CommandFailure} @throws {DiskError}
  */
 export async function cancelPromotion(volume: StandbyVolume): Promise<PromotionReport | undefined> {
@@ -224,7 +229,10 @@ class Sources {
   }
 }
 
-/** Without the object store, nobody knows what else the old site has, or still acknowledges. */
+/**
+ * Marks an assessment as incomplete because the object store is unavailable. The sites communicate only through that
+ * store, so the old site may have later records, and may still be acknowledging writes.
+ */
 function withoutOldSite(found: Assessment, error: StoreError): Assessment {
   const { best } = found;
   if (typeof best === "string") return found;
@@ -232,7 +240,7 @@ function withoutOldSite(found: Assessment, error: StoreError): Assessment {
   return { ...found, best: { ...best, lacks: { ...best.lacks, lostChanges } } };
 }
 
-/** A standby's folder, of which a promotion has taken the fence. */
+/** A standby's folder during a promotion. Opening it takes the fence, which stops the standby from changing it. */
 class PromotedFolder {
   private constructor(
     private readonly volume: StandbyVolume,
@@ -284,16 +292,19 @@ class PromotedFolder {
     else if (attempt) await this.save(undefined);
   }
 
-  /** Resolves to the decision that stands, if there is one. @throws {StoreError} */
+  /**
+   * Cancels an attempt, unless it is decided already. Resolves to the decision in force, if any. @throws {StoreError}
+   */
   async #cancel(timeline: number, mayBeDecided: boolean): Promise<Decision | undefined> {
     const { volume, state: { url } } = this;
     const stores = new StoreWork(volume, volume.access);
-    // The old site polls for the request of this number, so a number without a request must stay free.
+    // Write no cancellation if the request was never written. Cancelling attempt 3 would make the next attempt use 4,
+    // while the old site still polls for request 3.
     if (!mayBeDecided && !await stores.switchObject(url, timeline, "request")) return undefined;
     return await stores.decide(url, { timeline, isCancelled: true });
   }
 
-  /** Performs step 6. */
+  /** Removes the standby's state and mirror, so that brokers can start (step 6). */
   async finish(report: PromotionReport): Promise<PromotionReport> {
     await this.#removeStandby();
     return report;
@@ -312,9 +323,9 @@ class PromotedFolder {
    */
   async #removeRestored(): Promise<void> {
     const { disk, dataFolder } = this.volume;
-    // A report must never outlive the files that it describes.
+    // Drop the report from the state first. After a crash, a report would claim that the folder is complete.
     await this.save({ id: this.state.attempt!.id });
-    // A broker may have started just before the folder became a standby's.
+    // If a broker started just before the folder became a standby's, the files are that broker's, and must stay.
     if (await exists(disk, brokersFolder(dataFolder))) return;
     for (const { name } of await listIfExists(disk, dataFolder)) {
       const stays = name === STANDBY_FOLDER || (name === UNFINISHED_RESTORE && this.state.isRestore);
@@ -324,7 +335,7 @@ class PromotedFolder {
   }
 }
 
-/** Steps 1 to 6 of one attempt. */
+/** Runs one attempt at a promotion: steps 1 to 6 at the top of this file. */
 class Promoter {
   readonly #id: string;
   #sources!: Sources;
@@ -413,7 +424,7 @@ class Promoter {
     if (isAlive) {
       const { increment = 0, problem } = await ask("stop");
       const expected = { backupId: "", increment, currentMs: 0 };
-      // The replay reads the incremental backups anyway, and clients are waiting.
+      // Clients are waiting now, so do not verify all incremental backups here. The replay does that anyway.
       if (isLatest) found = await sources.assess({ expected, verified: point.verified, readsIncrements: false });
       point = requirePoint(found, acceptsLosses);
       isLossless = isLatest && problem === undefined && isComplete(point) && point.increment >= increment;
@@ -425,7 +436,10 @@ class Promoter {
     return await this.folder.finish(report);
   }
 
-  /** The brokers record the promotion when the object store lets them; see `ownership.ts`. */
+  /**
+   * Promotes while the object store is unavailable, and so without contacting the old site. The brokers record the
+   * promotion there once the store is back; see `ownership.ts`.
+   */
   async #withoutStore(error: StoreError, mirror: Mirror): Promise<PromotionReport> {
     const { options, folder: { state } } = this;
     // A volume that is not mounted looks like an empty store, but its objects are not lost.
@@ -441,7 +455,7 @@ class Promoter {
     if (confirmed === undefined || (question.stopsSite && confirmed !== "all")) throw question;
   }
 
-  /** Performs step 4. */
+  /** Restores the data folder, and saves the report in the standby's state (step 4). */
   async #writeFolder(
     found: Assessment,
     point: RecoveryPoint,

@@ -64,7 +64,10 @@ export async function restoreAtStart(
   return await run();
 }
 
-/** For a dedicated controller: resolves to true when a restore begins, and to false once none can. */
+/**
+ * For a dedicated controller: resolves to true when a restore begins, and to false once the data folder is in use,
+ * which rules a restore out.
+ */
 export async function restoreBegins(folder: DataFolder): Promise<boolean> {
   for (;;) {
     const state = await stateOf(folder).catch(ignoreDiskError);

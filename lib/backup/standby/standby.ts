@@ -1,9 +1,10 @@
 /**
- * A *standby* keeps a `Mirror` of what a restore would read. It only reads the object store, and pins nothing: after
- * any absence, it continues with the backup that is the best then.
+ * A *standby* keeps a local copy (a `Mirror`) of what a restore would read. The standby only reads the object store,
+ * and does not keep backups from expiring: after downtime, it continues with the best backup that exists then.
  *
- * Most rounds only ask for the next incremental backup, the heartbeat and the next decision, since a listing costs
- * twelve times as much. Anything unexpected in those leads to a whole assessment.
+ * Most rounds only get three keys: the next incremental backup, the heartbeat and the decision of the next promotion.
+ * That avoids listings, which cost twelve times as much. Anything unexpected leads to a full assessment of the
+ * repository; see `../assessment.ts`.
  */
 
 import { mapLimited } from "../../base/async/map_limited.ts";
@@ -37,24 +38,24 @@ import {
 const MIN_ASSESSMENT_MS = 120_000;
 const ASSESSED_FRACTION = 1 / 200;
 
-/** Where the mirror ends. */
+/** How far the standby has copied the repository. */
 interface Position {
   readonly chain: Chain;
   readonly timeline: number;
-  /** The number of the attempt whose decision has not been seen yet. */
+  /** The number of the next attempt at a promotion, for whose decision the standby polls. */
   attempt: number;
   last?: Increment;
 }
 
-/** Methods run one at a time. */
+/** Keeps one mirror up to date. Calls must not overlap. */
 export class Standby {
   /** The cluster's time, in wall-clock ms, up to which the mirror has everything; null before the first such point. */
   pointMs: number | null = null;
-  /** When a round last began that brought the mirror to the end of the object store, in monotonic ms. */
+  /** The start of the last round that caught up with the object store, in monotonic ms. The lag counts from here. */
   currentMs: number;
-  /** Of the last round. */
+  /** Why the last round failed; null if it succeeded. */
   problem: string | null = null;
-  /** Of the segments. */
+  /** Counts the bytes of segments that were downloaded or found present. */
   readonly progress = new SharedProgress();
   readonly #known: KnownBlocks = new Map();
   #heartbeat: Heartbeat | undefined;
@@ -80,7 +81,7 @@ export class Standby {
     return new Standby(volume, stores, await stores.repository(url), mirror);
   }
 
-  /** What the object store says of the cluster. */
+  /** Whether the backed-up cluster is running, stopped, silent or has moved, according to its last heartbeat. */
   get owner(): ReturnType<typeof ownerState> {
     return ownerState(this.#heartbeat, this.volume.clock.wallMs());
   }
@@ -111,7 +112,7 @@ export class Standby {
     return true;
   }
 
-  /** Continues after a promotion that was interrupted, once somebody has cancelled that. */
+  /** Cleans up after a promotion of this folder that was cancelled, or lost to another site. Otherwise throws. */
   async #resume({ id, number }: NonNullable<StandbyState["attempt"]>): Promise<void> {
     const decision = number === undefined ? undefined : await this.repository.switchObject(number, "done");
     if (decision === undefined || decision.id === id) {
@@ -121,7 +122,10 @@ export class Standby {
     this.#fence = null;
   }
 
-  /** Resolves to false if anything other than new incremental backups has appeared. */
+  /**
+   * Copies the new incremental backups. Resolves to false if a full assessment is needed, as after a new base backup, a
+   * promotion or a lost object.
+   */
   async #followIncrements(): Promise<boolean> {
     const { repository } = this;
     const position = this.#position!;
@@ -147,7 +151,9 @@ export class Standby {
     return true;
   }
 
-  /** Assesses the repository, and mirrors the best point. An object that a download finds damaged leads to another try. */
+  /**
+   * Assesses the repository, and mirrors the best point. An object that a download finds damaged leads to another try.
+   */
   async #catchUp(fence: Fence, state: StandbyState): Promise<void> {
     const { volume, volume: { clock }, stores, repository } = this;
     const suspects = new Set(state.lost);
@@ -172,7 +178,10 @@ export class Standby {
     this.#nextAssessmentMs = clock.monotonicMs() + Math.max(MIN_ASSESSMENT_MS, tookMs / ASSESSED_FRACTION);
   }
 
-  /** Resolves to the objects that could not be read. What is replaced goes only when the new point is complete. */
+  /**
+   * Copies a recovery point into the mirror. Resolves to the errors for objects that could not be read. The former base
+   * backup is removed only if there are none, so that a promotion can still use it.
+   */
   async #mirror(fence: Fence, { owner }: Assessment, point: RecoveryPoint, attempt: number) {
     const { repository, mirror, mirror: { objects }, progress } = this;
     const { url: _, ...backup } = point.backup;

@@ -25,7 +25,7 @@ import {
 } from "./standby_state.ts";
 
 export interface StandbyFolderOptions extends StandbyVolume {
-  /** The repository, or the URL above. */
+  /** The URL of the repository, or of its parent. */
   readonly url: string;
   /** Whether a person has decided to give up what only this folder has. */
   readonly acceptsLosses: boolean;
@@ -36,7 +36,10 @@ export interface StandbyFolderOptions extends StandbyVolume {
 /** The folder of an old site has something that the new site lacks. */
 export class DivergedError extends CommandFailure {}
 
-/** Resolves to the URL of the repository, when the folder is durably a standby's. @throws {CommandFailure} @throws {DiskError} */
+/**
+ * Resolves to the URL of the repository, when the folder is durably a standby's.
+ * @throws {CommandFailure} @throws {DiskError}
+ */
 export async function prepareStandby(options: StandbyFolderOptions): Promise<string> {
   const { disk, dataFolder } = options;
   const file = standbyStateFile(options);
@@ -54,7 +57,11 @@ export async function prepareStandby(options: StandbyFolderOptions): Promise<str
   return state.url;
 }
 
-/** A standby stays with its repository, also if others appear beside that repository, or it is copied to another store. */
+/**
+ * Returns the state for a folder that is a standby's already. The standby keeps its repository, even if others appear
+ * beside it or it is copied to another store. Following another repository requires that the cluster has moved there,
+ * or `acceptsLosses`.
+ */
 async function laterState(options: StandbyFolderOptions, stored: StandbyState): Promise<StandbyState> {
   const { dataFolder, acceptsLosses } = options;
   const stores = new StoreWork(options, options.access);
@@ -108,7 +115,7 @@ async function refuseLosses({ dataFolder }: StandbyFolderOptions, site: OldSite)
   );
 }
 
-/** Snapshots and deleted topics belong to one site, and are in no backup. */
+/** Warns that the old site's snapshots and deleted topics will be removed. No backup includes them. */
 async function reportRemovals(volume: StandbyVolume): Promise<void> {
   const snapshots = (await new SnapshotStore({ ...volume, folders: undefined }).list()).filter(isListed).length;
   const deletedTopics = (await listIfExists(volume.disk, `${volume.dataFolder}/${DELETED_FOLDER}`)).length;
@@ -117,8 +124,8 @@ async function reportRemovals(volume: StandbyVolume): Promise<void> {
 }
 
 /**
- * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does. Removes
- * the rest of the cluster. After a crash, it continues with what is left.
+ * Hands the segments of the home folder to the mirror, which then downloads only what differs, as `pg_rewind` does.
+ * Removes the rest of the cluster. After a crash, it continues with what is left.
  */
 async function rewind(volume: StandbyVolume, otherFolders: readonly string[]): Promise<void> {
   const { disk, dataFolder } = volume;

@@ -1,4 +1,4 @@
-/** The health checks and metrics of a standby. They are open to all, and name no topic. */
+/** The health checks and metrics of a standby. They need no authentication, and so must not reveal topic names. */
 
 import { type HealthAddress, serveHealth } from "../../base/observability/health_server.ts";
 import { LimitHits } from "../../base/observability/limit_hits.ts";
@@ -7,7 +7,7 @@ import { MetricExport } from "../../base/observability/metric_export.ts";
 import type { Platform } from "../../volume/platform.ts";
 import { Standby } from "./standby.ts";
 
-/** As in the alert `KaasStandbyBehind`. */
+/** The lag at which the standby is unhealthy; the same as in the alert `KaasStandbyBehind`. */
 const BEHIND_MS = 5 * 60_000;
 
 export type StandbyStatus =
@@ -23,7 +23,7 @@ export function serveStandbyHealth({ clock, logger }: Platform, status: () => St
   };
   const unready = () => status().pointMs === null && "the initial copy of the backup is not complete";
   const silent = () => status().owner?.state === "silent" && status().owner!.text;
-  // The lines after the first name topics.
+  // Show only the first line, because the others contain topic names.
   const problem = () => status().problem?.split("\n")[0].replace(/:$/, "; the log has the details") ?? null;
   const metricExport = new MetricExport(clock, logger);
   const limitHits = new LimitHits(clock, logger);

@@ -9,7 +9,7 @@ import type { Platform } from "../../volume/platform.ts";
 import type { StoreAccess } from "../store_work.ts";
 
 const stateSchema = z.object({
-  /** The repository. */
+  /** The URL of the repository that the standby follows. */
   url: z.string(),
   /** The keys of the objects that the standby could not read. Absent until it has gone through a whole backup. */
   lost: z.array(z.string()).optional(),
@@ -17,7 +17,7 @@ const stateSchema = z.object({
   isRewinding: z.boolean().optional(),
   /** The further data folders of that cluster. */
   otherFolders: z.array(z.string()).optional(),
-  /** Whether the folder is a standby's only while a restore runs. */
+  /** Whether a restore wrote this state. A restore runs as the promotion of a standby that has copied nothing. */
   isRestore: z.boolean().optional(),
   /** Set while a promotion runs, or has been interrupted. The report is there once the data folder is complete. */
   attempt: z.object({ id: z.string(), number: z.int().optional(), report: z.unknown().optional() }).optional(),

@@ -8,7 +8,7 @@ import type { Disk } from "../../volume/disk/disk.ts";
 import type { Promotion } from "../repository/promotions.ts";
 import { readJournal } from "../snapshots/stored_coordinators.ts";
 
-/** Returns all IDs, in the form of a {@link Promotion}. */
+/** Returns all schema IDs as inclusive ranges, by context, as a {@link Promotion} records them. */
 export async function readSchemaIds(disk: Disk, dataFolder: string): Promise<Promotion["schemaIds"]> {
   const journal = await readJournal(disk, `${dataFolder}/${SCHEMA_SHARDS}/0`);
   const byContext: Promotion["schemaIds"] = {};
@@ -23,7 +23,7 @@ export async function readSchemaIds(disk: Disk, dataFolder: string): Promise<Pro
 export interface DivergedSchemas {
   /** The versions whose IDs the new site does not know. */
   readonly lacking: readonly RegisteredSchema[];
-  /** The other versions that those refer to, without which no registry takes them. */
+  /** The other versions that `lacking` refers to, directly or not. They are needed to register those schemas again. */
   readonly referenced: readonly RegisteredSchema[];
 }
 

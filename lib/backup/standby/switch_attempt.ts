@@ -1,4 +1,7 @@
-/** The new site's part in an attempt at a switch; see `../repository/promotions.ts`. Everything throws `StoreError`. */
+/**
+ * The new site's requests to the old site during one attempt at a promotion; see `../repository/promotions.ts`.
+ * Everything throws `StoreError`.
+ */
 
 import { Mutex } from "../../base/async/mutex.ts";
 import { type Clock, repeat, type Timer, until } from "../../base/clock.ts";
@@ -10,7 +13,9 @@ import type { Stores } from "../store_work.ts";
 const POLL_MS = 100;
 /** The requests to the object store that the old site needs for its first answer. */
 const ROUND_TRIPS_OF_ANSWER = 8;
-/** Several times within the time after which the old site cancels. */
+/**
+ * How often the request is renewed. Several renewals fit into the time after which the old site cancels the attempt.
+ */
 const RENEWAL_MS = 5000;
 
 interface AttemptOptions {
@@ -18,7 +23,7 @@ interface AttemptOptions {
   readonly stores: Stores;
   readonly url: string;
   readonly number: number;
-  /** Of the promotion. */
+  /** The ID of the promotion. */
   readonly id: string;
 }
 
@@ -34,7 +39,11 @@ export class SwitchAttempt {
     this.#renewals = repeat(options.clock, RENEWAL_MS, () => this.#write({}).catch(ignoreDiskError));
   }
 
-  /** Asks whether the old site is alive. @throws {CommandFailure} if another site has just taken the number */
+  /**
+   * Writes the request that asks whether the old site is alive. Then tries to create it again: if that succeeds, the
+   * object store has no conditional writes.
+   * @throws {CommandFailure} if another site has just taken the attempt's number
+   */
   static async begin(options: AttemptOptions): Promise<SwitchAttempt> {
     const { clock, stores, url, number, id } = options;
     const startMs = clock.monotonicMs();
@@ -58,7 +67,7 @@ export class SwitchAttempt {
     return this.request.renewals !== null;
   }
 
-  /** Resolves to whether a broker of the old site has answered within this time, which a slow store prolongs. */
+  /** Resolves to whether the old site answers within `waitMs`, plus an allowance for the object store's latency. */
   isAnswered(waitMs: number): Promise<boolean> {
     return until(this.options.clock, async () => await this.#answer() !== undefined, {
       intervalMs: POLL_MS,
@@ -66,7 +75,10 @@ export class SwitchAttempt {
     });
   }
 
-  /** Has the old site take a step. An answer that does not come in time is a problem too. */
+  /**
+   * Asks the old site to take a step, and waits for its answer. After a timeout, resolves to an answer with a
+   * `problem`.
+   */
   async ask(step: "prepare" | "stop", lost: readonly string[], timeoutMs: number): Promise<SwitchAnswer> {
     const { clock, stores, url, number, id } = this.options;
     await this.#write({ step, lost: [...lost] });
