@@ -1,10 +1,12 @@
 /**
- * **What can a repository give back?** {@link assess} is the one answer. A restore, a promotion and a drill act on that
- * answer. `verify`, `status`, `health`, `diverged` and the standby report it; `verdict.ts` has the words.
+ * Works out what can be restored from a repository. Restores, promotions and drills all act on the result of
+ * {@link assess}. `verify`, `status`, `health`, `diverged` and the standby report that result, as formatted by
+ * `verdict.ts`.
  *
- * It tries the newest base backup with its incremental backups. Each record is uploaded twice, so if that base backup
- * has lost something, an earlier base backup with more incremental backups may still have everything. A standby's
- * mirror counts as a copy of the object store.
+ * The search begins with the newest base backup and its incremental backups. Each record is uploaded twice, so if that
+ * base backup has lost an object, an earlier base backup with more incremental backups may still have everything. For
+ * example, if base backup 8 has lost offsets 500 to 599, which were produced after base backup 7, then the incremental
+ * backups after 7 have them too. A standby's local copies (its *mirror*) count as well.
  */
 
 import { ignoreLost } from "../storage/remote/object_store.ts";
@@ -18,13 +20,13 @@ import { type Heartbeat, isInLineage, type Lineage, timelineOf } from "./reposit
 import { type Backup, backupKey, type FoundBackup, type Repository, timeOfBackup } from "./repository/repository.ts";
 import { type Loss, type Verification, type VerificationScope, Verifier } from "./repository/verification.ts";
 
-/** A restore can do without the journal of a shard, but not without users, ACLs or settings. */
+/** Matches the path of a journal. A restore can do without a journal, but not without users, ACLs or settings. */
 const JOURNAL = new RegExp(`^${CLUSTER_FOLDER}/(${journalEntries().join("|")})(/\\d+)?`);
 
 export interface PointChoice {
   /** The ID of a base backup. Without a time, no incremental backup is added to that base backup. */
   readonly id?: string | undefined;
-  /** Wall-clock ms. Default: the last point. */
+  /** The time to restore to, in wall-clock ms. Default: the latest that the backups reach. */
   readonly timeMs?: number | undefined;
   /** The name of the only topic that is wanted. Without a time, selects the last point that has the topic. */
   readonly topic?: string | undefined;
@@ -33,18 +35,21 @@ export interface PointChoice {
 export interface AssessmentQuery extends PointChoice, Omit<VerificationScope, "topicId"> {
   /** Whether to read all incremental backups, however small `readBytes` is. */
   readonly readsIncrements?: boolean | undefined;
-  /** What the repository's owner knows to have uploaded. Default: what its heartbeat says. */
+  /**
+   * The last backups that the cluster is known to have uploaded, so that their loss is noticed. Default: those in its
+   * heartbeat.
+   */
   readonly expected?: Pick<Heartbeat, "backupId" | "increment" | "currentMs"> | undefined;
   /** A verification of a moment ago, which need not be repeated. */
   readonly verified?: Verification | undefined;
 }
 
-/** What a restore has to do without. */
+/** The data that a restore cannot bring back. */
 export interface Omissions {
   readonly gaps: readonly Gap[];
-  /** Such as `__cluster/groups/3`. */
+  /** The paths of the journals that cannot be read, such as `__cluster/groups/3`. */
   readonly lostJournals: readonly string[];
-  /** What keeps a restore from a later point that is known to exist. */
+  /** Why the restore stops short of later changes that the cluster has, or may have, made. For people. */
   readonly lostChanges?: string | undefined;
 }
 
@@ -57,11 +62,11 @@ export interface RecoveryPoint extends Pick<Point, "topics" | "unreadBytes"> {
   /** All that was acknowledged before this wall-clock time comes back, except for `lacks`. */
   readonly takenMs: number;
   readonly lacks: Omissions;
-  /** Of the backup. */
+  /** The result of verifying the base backup. */
   readonly verified: Verification;
 }
 
-/** Plain data, which the object store's thread can send. */
+/** What can be restored from a repository. Plain data, so that it can be sent between threads. */
 export interface Assessment {
   readonly url: string;
   /** The timeline of the repository's present owner. */
@@ -73,7 +78,8 @@ export interface Assessment {
 }
 
 /**
- * @param repository a new one: its cache would hide losses
+ * Finds the most complete recovery point that matches the query.
+ * @param repository must be newly opened, since a cached object would hide that the object store has lost it
  * @throws {StoreError} if the object store is unavailable
  */
 export async function assess(
@@ -93,7 +99,7 @@ export async function assess(
 
 /** Where a search begins. */
 interface Start {
-  /** The backup from which the wanted point is nearest, and then the earlier backups. */
+  /** The IDs of the base backups to try: the last before the wanted point, and then the earlier ones. */
   readonly ids: readonly string[];
   /** The base backup after the wanted point, whose incremental backups need not be read. */
   readonly later: Backup | undefined;
@@ -113,7 +119,8 @@ class Search {
     private readonly progress: SharedProgress,
   ) {
     const { id, timeMs = Infinity } = query;
-    // A restore to an earlier time leaves the later part of a timeline behind, which can still be restored.
+    // Use the timeline that was current at the wanted time. If a restore at 12:00 went back to 10:00, the state of
+    // 11:00 can still be restored from the former timeline.
     const then = timelines.findLast(({ beganMs }) => beganMs <= timeMs) ?? timelines[0];
     const isThen = id === undefined || isInLineage(id, then.lineage);
     this.#timeline = isThen ? then : timelines.find(({ number }) => number === timelineOf(id)) ?? then;
@@ -141,7 +148,7 @@ class Search {
     return ids.reverse();
   }
 
-  /** Resolves to a text if no backup matches. */
+  /** Selects the base backups that match the query's time and topic. Resolves to an error message if none does. */
   async #start(ids: readonly string[]): Promise<Start | string> {
     const { repository, query: { id: named, timeMs, topic } } = this;
     let start: Start = { ids, later: undefined };
@@ -204,7 +211,7 @@ class Search {
   /** Returns whether the first incremental backup after a base backup has not expired. */
   async #hasIncrements(id: string): Promise<boolean> {
     const backup = await this.repository.backup(backupKey(id)).catch(ignoreLost);
-    // An earlier backup may still lead past a lost one.
+    // Keep searching: the incremental backups of an earlier base backup may bridge this lost base backup.
     if (backup === undefined) return true;
     const chain = new Chain(this.repository, backup, this.#timeline.lineage);
     return await chain.read(chain.after + 1).then(() => true, ignoreLost) ?? false;
@@ -216,7 +223,7 @@ class Search {
     const readBytes = query.readsIncrements ? Infinity : query.readBytes;
     const point = await this.#point(backup, start, { readBytes, verified });
     const { takenMs, loss } = point;
-    // The last point of a deleted topic may be older than the incremental backups.
+    // A deleted topic may be in an old base backup whose incremental backups have expired. That is no loss.
     const hasExpired = query.timeMs === undefined && start.later && point.number === backup.chain?.after &&
       loss?.problem === "missing";
     if (loss && !hasExpired) {
@@ -241,7 +248,7 @@ class Search {
       backup: { ...backup, url: this.#url },
       lineage: this.#timeline.lineage,
       increment: point.number,
-      // An idle cluster makes no incremental backups.
+      // An idle cluster makes no incremental backups, so the point can be current long after it was taken.
       takenMs: isLatest && !lostChanges ? Math.max(takenMs, this.#expected?.currentMs ?? 0) : takenMs,
       topics,
       lacks: { ...omissionsOf(verified), gaps: point.gaps.filter(({ topic }) => names.has(topic)), lostChanges },

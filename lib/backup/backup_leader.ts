@@ -60,7 +60,10 @@ import type { Suspect, UploadResult } from "./snapshot_upload.ts";
 import { isListed, type Snapshot, type SnapshotStore } from "./snapshots/snapshot_store.ts";
 import type { Stores } from "./store_work.ts";
 
-/** A healed log may show further damage, which is beyond repair. Its leader has to confirm that in a second round. */
+/**
+ * How often one backup asks the leaders to heal their logs. A healed log may show further damage that is beyond repair,
+ * which its leader has to confirm in a second round.
+ */
 const HEALING_ROUNDS = 2;
 /**
  * Limits the list of backups that await deletion, which grows if the credentials do not allow deleting. Older entries
@@ -68,7 +71,10 @@ const HEALING_ROUNDS = 2;
  */
 const MAX_DISCARDED = 100;
 
-/** What a backup's snapshot need not repeat. */
+/**
+ * Describes the latest base backup, so that the next snapshot can skip what has not changed. No snapshot is written if
+ * its digest would be `unlessDigest`.
+ */
 export interface SnapshotBasis {
   readonly unlessDigest: string | undefined;
   /** The `versions` of the latest backup's snapshot. */
@@ -77,21 +83,22 @@ export interface SnapshotBasis {
 
 export interface BackupSnapshot extends Snapshot {
   readonly chain?: ChainPlace | undefined;
-  /** Of the cuts, by `<topic id>/<index>`. */
+  /** The version of each log at the snapshot, by `<topic id>/<index>`. An equal version means an unchanged log. */
   readonly versions?: ReadonlyMap<string, string>;
-  /** The keys of the partitions that have their known version, and are left out. */
+  /** The partitions that are left out because they match `knownVersions`, as `<topic id>/<index>`. */
   readonly unchanged?: readonly string[];
 }
 
 /** The incremental backups between the base backups. */
 export interface BackupChain {
-  /** Whether to make a backup even if the cluster is as in the latest. */
+  /** Whether the incremental backups need a new base backup, even if nothing has changed since the latest. */
   readonly needsBackup: boolean;
-  /** The backup from which the chain is known to lead to its end. */
+  /** The ID of a base backup from which the incremental backups are known to continue without a break until now. */
   readonly firstBackupId: string | undefined;
   /**
-   * Resolves when the chain has passed the new backup, or will begin again there. Never rejects.
-   * @param keepsOlder whether that backup may have less of a partition than the chain has
+   * Reports a new base backup. Resolves when the incremental backups have caught up with it, or will start over from
+   * it. Never rejects.
+   * @param keepsOlder whether a partition may end earlier in the base backup than in the incremental backups
    */
   backedUp(backup: { readonly keepsOlder: boolean }): Promise<void>;
 }
@@ -100,7 +107,7 @@ export interface BackupLeaderOptions extends Platform {
   readonly config: BrokerConfig;
   readonly stores: Stores;
   readonly clusterId: string;
-  /** The home folder first. */
+  /** The first is the home folder, which has `__cluster`. */
   readonly dataFolders: readonly string[];
   readonly folders: Pick<DataFolders, "isUsable">;
   readonly topicStore: Pick<FolderTopicStore, "deleted" | "deletedIds">;
@@ -129,13 +136,16 @@ interface Round extends BackupParams {
 
 /** Operations run one at a time. They throw `DiskError`, of which `StoreError` and `FencedError` are kinds. */
 export class BackupLeader {
-  /** As last read or written. */
+  /** The content of the state file as last read or written; null before the first operation. */
   state: BackupState | null = null;
   /**
    * The time for which this process has been the backup leader since it last saved `uptimeMs`. The caller adds to it.
    */
   unsavedUptimeMs = 0;
-  /** See `UploadedSnapshot`. The caller adds to it. Without an entry, a topic's records are uploaded again. */
+  /**
+   * Maps the ID of an undeleted, cloned or rewound topic to the ID of its source, so that a backup can reuse the
+   * source's objects. The caller adds the entries. Without an entry, a topic's records are uploaded again.
+   */
   readonly copies = new Map<string, string>();
   readonly #operations = new Mutex();
   readonly #ownership: RepositoryOwnership;
@@ -162,8 +172,9 @@ export class BackupLeader {
   }
 
   /**
-   * Saves the uptime, and protects the stubs from other clusters' garbage collection. Must run far more often than
-   * that.
+   * Saves the uptime, renews this cluster's pins in other repositories, and checks that this data folder still owns its
+   * repository. Must run far more often than garbage collection, so that a copy of a cluster pins the objects that it
+   * needs before the original deletes them.
    */
   checkOwnership(): Promise<void> {
     return this.#fenced(async (held) => {
@@ -174,19 +185,19 @@ export class BackupLeader {
     });
   }
 
-  /** Has the next backup replace these objects, as far as the volume can. */
+  /** Records objects as lost, so that the next backup uploads their content again if the volume still has it. */
   noteLost(keys: readonly string[]): Promise<void> {
     return this.#fenced((held) => noteLost(held, keys));
   }
 
   /**
-   * Resolves to a backup that holds all that was acknowledged before the call, except for the state's `gaps`. If nothing
-   * has changed, that is the latest backup.
+   * Resolves to a backup that holds all that was acknowledged before the call, except for the state's `gaps`. If
+   * nothing has changed, that is the latest backup.
    */
   backUp(progress: SharedProgress, { checksObjects, acceptsLosses }: BackupParams = {}): Promise<BackupSummary> {
     const { config, snapshots } = this.options;
     return this.#fenced(async (held) => {
-      // Comes first, so that an object store that is unavailable costs the cluster no snapshot.
+      // Check the object store first, so that no snapshot is taken in vain while the store is unavailable.
       await this.#requireMounted(held.state, acceptsLosses);
       await this.#ownership.checkRepository(held);
       const url = repositoryUrl(config, held.state)!;
@@ -214,8 +225,8 @@ export class BackupLeader {
   }
 
   /**
-   * Reads the remote records that no backup has: those of snapshots, of deleted topics, and of `newTopics`. Resolves to
-   * the unreadable stubs.
+   * Test-reads the remote segments that verifying the latest backup does not cover: those of snapshots, of deleted
+   * topics, and of `newTopics`. Resolves to the paths of the stubs (`.remote` files) whose records cannot be read.
    */
   async verifyStubs(newTopics: readonly TopicIdentity[]): Promise<string[]> {
     const { stores, dataFolders, snapshots: { store } } = this.options;
@@ -236,14 +247,14 @@ export class BackupLeader {
   }
 
   /**
-   * Deletes what `garbage_collection.ts` finds, and releases unused pins in the same way. Resolves to the number of
-   * deleted objects.
+   * Deletes the objects, and releases the pins, that this run and the previous run both found unused; see
+   * `garbage_collection.ts`. Resolves to the number of deleted objects.
    */
   async collectGarbage(progress: SharedProgress): Promise<number> {
     const { disk, stores, dataFolders: [dataFolder] } = this.options;
     const { url, findings, deleted, trimmed } = await this.#fenced((held) => this.#planGc(held, progress));
     if (url === null || !await this.#ownership.mayDelete(this.state!, url)) return 0;
-    // Nothing will refer to these bytes again, so backups need not wait.
+    // Delete outside the fence, so that backups need not wait. That is safe: nothing will refer to these bytes again.
     await stores.delete(url, deleted);
     await this.#expireIncrements(url);
     if (trimmed.length === 0) return deleted.length;
@@ -265,7 +276,8 @@ export class BackupLeader {
     const state = this.state!;
     if (state.url !== url) return;
     const last = state.backups.at(windowStart(state.backups, state.uptimeMs, this.#windowMs))?.after ?? 0;
-    // A restore to an earlier time leaves incremental backups behind whose numbers this timeline may never reach.
+    // Expiry by number is not enough. If a restore went back from incremental backup 900 to 500, the former timeline's
+    // 501 to 900 remain, and this timeline may never reach those numbers.
     const dropsFormer = state.timeline > 0 && state.uptimeMs >= config.get("backup.retention.ms") &&
       timelineOf(state.backups.at(-1)?.id ?? "") === state.timeline;
     if (last === 0 && !dropsFormer) return;
@@ -323,12 +335,16 @@ export class BackupLeader {
     return { ...plan, url };
   }
 
-  /** Makes one backup, unless nothing has changed. Resolves to the damage that has kept partitions as they were. */
+  /**
+   * Makes one base backup, unless nothing has changed. Resolves to the partitions that seem damaged or newly offline,
+   * which their leaders should try to heal.
+   */
   async #backUpOnce(held: FencedBackupState, url: string, params: Round, progress: SharedProgress): Promise<Suspect[]> {
     const { stores, clock, snapshots, chain } = this.options;
     const { backups, previous } = await this.#findBackups(held.state, url);
     const isLatest = previous?.url === url && url === held.state.url && previous.id === held.state.backups.at(-1)?.id;
-    // A promotion may have read a standby's copies in place of the object store.
+    // Check the objects of a backup that was inherited through a promotion. The promotion may have read a standby's
+    // copies, and so not noticed that the object store has lost some.
     const isInherited = held.state.backups.at(-1)?.madeMs === undefined;
     if (params.checksObjects || !isLatest || isInherited) {
       if (previous?.url === url) await noteLost(held, await stores.lostObjects(url, previous.id, progress));
@@ -339,7 +355,7 @@ export class BackupLeader {
     const { lost, gaps, digest } = held.state;
     const isFinal = isLatest && lost.length === 0 && gaps.every(({ cause }) => cause === "damaged");
     const takenMs = clock.wallMs();
-    // A backup on request also looks for damage in the partitions that have not changed.
+    // Only a routine backup skips the unchanged partitions. A backup on request looks for damage in those too.
     const isRoutine = isFinal && gaps.length === 0 && !params.checksObjects && digest === this.#lastSnapshot?.digest;
     const snapshot = await snapshots.take({
       kind: "backup",
@@ -383,7 +399,8 @@ export class BackupLeader {
       unchanged: snapshot.unchanged,
       copies: Object.fromEntries(this.copies),
       clusterFolder: clusterFolderOf(store.folderOf(snapshot.id)),
-      // Version 0.1.0 kept tombstones for only an hour, and deleted topics for a day.
+      // Also count the topics that can still be undeleted: version 0.1.0 kept those for a day, but their tombstones for
+      // only an hour.
       deletedIds: [
         ...await topicStore.deletedIds(),
         ...(await topicStore.deleted.list()).map(({ topicId }) => topicId),
@@ -397,12 +414,12 @@ export class BackupLeader {
       { previous, earlierKeys: earlierKeys(backups), lost, sweptMs },
       progress,
     );
-    // A listing of a snapshot that is being removed lacks files.
+    // If the snapshot was removed during the upload, the upload may have missed files without any error.
     if (!await store.has(snapshot.id)) throw new DiskError("not-found", "upload", store.folderOf(snapshot.id));
     return upload;
   }
 
-  /** Performs steps 2 and 3. */
+  /** Publishes an uploaded backup, and records it as the latest: steps 2 and 3 at the top of this file. */
   async #commit(
     held: FencedBackupState,
     url: string,
@@ -490,7 +507,10 @@ export class BackupLeader {
     return missing;
   }
 
-  /** Moves the stubs that no leader serves. An audit also counts those of the snapshots that a crash has left unfinished. */
+  /**
+   * Copies the remote segments of snapshots and deleted topics into the repository at `url`, since no leader does that
+   * for them. Includes unfinished snapshots, whose stubs would otherwise keep the former repository in use.
+   */
   async #moveStubs(url: string, progress: SharedProgress): Promise<void> {
     const { stores, dataFolders } = this.options;
     const snapshotFolders = dataFolders.map((folder) => `${folder}/${SNAPSHOTS_FOLDER}`);
@@ -595,7 +615,9 @@ export class BackupLeader {
   }
 }
 
-/** Returns an ID such as `b0000000042-20260131T120000Z-1a2b`. It sorts after the IDs of 0.1.0, which begin with a year. */
+/**
+ * Returns an ID such as `b0000000042-20260131T120000Z-1a2b`. It sorts after the IDs of 0.1.0, which begin with a year.
+ */
 function backupIdOf(timeline: number, sequence: number, takenMs: number, random: Random): string {
   const time = new Date(takenMs).toISOString().replace(/[-+:]|\.\d+/g, "");
   const prefix = timeline === 0 ? "" : `t${timelineText(timeline)}-`;

@@ -14,20 +14,22 @@ import { type Backup, backupKey, backupSchema, summarySchema } from "./repositor
 
 /** A backup as the cluster lists it. Times are the cluster's `uptimeMs`. */
 const listedSchema = summarySchema.extend({
-  /** Unknown for a backup that this cluster has only found. */
+  /** When the backup was made. Absent if this cluster has only found it in the repository, as after a promotion. */
   madeMs: z.number().optional(),
   /** When the next backup was made. */
   replacedMs: z.number().default(0),
-  /** Whether the next backup lacks one of its topics, or records whose loss was accepted. */
+  /** Whether this is the last backup with some data: the next lacks a topic, or records whose loss was accepted. */
   isLastOfTopic: z.boolean().optional(),
-  /** See `ChainPlace`. */
+  /** The number of the last incremental backup before this base backup. */
   after: z.int().optional(),
-  /** Whether the incremental backups after this base backup may not continue the base backups before. */
+  /**
+   * Whether the incremental backups may have started over here, so that no earlier base backup can replace this one.
+   */
   beginsChain: z.boolean().optional(),
 });
 export type ListedBackup = z.infer<typeof listedSchema>;
 
-/** A backup or a pin. */
+/** The location of a backup or a pin: the repository's URL, and the object's key. */
 const placeSchema = z.object({ url: z.string(), key: z.string() });
 
 /** The fields with defaults are new since version 0.1.0. */
@@ -50,33 +52,42 @@ const stateSchema = z.object({
   /** This cluster's pins in other repositories; see `pins.ts`. */
   pins: z.array(placeSchema.extend({ backup: backupSchema.optional() })),
   /**
-   * By key: other clusters' pins in this repository, their last renewal, and the `uptimeMs` when a garbage collection
-   * first saw that.
+   * Other clusters' pins in this repository, by key. `renewedMs` is the wall-clock time in the pin. `seenMs` is this
+   * cluster's `uptimeMs` when a garbage collection first saw that renewal; the pin's age counts from there.
    */
   seenPins: z.record(z.string(), z.object({ renewedMs: z.number(), seenMs: z.number() })).default({}),
-  /** For how long controllers have run. Backups age by this time. */
+  /**
+   * The total time for which the cluster has had a backup leader. Backups age by this time, so that they do not expire
+   * while the cluster is stopped.
+   */
   uptimeMs: z.number().default(0),
-  /** See `repository/promotions.ts`. */
+  /** The number of this cluster's timeline. It rises with each promotion or restore; see `repository/promotions.ts`. */
   timeline: z.int().default(0),
   /** How that timeline began, unless it is the first. */
   takeover: timelineSchema.optional(),
   /** The timeline of the former owner, until the object store is known to have this site's promotion. */
   replacedTimeline: z.int().optional(),
-  /** A repository that the cluster has left, until that repository's heartbeat says so. */
+  /** The cluster's former repository. Set until the new URL has been written into the heartbeat there. */
   leftUrl: z.string().optional(),
-  /** The repository that this folder was promoted in and has left, while that repository may not know of the promotion. */
+  /**
+   * A former repository in which this site's promotion still has to be recorded. Set if the cluster moved its backups
+   * elsewhere before it could confirm the promotion there.
+   */
   uninformedUrl: z.string().optional(),
   /** The number of the latest backup. */
   sequence: z.int().default(0),
   /** The URLs of the repositories that the cluster has come from, oldest first. */
   ancestors: z.array(z.string()).default([]),
-  /** The backup that a restored or copied cluster has in place of a first backup of its own. */
+  /** The backup that a restored or copied cluster came from. Counts as the latest until the cluster makes its own. */
   origin: placeSchema.optional(),
   /** What the latest backup lacks. */
   gaps: z.array(gapSchema).default([]),
-  /** See `StubAudit`. */
+  /** The repositories that the volume's stubs (`.remote` files) point to, and the paths of the unreadable stubs. */
   stubs: z.object({ urls: z.array(z.string()), unreadable: z.array(z.string()) }).default({ urls: [], unreadable: [] }),
-  /** See `ownership.ts`: the inode of the data folder's mark, the last claim that held, and the claim being made. */
+  /**
+   * These three fields detect a copied data folder; see `ownership.ts`. They are the inode number of the file `mark`,
+   * the last successful claim on the repository, and the claim in progress.
+   */
   inode: z.string().optional(),
   claim: z.string().default(""),
   nextClaim: z.string().optional(),
@@ -100,7 +111,7 @@ export function isSuperseded({ timeline, takeover, replacedTimeline }: BackupSta
   return owner.number > (replacedTimeline ?? timeline) && (owner.id === undefined || owner.id !== takeover?.id);
 }
 
-/** The state under its fence. */
+/** The backup state, while this process holds the fence that allows changing it. */
 export interface FencedBackupState {
   readonly fence: Fence;
   readonly state: BackupState;
@@ -118,7 +129,7 @@ export function isRepositoryName(name: string): boolean {
   return /^[\w-]+\.[0-9a-f]{12}$/.test(name);
 }
 
-/** Returns a backup that the cluster has not made itself, as listed from `uptimeMs` on. */
+/** Returns the state's entry for a backup that the cluster has not made itself. Its age counts from `uptimeMs`. */
 export function foundBackup(backup: Backup, uptimeMs: number): ListedBackup {
   return { ...summarySchema.parse(backup), after: backup.chain?.after, replacedMs: uptimeMs };
 }
@@ -128,7 +139,10 @@ export function repositoryUrl(config: BrokerConfig, { name }: Pick<BackupState, 
   return config.get("backup.url")?.replace(/\/?$/, `/${name}`) ?? null;
 }
 
-/** Returns where the cluster's latest backup is. After a restore or a change of `backup.url`, that is another repository. */
+/**
+ * Returns where the cluster's latest backup is. After a restore or a change of `backup.url`, that is another
+ * repository.
+ */
 export function latestBackup({ url, backups, origin }: BackupState): BackupState["origin"] {
   const latest = backups.at(-1);
   return latest && url ? { url, key: backupKey(latest.id) } : origin;
@@ -139,7 +153,9 @@ export function earlierKeys(backups: readonly ListedBackup[]): string[] {
   return backups.slice(0, -1).map(({ id }) => backupKey(id)).reverse();
 }
 
-/** Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup. */
+/**
+ * Returns the repositories, besides its own at `url`, without which the cluster would lose records or its only backup.
+ */
 export function neededRepositories(state: BackupState, url: string | null): string[] {
   // A cluster that makes no backups does not need the backup that it has come from.
   const latest = url === null ? undefined : latestBackup(state);

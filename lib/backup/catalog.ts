@@ -58,7 +58,11 @@ export async function needsOf(stores: Stores, url: string, nowMs: number): Promi
   ];
 }
 
-/** The backups go first, so that an interrupted deletion leaves nothing that looks restorable. @throws {StoreError} */
+/**
+ * Deletes a repository. The base backups go first, so that an interrupted deletion leaves nothing that looks
+ * restorable.
+ * @throws {StoreError}
+ */
 export async function deleteRepository(stores: Stores, url: string): Promise<void> {
   for (const folder of ["backups/", "increments/", "data/", "claims/", "pins/", "promotions/"]) {
     await stores.delete(url, (await stores.names(url, folder)).map((name) => folder + name));

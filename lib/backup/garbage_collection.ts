@@ -1,6 +1,7 @@
 /**
- * Garbage collection of a repository. It deletes the objects, and parts of packs, that two consecutive runs found
- * unused. A single run may miss a stub that is being renamed or written.
+ * Garbage collection of a repository. Deletes the objects that two consecutive runs found unused, and likewise the
+ * unused parts of *packs* (objects that hold many small pieces). A single run is not enough: its scan of the volume may
+ * miss a stub (the `.remote` file of a segment in the object store) that is being renamed or written.
  */
 
 import * as z from "zod";
@@ -19,7 +20,10 @@ import type { FoundStub } from "./volume_stubs.ts";
 const findingsSchema = z.object({
   /** The keys of the unused objects, and of this cluster's unused pins. */
   keys: z.array(z.string()),
-  /** By key: the position and length of each extent in use, and the number of ranges that the last trim has left. */
+  /**
+   * For each pack, by key: the position and length of each extent in use, and how many ranges the pack's last trim
+   * kept. The pack is trimmed again only when that number changes.
+   */
   packs: z.record(z.string(), z.object({ used: z.array(z.tuple([z.int(), z.int()])), left: z.int().optional() }))
     .default({}),
 });
@@ -33,7 +37,10 @@ export function findingsFile(disk: ReadOnlyDisk, dataFolder: string): JsonFile<G
 export interface GcBasis {
   /** The backups that must exist, whatever the object store lists. */
   readonly ids: readonly string[];
-  /** Of the repository's owner. Other backups of earlier timelines are *abandoned*: the owner has not continued them. */
+  /**
+   * The timeline of the repository's owner. Backups of earlier timelines that are not in `ids` are *abandoned*: the
+   * owner does not build on them.
+   */
   readonly timeline: number;
   readonly before: GcFindings | undefined;
 }
@@ -45,7 +52,10 @@ export interface GcPlan {
   readonly trimmed: PackUse[];
   /** The keys of objects that backups or pins refer to, but that are missing or unreadable. */
   readonly lost: string[];
-  /** The lost list of references, if there is one. Nothing is unused then. */
+  /**
+   * The location of a backup, pin, tree or stub that cannot be read, if there is any. It could refer to any object, so
+   * the plan then deletes nothing.
+   */
   readonly unreadable?: string | undefined;
 }
 
@@ -55,7 +65,7 @@ export function emptyPlan(): GcPlan {
 
 /**
  * Compares a repository's objects with what its backups and pins, and the stubs on the volume, refer to.
- * @param repository a new one: its cache would hide losses
+ * @param repository must be newly opened, since a cached object would hide that the object store has lost it
  * @throws {StoreError}
  */
 export async function planGc(
@@ -66,7 +76,7 @@ export async function planGc(
   const listed = new Set(await repository.ids()).difference(new Set(ids));
   const { own = [], abandoned = [] } = Object.groupBy(listed, (id) => timelineOf(id) < timeline ? "abandoned" : "own");
   const backups = [...ids, ...own].map(backupKey);
-  // Listed second: a restore writes its pin before the backup expires.
+  // List the pins after the backups. A restore pins a backup before that backup expires, so either listing has it.
   const pins = (await repository.store.list("pins/")).map((name) => `pins/${name}`);
   const inventory = await new Inventory(repository, progress).addBackups([
     ...backups,
@@ -77,7 +87,8 @@ export async function planGc(
   const unreadable = inventory.unreadable.map((key) => `${repository.store.url}/${key}`).at(0) ??
     stubs.find(({ stub }) => stub === undefined)?.path;
   const lost = [...inventory.unreadable, ...missing];
-  // A restore may have passed over these because they are damaged.
+  // Abandoned backups keep their objects, but are added after the check for losses. Damage may be the reason why a
+  // restore skipped them, and must not block garbage collection.
   await inventory.addBackups(abandoned.map(backupKey));
   const plan = { ...emptyPlan(), lost, unreadable };
   if (unreadable !== undefined || pins.some((key) => key.endsWith(PINS_ALL))) return plan;
@@ -103,7 +114,7 @@ export async function planGc(
   return plan;
 }
 
-/** The extents of an object never overlap. */
+/** Removes duplicate ranges. Comparing positions is enough, because the extents of an object never overlap. */
 function distinct<T extends Pick<Extent, "position">>(ranges: readonly T[]): T[] {
   return [...new Map(ranges.map((range) => [range.position, range])).values()];
 }

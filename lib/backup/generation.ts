@@ -1,14 +1,15 @@
 /**
- * **Each restore begins a new generation.** The lost cluster went on after its backup, and its clients may still run. They
- * hold transactions, IDs and epochs of which the backup knows nothing. So:
+ * **Each restore begins a new generation.** The lost cluster went on after its backup, and its clients may still run.
+ * They hold transactions, IDs and epochs of which the backup knows nothing. So:
  *
  * 1. Every transaction ends, in the logs and in the groups' offsets. It commits only if its commit was decided.
  * 2. All transactional IDs and group members are forgotten. A transactional producer gets an error, and then a new
  *    producer ID, so no producer epoch repeats. A member joins again, and continues from its group's offsets.
  * 3. Producer IDs come from a space of the generation's own. Logs keep their producers' sequences, so a retry is still
  *    recognized, and a gap is an error.
- * 4. Leader epochs begin above those of all earlier generations, also in partitions that are created later. Clients ignore
- *    a leader with a lower epoch. A higher epoch makes a consumer check whether its position still exists (KIP-320).
+ * 4. Leader epochs begin above those of all earlier generations, also in partitions that are created later. Clients
+ *    ignore a leader with a lower epoch. A higher epoch makes a consumer check whether its position still exists
+ *    (KIP-320).
  * 5. Schema IDs jump by an amount that follows from `generation.json`: see `skippedSchemaIds`.
  *
  * A backup does not know the generations that came after it. So each restore leaves an empty object
@@ -16,8 +17,8 @@
  * restored from. Where an object store is read-only, the clock keeps leader epochs apart, and chance keeps producer IDs
  * apart.
  *
- * A single topic that comes back gets a new topic ID and the epochs of {@link topicEpochs}. Its coordinators live on, and
- * end its transactions: see `lib/broker/backup/snapshots/coordinator_calls.ts`.
+ * A single topic that comes back gets a new topic ID and the epochs of {@link topicEpochs}. Its coordinators live on,
+ * and end its transactions: see `lib/broker/backup/snapshots/coordinator_calls.ts`.
  */
 
 import type { Clock, Random } from "../base/clock.ts";
@@ -39,9 +40,16 @@ import { unfenced } from "../volume/disk/json_file.ts";
 import { clusterPath } from "../volume/layout.ts";
 import type { Stores } from "./store_work.ts";
 
-/** How often a partition may change its leader in a generation, on top of once per {@link MS_PER_EPOCH}. */
+/**
+ * The least distance between the first leader epochs of two generations. If a backup has epoch 7, the lost cluster may
+ * have gone on to 8 or 9, so the restored log skips at least 65,536 epochs. A generation's first epoch also grows with
+ * the clock, by one per {@link MS_PER_EPOCH}.
+ */
 const EPOCHS_PER_GENERATION = 2 ** 16;
-/** The same allowance for a restored topic, whose files lack the epochs of leaders that never opened the log. */
+/**
+ * How far the leader epoch jumps when a single topic is restored. Clients may know higher epochs than its files do,
+ * from leaders that never opened the log.
+ */
 const EPOCHS_PER_TOPIC = 2 ** 10;
 const MS_PER_EPOCH = 2000;
 /** The start of 2026. */
@@ -65,15 +73,15 @@ export interface GenerationOptions extends Volume {
 }
 
 export interface NewGeneration {
-  /** Every log must be written with this. */
+  /** How to end the open transactions of a restored log, and raise its leader epoch. Must be applied to every log. */
   readonly detachment: DetachOptions;
   /** Why the backup's store has no record of this generation; null if it has. */
   readonly problem: string | null;
 }
 
 /**
- * Begins a generation in a data folder that has the `__cluster` files of a backup, and that no broker serves. Durable when
- * it resolves. After a crash, start over from the backup's files: only the result knows which transactions commit.
+ * Begins a generation in a data folder that has the `__cluster` files of a backup, and that no broker serves. Durable
+ * when it resolves. After a crash, start over from the backup's files: only the result knows which transactions commit.
  * @param repository the URL of the backup's repository
  * @throws {DiskError} @throws {CommandFailure} if the leader epochs are used up
  */
@@ -95,13 +103,17 @@ export async function beginGeneration(options: GenerationOptions, repository: st
   });
   await changeJournals(options, GROUP_SHARDS, (entries) => changesAfterRestore(entries, committing, nowMs));
 
-  // A log may be ahead of its generation, for example after an undelete.
+  // Raise each log's own epoch too. After an undelete, for example, it may be above the new `firstLeaderEpoch` already.
   const skipped = (generation.number - parent.number) * EPOCHS_PER_GENERATION;
   const epochAfter = (epoch: number) => Math.max(generation.firstLeaderEpoch, epoch + skipped);
   return { detachment: { committing, nowMs, epochAfter, keepsProducers: true }, problem };
 }
 
-/** Durably moves back the committed offsets that lie past `endOf`, so that no group skips new records. @throws {DiskError} */
+/**
+ * Durably moves back the committed offsets that lie past `endOf`. If a group has committed 120 and the restored log
+ * ends at 100, the group would otherwise skip the next 20 records.
+ * @throws {DiskError}
+ */
 export function moveOffsetsBack(volume: Volume, endOf: (topic: string, partition: number) => number): Promise<void> {
   return changeJournals(volume, GROUP_SHARDS, (entries) => offsetsMovedBack(entries, endOf));
 }

@@ -29,13 +29,17 @@ const NEWEST_KEPT = 10;
 /**
  * The offsets of a log that the latest backup has, and that the next backup must have too. Methods return the offsets
  * that would be lost if the log were backed up as it is on the volume.
+ *
+ * For example, the backup has offsets 0 to 99. If the log start offset is now 40, losing 0 to 39 is no damage. If the
+ * log now ends at offset 90, offsets 90 to 99 count as lost.
  */
 export class GoodCopy {
   readonly #offsets: readonly OffsetRange[];
 
   /**
+   * @param stored the log in the backup
    * @param image the log on the volume
-   * @param followsHealing whether the leader has just compared its log with this very copy
+   * @param followsHealing whether the leader has just tried to heal its log from this same backup
    */
   constructor(private readonly stored: StoredLog, private readonly image: LogImage, followsHealing: boolean) {
     const deleted = { firstOffset: 0, endOffset: image.logStartOffset };
@@ -49,14 +53,15 @@ export class GoodCopy {
     const { image } = this;
     const before = boundedSegments(this.stored.image);
     const now = boundedSegments(image);
-    // A segment of a later leader, amid the backup's offsets, holds other records under those offsets.
+    // If the backup has offsets 0 to 99 at epoch 3, and a segment of epoch 4 begins at 80, then the log has lost its
+    // end, and offsets from 80 on were assigned to other records.
     const rewritten = onlyIn(now, before).filter(({ epoch }) => epoch > this.stored.image.epoch);
     const missing = image.cleaner === null ? onlyIn(before, now) : [];
     const behind = { firstOffset: image.logEndOffset, endOffset: Infinity };
     return this.#among([...gapInFront(image), ...rewritten.map(rangeOf), ...missing.map(rangeOf), behind]);
   }
 
-  /** @param found undefined if the segment has no readable file */
+  /** Finds losses within one segment. @param found undefined if the segment has no readable file */
   lostBySegment(segment: BoundedSegment, found: ExaminedSegment | undefined): OffsetRange[] {
     const gaps = gapsOfSegment(segment, found?.records);
     // A segment that has changed without compaction is damaged even if its CRCs match: they omit the leader epoch.
@@ -70,9 +75,13 @@ export class GoodCopy {
 }
 
 /**
- * Returns the backups to keep: the newest, the last with a topic that was deleted, and of the others one for every five
- * minutes of an hour, one for every hour of a day, and then one a day. A backup ages from when the next was made, so
- * that a mistake in a cluster that was idle for long can be undone too.
+ * Returns the base backups to keep. The latest always stays. Of the others that are younger than `retentionMs`, these
+ * stay:
+ * - the newest few, and the last that has a deleted topic;
+ * - one per five minutes up to the age of an hour, one per hour up to the age of a day, and then one per day.
+ *
+ * A backup's age counts from when the next was made. Otherwise, after a month without changes, the only backup from
+ * before a mistake would expire at once.
  * @param uptimeMs see `BackupState`
  * @param windowMs within this time, every base backup that an incremental backup depends on is kept
  */
@@ -95,8 +104,8 @@ export function retainedBackups(
 }
 
 /**
- * Returns the index of the base backup whose incremental backups lead into the last `windowMs`. Earlier incremental
- * backups have expired.
+ * Returns the index of the newest base backup that is at least `windowMs` old, or else 0. A restore to the start of the
+ * window begins from that backup, so the incremental backups before it have expired.
  */
 export function windowStart(backups: readonly ListedBackup[], uptimeMs: number, windowMs: number): number {
   return Math.max(0, backups.findLastIndex(({ madeMs, replacedMs }) => uptimeMs - (madeMs ?? replacedMs) >= windowMs));

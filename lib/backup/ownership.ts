@@ -63,12 +63,15 @@ export class RepositoryOwnership {
 
   constructor(private readonly options: OwnershipOptions) {}
 
-  /** Durably notes the repository outside the state's folder. */
+  /** Durably records the repository's URL outside the state's folder, so that the URL survives a loss of the state. */
   recordRepository(url: string): Promise<void> {
     return this.#witness.record(new TextEncoder().encode(url));
   }
 
-  /** For a new state. A folder that has lost its state cannot prove that it owns its repository, but can heal from there. */
+  /**
+   * Called when no state file can be read. If the data folder had a repository, it can no longer prove that it owns
+   * that repository, and begins a new one. The former repository is pinned, and still serves for healing.
+   */
   async checkLostState(held: FencedBackupState): Promise<void> {
     const { disk, stores, logger } = this.options;
     const bytes = await readIfExists(disk, this.#witness.path);
@@ -89,7 +92,9 @@ export class RepositoryOwnership {
     return new Witness(this.options.disk, this.options.dataFolders[0], "backup");
   }
 
-  /** Leaves the repository if the data folder is a copy of another's files. Asks the object store nothing otherwise. */
+  /**
+   * Begins a new repository if the data folder is a file-by-file copy. Otherwise makes no request to the object store.
+   */
   async checkFolder(held: FencedBackupState): Promise<void> {
     const inode = await inodeOfMark(held.fence);
     if (held.state.inode === undefined) await held.save({ inode });
@@ -110,13 +115,16 @@ export class RepositoryOwnership {
     const isForeignClaim = (name: string) => numberOf(name) > numberOf(claim) && name !== nextClaim;
     const isShared = (await stores.ids(url)).some(isForeignBackup) ||
       (await stores.names(url, "claims/")).some(isForeignClaim) || await this.#hasForeignIncrement(held.state, url);
-    // A site that has been promoted meanwhile is not a cloned volume.
+    // The foreign objects may come from a site that has just been promoted. Reading the history again throws then.
     if (isShared) await this.#history(held.state, url);
     if (isShared) await this.#leave(held, inode);
     return !isShared;
   }
 
-  /** To be called between the decision to delete and the deletion. Nothing is deleted during an attempt at a switch. */
+  /**
+   * Returns false while a promotion is in progress, since the new site may need any backup. Call after deciding what to
+   * delete, and before deleting.
+   */
   async mayDelete(state: BackupState, url: string): Promise<boolean> {
     return (await this.#history(state, url)).open === undefined;
   }
@@ -170,11 +178,17 @@ export class RepositoryOwnership {
     return Boolean(last?.id) && !await isOwnIncrement({ disk, dataFolder }, { origin, ...last! });
   }
 
-  /** Resolves to whether this folder may delete in the repository at `url`. If not, it has left that repository. */
+  /**
+   * Writes a new claim, and then looks for the writes of a cloned volume. Resolves to whether this data folder may
+   * delete in the repository at `url`. If not, the folder has begun a new repository.
+   *
+   * For example, two clones both remember claim 4. The first writes `5-a`, and finds nothing else above 4. The second
+   * then finds `5-a`, which it has not written, and leaves.
+   */
   async claim(held: FencedBackupState, url: string): Promise<boolean> {
     const { stores, random } = this.options;
     const { claim } = held.state;
-    // A crash may have left this claim in the object store.
+    // Reuse the name of an interrupted claim. That claim may be in the object store, and would look like a clone's.
     const nextClaim = held.state.nextClaim ?? `${numberOf(claim) + 1}-${random.uuid()}`;
     await held.save({ nextClaim });
     await stores.touch(url, `claims/${nextClaim}`);
@@ -237,14 +251,14 @@ export class RepositoryOwnership {
     const owner = (await stores.history(leftUrl)).timelines.at(-1)!;
     const last = owner.heartbeat ?? { timeline: owner, isStopped: false, backupId: "", increment: 0, currentMs: 0 };
     if (ownerState(owner.heartbeat, clock.wallMs()).state === "running") {
-      // Only waiting shows whether a heartbeat predates a crash, or comes from the cluster that this folder was copied
-      // from.
+      // A recent heartbeat is either this cluster's own last one, or comes from the running cluster that this folder
+      // was copied from. If the heartbeat changes, that cluster is alive, and there is no move to announce.
       this.#leftHeartbeatMs ??= owner.heartbeat!.writtenMs;
       if (this.#leftHeartbeatMs !== owner.heartbeat!.writtenMs) await held.save({ leftUrl: undefined });
       return;
     }
     const heartbeat: Heartbeat = { ...last, writtenMs: clock.wallMs(), movedTo };
-    // A repository that has been deleted stays deleted.
+    // Write no heartbeat into a deleted repository, which would recreate it.
     const isThere = (await stores.ids(leftUrl)).length > 0;
     if (isThere) await stores.putJson(leftUrl, promotionKey(owner.number, "heartbeat"), heartbeat);
     await held.save({ leftUrl: undefined });
@@ -276,7 +290,10 @@ export class RepositoryOwnership {
   }
 }
 
-/** Creates the mark if it is missing. Not every machine of a cluster need see a birth time, so only the inode counts. */
+/**
+ * Returns the inode number of the file `mark`, which is created if it is missing. The birth time is left out, because
+ * some machines of a cluster may not see it.
+ */
 async function inodeOfMark(fence: Fence): Promise<string> {
   const path = `${fence.folder}/mark`;
   if (!fence.entries.some(({ name }) => name === "mark")) await fence.replace([{ path, bytes: new Uint8Array(0) }]);
@@ -284,7 +301,10 @@ async function inodeOfMark(fence: Fence): Promise<string> {
   return (await file.identity().finally(() => file.close())).split(" ")[0];
 }
 
-/** Returns a claim that outranks all that the sites of earlier timelines may still make. */
+/**
+ * Returns the claim with which a timeline starts. Timeline 2 counts from 2,000,000,000, so a late claim by the site of
+ * timeline 1 is lower, and is not mistaken for that of a cloned volume.
+ */
 export function firstClaimOf(timeline: number): string {
   return `${timeline * 1e9}-promotion`;
 }

@@ -8,12 +8,15 @@ export function backupFolder(dataFolder: string): string {
 
 const DEMOTION_PREFIX = "demoted-";
 
-/** An empty file in the folder of a cluster that has stopped for an attempt at a switch. It goes if that is cancelled. */
+/**
+ * Returns the path of the empty file which records that this cluster has stopped for the promotion of another site. The
+ * file is removed if that attempt is cancelled.
+ */
 export function demotionMark(dataFolder: string, attempt: number): string {
   return `${backupFolder(dataFolder)}/${DEMOTION_PREFIX}${attempt}`;
 }
 
-/** Returns the attempt that a file of the backup folder marks, or 0 for any other file. */
+/** Returns the attempt number in the name of a {@link demotionMark}, or 0 for any other name. */
 export function attemptOfMark(name: string): number {
   return name.startsWith(DEMOTION_PREFIX) && Number(name.slice(DEMOTION_PREFIX.length)) || 0;
 }

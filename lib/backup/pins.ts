@@ -1,7 +1,7 @@
 /**
- * A *pin* keeps the garbage collections of a repository's owner from deleting what another cluster still reads there.
- * That cluster renews the pin while it has that need. So the pin of a drill or a copy that was thrown away expires by
- * itself.
+ * A *pin* is an object that a cluster writes into another cluster's repository, so that garbage collection there keeps
+ * the data that the first cluster still reads. A pin must be renewed, so the pin of a drill or a copy that was thrown
+ * away expires by itself.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -18,7 +18,7 @@ export const PIN_RENEWAL_MS = 10 * 60_000;
  */
 const PIN_LAPSE_MS = 7 * 86_400_000;
 
-/** Durably writes pins. Resolves to a text for each that could not be written. */
+/** Durably writes pins with the current time. Resolves to an error message for each pin that could not be written. */
 export async function renewPins(
   { stores, clock }: { readonly stores: Stores; readonly clock: Clock },
   pins: BackupState["pins"],
@@ -36,13 +36,16 @@ export async function renewPins(
   return problems;
 }
 
-/** Returns when each pin of a repository was last renewed, in wall-clock ms, by key; 0 if unknown. @throws {StoreError} */
+/**
+ * Returns when each pin of a repository was last renewed, in wall-clock ms, by key; 0 if unknown.
+ * @throws {StoreError}
+ */
 export async function readPins(stores: Stores, url: string): Promise<[string, number][]> {
   const keys = (await stores.names(url, "pins/")).map((name) => `pins/${name}`);
   return await Array.fromAsync(keys, async (key) => [key, Number((await stores.json(url, key))?.renewedMs ?? 0)]);
 }
 
-/** Deletes the pins that nobody renews, and returns what the state should know of the others. @throws {StoreError} */
+/** Deletes the expired pins. Returns the others, as the state's new `seenPins`. @throws {StoreError} */
 export async function removeLapsedPins(
   stores: Stores,
   url: string,

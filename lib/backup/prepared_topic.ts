@@ -22,9 +22,9 @@ export interface PreparedLog extends LogImage {
   readonly segments: readonly (SegmentImage & { readonly prefix: string })[];
 }
 
-/** The IDs that the source has, and the time from which its records were copied; null for all records. */
+/** The IDs of the source cluster and topic, and the time from which records were copied; null for all records. */
 const origin = z.object({ clusterId: z.string(), topicId: z.string(), sinceMs: z.number().nullable() });
-/** Where the groups of all types stood at the source. Version 0.3.0 did not record that. */
+/** The offsets of the groups of all types in the source cluster. Absent in version 0.3.0. */
 const positions = z.array(z.object({ groupId: z.string(), partition: z.int(), offset: z.number() })).optional();
 
 export interface Preparation {
@@ -50,7 +50,7 @@ const preparation = z.object({
 const publication = z.object({
   origin,
   endOffsets: z.array(z.int()),
-  /** Where the oldest open transaction of each partition began, or else its end. Version 0.3.0 did not record that. */
+  /** The last stable offset of each partition. Absent in version 0.3.0. */
   stableOffsets: z.array(z.int()).optional(),
   positions,
   isFinal: z.boolean(),

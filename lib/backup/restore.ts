@@ -1,9 +1,10 @@
 /**
- * Makes a new data folder from a base backup and its incremental backups. The base backup's segments become stubs, so
- * the time does not depend on their size.
+ * Makes a new data folder from a base backup and its incremental backups. The base backup's segments are written as
+ * stubs (`.remote` files that point into the object store), so the time does not depend on their size.
  *
- * No broker starts on the folder while it has the marker {@link UNFINISHED_RESTORE}. The marker is a folder with one file,
- * named after the attempt. A new attempt removes that file first, so an earlier one that still runs cannot finish.
+ * No broker starts on the folder while it has the marker {@link UNFINISHED_RESTORE}. The marker is a folder with one
+ * file, named after the attempt. A new attempt removes that file first, so an earlier attempt that still runs cannot
+ * finish.
  */
 
 import { mapLimited } from "../base/async/map_limited.ts";
@@ -52,7 +53,10 @@ export interface RestoreOptions {
   readonly dataFolder: string;
   /** Settings for every topic. */
   readonly configs?: GivenSettings;
-  /** Set if the folder takes the repository over. Called last; resolves to the state of its owner. */
+  /**
+   * Set if the restored cluster becomes the repository's owner. Called once all topics are written; resolves to the
+   * fields of the backup state that make the cluster the owner.
+   */
   takeOver?(source: RestoreSource): Promise<Partial<BackupState>>;
   /** Whether the folder must make no backups in this store, whatever its settings. */
   readonly isDrill?: boolean;
@@ -70,11 +74,11 @@ export interface RestoreReport extends Pick<BackupSummary, "id" | "takenMs"> {
     readonly retention: RetentionReport;
   }[];
   readonly lacks: Omissions;
-  /** See `Verification`. */
+  /** The bytes of records that were not verified; see `Verification`. */
   readonly unreadBytes: number;
   /** Why the backup could not be protected from expiry; null if it is protected. */
   readonly pinProblem: string | null;
-  /** Of a whole cluster: why the object store has no record of the new generation; null if it has. */
+  /** Why the new generation could not be recorded in the object store; null if it was. Absent for a single topic. */
   readonly generationProblem?: string | null;
 }
 
@@ -149,7 +153,7 @@ async function writeBackupState(
     pins,
     ancestors: [...ancestors, url],
     stubs: { urls: [url], unreadable: [] },
-    // Salvaged segments differ from their copies.
+    // Do not heal from a damaged backup: the segments that the restore has salvaged differ from the backup's.
     origin: source.isWhole ? { url, key: pins.at(0)?.key ?? backupKey(id) } : undefined,
     ...await options.takeOver?.(source),
   });
@@ -183,7 +187,7 @@ export async function requireEmpty(
   const names = (await listIfExists(disk, dataFolder)).map(({ name }) => name).filter((name) =>
     isStandbys || name !== STANDBY_FOLDER
   );
-  // A broker may have started just before the marker appeared.
+  // If a broker started just before the marker appeared, the files are that broker's, and must not be removed.
   const isUnfinished = names.includes(UNFINISHED_RESTORE) && !isStandbys &&
     !await exists(disk, brokersFolder(dataFolder));
   if (names.length === 0 || isUnfinished) return names.filter((name) => name !== UNFINISHED_RESTORE);

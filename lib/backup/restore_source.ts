@@ -17,7 +17,7 @@ import type { Stores } from "./store_work.ts";
 
 /** Every method throws `DiskError`. */
 export class RestoreSource {
-  /** Of the partitions that have been written, by `logKey`. */
+  /** What was restored of each partition written so far, by `logKey`. */
   readonly ends: Record<string, LogEnd> = {};
   #tails: Replayed = new Map();
   #tailsFolder = "";
@@ -26,7 +26,7 @@ export class RestoreSource {
   private constructor(
     private readonly options: { readonly disk: Disk; readonly stores: Stores },
     readonly point: RecoveryPoint,
-    /** Of the backup. */
+    /** The offsets that the base backup has of each partition. */
     readonly offsets: BackedUpOffsets,
   ) {
     this.#lostPaths = new Set(point.verified.losses.flatMap(({ paths }) => paths));
@@ -36,7 +36,7 @@ export class RestoreSource {
     return new RestoreSource(options, point, (await options.stores.coverage(point.backup)).offsets);
   }
 
-  /** Whether the restored segments equal the backup's. Some partitions may still be older than the rest. */
+  /** Whether no records or journals are damaged or lost. A partition may still lack its newest records. */
   get isWhole(): boolean {
     const { gaps, lostJournals } = this.point.lacks;
     return !gaps.some(isHole) && lostJournals.length === 0;
@@ -87,7 +87,8 @@ export class RestoreSource {
         segments: [...base.segments, ...tail.segments],
       }
       : base;
-    // In an older image, a producer's open transaction is not the transaction that the journals know.
+    // If the partition is older than the journals, abort all its open transactions. A commit in the journals may belong
+    // to a later transaction of the same producer.
     const committing = this.endOfOlder(name, index) < Infinity ? new Set() : detachment.committing;
     const aborted = image.producers.filter((one) => isInTransaction(one) && !committing.has(one.producerId))
       .map(({ producerId, transactionFirstOffset }) => ({ producerId, firstOffset: transactionFirstOffset }));
@@ -99,7 +100,10 @@ export class RestoreSource {
     });
   }
 
-  /** Returns the end of a partition that is older than the rest of the backup; Infinity for any other partition. */
+  /**
+   * Returns the end offset of a partition that lacks its newest records, for example because it was offline during the
+   * backup. Infinity for any other partition.
+   */
   endOfOlder(topic: string, partition: number): number {
     const isOlder = (gap: Gap) => gap.endOffset === null && gap.topic === topic && gap.partition === partition;
     return this.point.lacks.gaps.find(isOlder)?.firstOffset ?? Infinity;

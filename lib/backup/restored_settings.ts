@@ -1,7 +1,7 @@
 /**
- * **Records that come back do not expire as a side effect.** A restored, cloned or undeleted topic has its former settings,
- * and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that limit is *lifted*:
- * the topic gets the value −1, and the report says so. A limit that `--config` names is never lifted.
+ * **Records that come back do not expire as a side effect.** A restored, cloned or undeleted topic has its former
+ * settings, and those of `--config`. If its records are already past `retention.ms` or `retention.bytes`, that limit is
+ * *lifted*: the topic gets the value −1, and the report says so. A limit that `--config` names is never lifted.
  */
 
 import type { Clock } from "../base/clock.ts";
@@ -26,7 +26,7 @@ type Limit = (typeof LIMITS)[number];
 /** The settings of `--config`. */
 export type GivenSettings = readonly { readonly name: string; readonly value: string }[];
 
-/** The limits of a topic that has come back. Empty if its `cleanup.policy` deletes no segments. */
+/** The retention limits of a restored, cloned or undeleted topic. Empty if its `cleanup.policy` deletes no segments. */
 export type RetentionReport = readonly {
   readonly name: Limit;
   readonly value: string;
@@ -55,7 +55,7 @@ export function parseGiven(settings: GivenSettings = []): TopicOverrides {
 
 /** The settings of one topic that comes back. They are final once {@link protect} has seen each partition. */
 export class RestoredSettings {
-  /** With the values that they had. */
+  /** The limits that are set to −1, with their former values. */
   readonly #lifted = new Map<Limit, string>();
   readonly #wanted: TopicOverrides;
 
@@ -84,7 +84,11 @@ export class RestoredSettings {
     }));
   }
 
-  /** Lifts the limits that the log in `folder` is past. @throws {DiskError} */
+  /**
+   * Sets to −1 each limit, other than those of `--config`, that would delete records of the log in `folder` at once.
+   * For example, a `retention.ms` of 7 days would empty a topic from a backup that is 10 days old.
+   * @throws {DiskError}
+   */
   async protect(folder: string): Promise<void> {
     const { disk, clock, remote, brokers, given } = this.options;
     const nowMs = clock.wallMs();

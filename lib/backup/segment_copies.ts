@@ -19,7 +19,10 @@ export interface CopiesOptions {
   readonly dataFolder: string;
 }
 
-/** For tiering. Null if the cluster's own repository has no backup. The object store is asked on first use. */
+/**
+ * Returns a lookup of a partition's segments in the latest backup, for tiered storage. Null if the cluster's own
+ * repository has no backup. The object store is not contacted until a lookup's result is used.
+ */
 export async function latestCopies(
   options: CopiesOptions,
 ): Promise<((topicId: string, index: number) => SegmentCopies) | null> {
@@ -46,7 +49,11 @@ export async function latestCopies(
   };
 }
 
-/** See `HealingOptions`. Also throws if the latest backup itself is missing: its volume may only be unmounted. */
+/**
+ * Yields the copies of a partition from which its leader can heal, newest first; see `HealingOptions`. Goes on to an
+ * earlier backup only after meeting a lost object. Throws if the latest backup itself is missing, since its volume may
+ * only be unmounted.
+ */
 export async function* backedUpLogs(
   options: CopiesOptions,
   topicId: string,

@@ -1,4 +1,7 @@
-/** Uploads a snapshot of the whole cluster, by the rule of `good_copy.ts`. No single partition can make that fail. */
+/**
+ * Uploads a snapshot of the whole cluster as a base backup. A partition that is offline, unreadable or has lost records
+ * does not fail the upload: the backup keeps that partition's previous copy; see `good_copy.ts`.
+ */
 
 import { Buffer } from "node:buffer";
 import { basename, dirname } from "node:path";
@@ -37,8 +40,8 @@ import type { SnapshotPartition } from "./snapshots/snapshot_store.ts";
 const PARTITIONS_AT_ONCE = 6;
 const SEGMENTS_AT_ONCE = 2;
 /**
- * Smaller files of `__cluster` are uploaded with each backup. A restore cannot do without users and ACLs, so those should
- * not depend on an old object.
+ * Smaller files of `__cluster` are uploaded with each backup. A restore cannot do without users and ACLs, so those
+ * should not depend on an old object.
  */
 const MIN_SHARED_BYTES = 256 << 10;
 
@@ -46,11 +49,11 @@ const MIN_SHARED_BYTES = 256 << 10;
 export interface UploadedSnapshot {
   readonly takenMs: number;
   readonly topics: readonly TopicDefinition[];
-  /** All but those that were offline or unchanged. */
+  /** All partitions except those that were offline or unchanged. */
   readonly partitions: readonly SnapshotPartition[];
   /** The partitions that are as in the previous backup, as `<topic id>/<index>`. */
   readonly unchanged?: readonly string[] | undefined;
-  /** By the ID of a topic that was undeleted, cloned or rewound: the ID of the topic whose segments it has. */
+  /** Maps the ID of an undeleted, cloned or rewound topic to the ID of its source, whose objects can be reused. */
   readonly copies?: Readonly<Record<string, string>> | undefined;
   /** The path of the snapshot's `__cluster`. */
   readonly clusterFolder: string;
@@ -71,17 +74,17 @@ export interface PreviousBackup {
   readonly earlierKeys: readonly string[];
 }
 
-/** Where a leader should compare its log with the backup. */
+/** A place in a log that seems damaged, and that the leader should compare with the backup. */
 export interface Suspect {
   readonly topic: string;
   readonly partition: number;
-  /** −1 if only the leader can know. */
+  /** −1 if the partition was offline, so that the upload could not examine it. */
   readonly offset: number;
 }
 
 export interface UploadResult extends Coverage {
   readonly root: TreeNode;
-  /** Of all segments. */
+  /** The total size of all segments. */
   readonly bytes: number;
   /** The keys of the lost objects that the backup still refers to. */
   readonly lost: string[];
@@ -98,7 +101,7 @@ interface SnapshotUploadOptions {
   readonly previous: PreviousBackup | undefined;
 }
 
-/** A partition on its way into the backup. */
+/** A partition to upload, with its `path` in the backup and its `former` copy from an earlier backup. */
 interface Place {
   readonly topic: TopicDefinition;
   readonly index: number;
@@ -112,7 +115,7 @@ export class SnapshotUpload {
   readonly #gaps: Gap[] = [];
   readonly #suspects: Suspect[] = [];
   readonly #lost = new Set<string>();
-  /** The paths of the partitions that stay as they were. */
+  /** The paths of the partitions that could not be uploaded, and keep their previous copy. */
   readonly #kept = new Set<string>();
   /** The last backup that has a topic, by the topic's ID. */
   readonly #sources = new Map<string, Promise<Backup | undefined>>();
@@ -153,7 +156,8 @@ export class SnapshotUpload {
     const partitions = await mapLimited(partitionsOf(topics), PARTITIONS_AT_ONCE, async ({ topic, index }) => {
       const path = partitionPath(topic.topicId, index);
       const former = await this.#fromHistory((repository, backup) => readLog(repository, backup, path));
-      // The cache may still have a lost tree, but nobody has been able to verify what lies below that tree.
+      // Reuse the former nodes only if no tree on their path is lost. The cache may still serve a lost tree, but no
+      // verification has been able to reach the objects below that tree.
       const isShared = former?.tree.hash === (await this.#sharedNode(path))?.hash;
       const place = { topic, index, path, former, shared: isShared ? former : undefined };
       const log = unchanged.has(`${topic.topicId}/${index}`) && place.shared || await this.#partition(
@@ -189,7 +193,8 @@ export class SnapshotUpload {
   }
 
   /**
-   * Returns the absent topics that nobody has deleted. If a producer has recreated the topic, they get another name.
+   * Returns the topics that are gone from the volume without a recorded deletion, and so stay in the backup. Such a
+   * topic is renamed if a new topic has taken its name.
    */
   #vanished(absent: readonly TopicDefinition[]): TopicDefinition[] {
     const { topics, deletedIds, acceptsLosses } = this.options.snapshot;
@@ -246,7 +251,7 @@ export class SnapshotUpload {
         isUnreadable = true;
         return [];
       } finally {
-        // Retention may have removed the segment meanwhile, and this link alone holds its space.
+        // Remove the snapshot's hard link early. If retention has deleted the segment, only this link holds its space.
         for (const name of segment.files.filter(isLogName)) await disk.remove(prefix + name).catch(ignoreDiskError);
       }
     });
@@ -255,7 +260,7 @@ export class SnapshotUpload {
     return isUnreadable ? "unreadable" : await this.#log(place, image, nodes.flat());
   }
 
-  /** Finds nothing if the segment's file is empty, or its stub is damaged. */
+  /** Checks a local or remote segment. Resolves to undefined if the segment is empty, or its stub is damaged. */
   async #examine(place: Place, segment: BoundedSegment, prefix: string): Promise<ExaminedSegment | undefined> {
     const { disk, upload, snapshot } = this.options;
     const name = segmentFileName(segment.stem, "remote");
@@ -334,7 +339,7 @@ export class SnapshotUpload {
 
   async #log({ index, shared }: Place, image: LogImage, files: readonly TreeNode[]): Promise<StoredLog> {
     const { upload } = this.options;
-    // The tree lists the files.
+    // Leave the file names and the index out of the stored image, because the partition's tree has them.
     const segments = image.segments.map((segment) => ({ ...segment, files: [], sparseIndex: undefined }));
     const content = Buffer.from(JSON.stringify({ ...image, segments, beyondRepair: undefined }));
     const nodes = [...files, await upload.content({ name: IMAGE_NAME }, content, shared?.files.get(IMAGE_NAME))];

@@ -60,7 +60,7 @@ const READ_BACK_AT_ONCE = 2;
 
 /** How stores are reached. */
 export interface StoreAccess {
-  /** The variables of AWS's tools. */
+  /** The environment variables that configure S3 access, named as for AWS's tools. */
   readonly environment: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
   readonly sizes: BufferSizes["stores"];
@@ -88,7 +88,9 @@ interface UploadBasis {
   readonly sweptMs: number;
 }
 
-/** The stubs to audit: those below `dataFolders`. The records of those at or below `readPaths` are read. */
+/**
+ * All stubs below `dataFolders` are checked against listings. For those at or below `readPaths`, records are read too.
+ */
 export interface StubSelection {
   readonly dataFolders: readonly string[];
   readonly readPaths: readonly string[];
@@ -110,14 +112,17 @@ export class StoreWork {
   readonly #suspects = new Set<string>();
   #lastRoot = "";
 
-  /** @param recovery set for a restore or a standby, which would rather use another copy than fail on one object */
+  /**
+   * @param recovery set for a restore or a standby. An object whose reads keep failing then counts as damaged, so that
+   *   another copy can be used.
+   */
   constructor(
     private readonly machine: Machine,
     private readonly access: StoreAccess,
     private readonly recovery?: Recovery,
   ) {}
 
-  /** For callers on the same thread. */
+  /** Opens a repository. Only for callers on the same thread, since the result cannot be sent between threads. */
   repository(url: string): Promise<Repository> {
     return this.#open(url);
   }
@@ -126,7 +131,10 @@ export class StoreWork {
     return await readExtent((await this.#open(url)).store, extent);
   }
 
-  /** Verifies a segment. Begins where an earlier attempt has failed, so that each new attempt costs one request. */
+  /**
+   * Reads and verifies all extents of a segment. Objects that failed before are read first, so that a retry costs only
+   * one request while they are still damaged.
+   */
   async readBack({ url, extents }: Stub): Promise<void> {
     const read = async (extent: Extent) => {
       this.#suspects.add(extent.key);
@@ -195,7 +203,10 @@ export class StoreWork {
     return await (await this.#open(url)).switchObject(number, kind);
   }
 
-  /** Durably decides an attempt at a switch, unless it is decided. Resolves to the decision that stands, if readable. */
+  /**
+   * Durably records that a promotion has succeeded or is cancelled, unless the attempt is decided already. Resolves to
+   * the decision in force, which may be another site's; undefined if it cannot be read.
+   */
   async decide(url: string, decision: Decision): Promise<Decision | undefined> {
     const { timeline } = decision;
     // Read first, since an object store without conditional writes would overwrite an existing decision.
@@ -342,7 +353,7 @@ export class StoreWork {
     return await readCoverage(await this.#open(backup.url), backup);
   }
 
-  /** Finds a partition in the cluster's latest backup. */
+  /** Reads the image and the list of files of a partition in a backup, which is normally the latest. */
   async log(latest: FoundBackup, path: string): Promise<StoredLog | undefined> {
     return await readLog(await this.#openAt(latest), latest, path);
   }

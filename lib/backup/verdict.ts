@@ -8,7 +8,7 @@ import { gapText } from "./repository/layout.ts";
 
 /** How much of the base backup, and how much of its incremental backups, a quick assessment reads. */
 export const SAMPLE_BYTES = 16 << 20;
-/** How much more a restore reads before it takes over. Brokers then serve some seconds later. */
+/** How many further bytes of segments a restore verifies before it takes over. Reading them takes some seconds. */
 export const RESTORE_SAMPLE_BYTES = 512 << 20;
 const NAMED_LOSSES = 100;
 
@@ -55,7 +55,10 @@ export function verdictLines({ best, losses }: Pick<Assessment, "best" | "losses
 
 /** The result of `backup verify`. */
 export interface VerifiedStore extends Pick<Assessment, "url" | "losses">, Omissions {
-  /** Of the backup that a restore would use, and of the point that it would reach. Null if nothing can be restored. */
+  /**
+   * The ID of the base backup that a restore would use. `takenMs` is the wall-clock time that the restore would reach.
+   * Both are null if nothing can be restored.
+   */
   readonly id: string | null;
   readonly takenMs: number | null;
   readonly isComplete: boolean;
@@ -71,7 +74,7 @@ export function verifiedStore(found: Assessment): VerifiedStore {
   return { url, ...point, losses, isComplete: isComplete(best), verdict: verdictLines(found) };
 }
 
-/** Says how much of a verdict rests on the object store's listing. */
+/** Returns a line that says how much data was assumed intact without being read; no line if all was read. */
 export function unreadLines(unreadBytes: number): string[] {
   const size = `${Math.ceil(unreadBytes / 2 ** 20)} MiB`;
   return unreadBytes > 0
@@ -88,7 +91,7 @@ export function requirePoint(found: Assessment, acceptsLosses: boolean | undefin
   );
 }
 
-/** Returns the lines of a list, of which only the first are shown. */
+/** Formats lines as a bulleted list. Lines beyond {@link NAMED_LOSSES} are only counted. */
 export function listOf(lines: readonly string[]): string[] {
   const more = lines.length - NAMED_LOSSES;
   const shown = more > 0 ? [...lines.slice(0, NAMED_LOSSES), `${more} more, which --json shows`] : lines;

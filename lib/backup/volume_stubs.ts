@@ -1,6 +1,6 @@
 /**
- * The stubs on the volume: those of partitions, snapshots and deleted topics. Their records are only in an object
- * store.
+ * Finds, checks and redirects the stubs of partitions, snapshots and deleted topics. A *stub* is a `.remote` file on
+ * the volume that stands in for a segment whose bytes are only in an object store.
  */
 
 import { mapLimited } from "../base/async/map_limited.ts";
@@ -21,7 +21,7 @@ export interface FoundStub {
   readonly stub: Stub | undefined;
 }
 
-/** What the stubs need. */
+/** The result of {@link auditStubs}. */
 export interface StubAudit {
   /** The repositories that stubs lead to. */
   readonly urls: string[];
@@ -47,7 +47,8 @@ export async function findStubs(disk: ReadOnlyDisk, folders: readonly string[]):
 }
 
 /**
- * Checks that the stores list the objects of these stubs. An object store that is unavailable has none.
+ * Checks that the object stores list the objects of these stubs. If a store cannot be listed, its stubs count as
+ * unreadable, but their objects do not count as missing.
  * @param isRead whether to read a stub's records too
  */
 export async function auditStubs(
@@ -63,7 +64,7 @@ export async function auditStubs(
   for (const [url, some] of Map.groupBy(found.filter(({ stub }) => stub), ({ stub }) => stub!.url)) {
     const repository = await open(url);
     const listed = await repository.objects().catch(ignoreDiskError);
-    // Snapshots share most of their stubs.
+    // Read each extent only once, since snapshots share most of their stubs.
     const reads = new Map<string, Promise<boolean>>();
     const canRead = (extent: Extent) => {
       const id = `${extent.key} ${extent.position}`;
@@ -83,13 +84,13 @@ export async function auditStubs(
 }
 
 /**
- * Copies the records of stubs into the repository at `url`, and then points the stubs there. A crash leaves each stub old
- * or new. Only for folders that no leader serves. A stub whose records cannot all be read stays as it is.
+ * Copies the records of stubs into the repository at `url`, and then points the stubs there. A crash leaves each stub
+ * old or new. Only for folders that no leader serves. A stub whose records cannot all be read stays as it is.
  * @throws {DiskError}
  */
 export async function moveStubs(disk: Disk, upload: Upload, url: string, found: readonly FoundStub[]): Promise<void> {
   const foreign = found.filter(({ stub }) => stub && stub.url !== url);
-  /** By the first extent of the original. Snapshots share most of their stubs. */
+  /** The copies made so far, by the original's first extent. Snapshots share most stubs, which are copied only once. */
   const copies = new Map<string, Extent[]>();
   const moveIn = async (folder: string, some: readonly FoundStub[]) => {
     // A deposed backup leader must not point a stub to objects that a garbage collection has deleted since.
