@@ -44,7 +44,8 @@ const CLUSTERS = {
     return lease.includes(`"kaas-${first.nodeId}"`) ? [first, second] : [second, first];
   },
   async [TWO_REPLICAS](brokers: Brokers): Promise<Pair> {
-    const [first, second] = await brokers.kafkaCluster("kafka", 2, "default", [], { controllers: 1 });
+    const environment = ["JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1"];
+    const [first, second] = await brokers.kafkaCluster("kafka", 2, "default", [], { controllers: 1, environment });
     return [first, second];
   },
 };
@@ -57,7 +58,9 @@ records/s of 1,000 bytes over all partitions, with \`acks=all\` and at most 250 
 The broker that is not the controller then gets SIGTERM (a stop),
 SIGKILL (a crash) or SIGSTOP (like a dead machine, it answers nothing). A record's wait runs from when it was due until it is
 acknowledged. Each sync of kaas is delayed by ${SYNC_DELAY_MS} ms, as on a network volume; Kafka does not sync. Where little CPU
-was idle before the fault, the wait also measures this machine.`,
+was idle before the fault, the wait also measures this machine. Kafka's JVMs use only their quick compiler: in a trial with 12
+partitions each, the optimizing one filled both cores for 40 s, and left no more CPU idle afterwards. After SIGSTOP,
+franz-go may ask the silent broker itself for metadata, and then waits 10 to 30 s longer, with either system.`,
 );
 
 export const smallFailover = section(

@@ -126,7 +126,7 @@ export class Brokers {
     count: number,
     mode: KafkaMode,
     settings: readonly string[] = [],
-    { controllers = count } = {},
+    { controllers = count, environment = [] as string[] } = {},
   ) {
     const ports = Array.from({ length: count }, freePort);
     const voters = ports.slice(0, controllers).map((port, at) => `${at + 1}@127.0.0.1:${port + 10_000}`).join();
@@ -135,7 +135,8 @@ export class Brokers {
       const folder = this.folder(`${name}-${at + 1}`);
       const own = [`node.id=${nodeId}`, `controller.quorum.voters=${voters}`, ...settings];
       if (at >= controllers) own.push("process.roles=broker", `listeners=PLAINTEXT://127.0.0.1:${port}`);
-      const start = async () => Number(await output(this.tools.kafka, ["start", String(port), folder, mode, ...own]));
+      const command = [...environment, this.tools.kafka, "start", String(port), folder, mode, ...own];
+      const start = async () => Number(await output("env", command));
       let pid = await start();
       this.#stops.push(() => endProcess(pid));
       return {
