@@ -61,7 +61,9 @@ function save(fresh: Results): void {
     Object.keys(sections).filter((name) => name in merged).map((name) => [name, merged[name]]),
   );
   const json = JSON.stringify(results, null, 2).replace(/\[[\d\s.,]+\]/g, (numbers) => numbers.replace(/\s/g, ""));
-  for (const [path, text] of resultFiles(results).set(FIGURES, `${json}\n`)) Deno.writeTextFileSync(path, text);
+  for (const [path, text] of resultFiles(results, readSource("README.md")).set(FIGURES, `${json}\n`)) {
+    Deno.writeTextFileSync(path, text);
+  }
 }
 
 function circumstances(): string {

@@ -2,6 +2,7 @@
 
 import { median } from "../support/tools.ts";
 import { DEFAULTS, type Figure, FSYNC, KAAS, type Results } from "./figures.ts";
+import { withCurrentWaits } from "./readme.ts";
 
 /** The figures of the section `local` that are in the README's chart. */
 const SUMMARY = /^(Write, (large|16)|Latency.*median|Read|Create|Memory)/;
@@ -18,7 +19,7 @@ interface Drawing {
 const short = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 }).format;
 
 /** Returns the generated files, by their paths in the repository. */
-export function resultFiles(results: Results): Map<string, string> {
+export function resultFiles(results: Results, readme: string): Map<string, string> {
   const summary = results.local.figures.filter(({ name }) => SUMMARY.test(name));
   const files = new Map([["bench/results/summary.svg", svg(chart(summary), ...plotsOf(results.keyed?.figures ?? []))]]);
   const parts = [
@@ -41,6 +42,7 @@ Each section names its machine. The machines differ about twofold in speed, so c
     }
     parts.push(table(figures), `<sub>${measured}</sub>`);
   }
+  files.set("README.md", withCurrentWaits(readme, results));
   return files.set("bench/results.md", `${parts.join("\n\n")}\n`);
 }
 

@@ -30,7 +30,9 @@ Deno.test("The generated tables in the docs are up to date", () => {
 });
 
 Deno.test("The published benchmark results and charts match figures.json", () => {
-  for (const [path, text] of resultFiles(JSON.parse(readSource("bench/results/figures.json")))) {
+  for (
+    const [path, text] of resultFiles(JSON.parse(readSource("bench/results/figures.json")), readSource("README.md"))
+  ) {
     assert.ok(text === readSource(path), `${path} is out of date; run: deno task bench results --render`);
   }
 });
