@@ -14,6 +14,12 @@ import { eachCluster, type Measure, Rows } from "./rows.ts";
 const TIMEOUT_MS = 300_000;
 /** The controller reads all topics again at this interval. A shorter measurement would count that work by chance. */
 const IDLE_SECONDS = 30;
+/** Patterns of paths within the data folder. */
+const PLACES = {
+  "sessions and other files of the cluster": /^(?!\/topic-)/,
+  "topics": /^\/topic-\d+(\/\D|$)/,
+  "partitions": /^\/topic-\d+\/\d/,
+};
 
 export const restart: Measure = async ({ tools, isSmall }) => {
   const rows = new Rows();
@@ -49,7 +55,11 @@ export const large: Measure = async ({ brokers, isSmall }) => {
     await pause(seconds * 1000);
     add(`Idle CPU, ${state}`, "% of a core", 100 * (total(cpuSeconds) - before) / seconds);
     add(`Memory, ${state}`, "MB", total(residentMb));
-    add(`Idle file operations, ${state}`, "a second", await fileOperationRate(members, seconds));
+    const paths = await accessedPaths(members, seconds);
+    add(`Idle file operations, ${state}`, "a second", paths.length / seconds);
+    for (const [name, pattern] of Object.entries(PLACES)) {
+      add(`Of those, on ${name}`, "a second", paths.filter((path) => pattern.test(path)).length / seconds);
+    }
   };
   const moves = async (partitions: number) => {
     for (const target of [...members, ...members, ...members]) {
@@ -89,14 +99,15 @@ function residentMb(pid: number): number {
   return Number(/VmRSS:\s+(\d+)/.exec(Deno.readTextFileSync(`/proc/${pid}/status`))![1]) * 1024 / 1e6;
 }
 
-/** Returns the system calls per second on files of the data folder, as strace sees them. */
-async function fileOperationRate(members: readonly ClusterMember[], seconds: number): Promise<number> {
+/** Returns the path, such as `/topic-1/0`, of each system call that strace sees within the data folder. */
+async function accessedPaths(members: readonly ClusterMember[], seconds: number): Promise<string[]> {
   const trace = ["strace", "-fqy", "-e", "trace=%file,%desc", ...members.map(({ pid }) => `-p${pid}`)];
   const { code, stderr } = await new Deno.Command("timeout", { args: [`${seconds}`, ...trace] }).output();
   const calls = new TextDecoder().decode(stderr);
   const TIMED_OUT = 124;
   if (code !== TIMED_OUT) throw new Error(`strace failed: ${calls}`);
-  return calls.split("\n").filter((call) => call.includes(members[0].dataFolder)).length / seconds;
+  const pathInFolder = new RegExp(`^.*${members[0].dataFolder}([^">\\n]*)`, "gm");
+  return Array.from(calls.matchAll(pathInFolder), ([, path]) => path);
 }
 
 async function createLedBy({ port, nodeId }: ClusterMember, name: string, partitions: number): Promise<void> {
