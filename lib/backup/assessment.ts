@@ -40,7 +40,7 @@ export interface AssessmentQuery extends PointChoice, Omit<VerificationScope, "t
    * heartbeat.
    */
   readonly expected?: Pick<Heartbeat, "backupId" | "increment" | "currentMs"> | undefined;
-  /** A verification of a moment ago, which need not be repeated. */
+  /** The result of a base backup's recent verification, which the assessment reuses instead of verifying again. */
   readonly verified?: Verification | undefined;
 }
 
@@ -73,7 +73,7 @@ export interface Assessment {
   readonly owner: FoundTimeline;
   /** The objects that were found missing or damaged, also those for which there is another copy. */
   readonly losses: readonly Loss[];
-  /** The most that can be restored, or else why nothing can. */
+  /** The most complete recovery point, or a message that says why nothing can be restored. */
   readonly best: RecoveryPoint | string;
 }
 

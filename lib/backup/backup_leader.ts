@@ -8,8 +8,8 @@
  *    is deleted after the next.
  * 3. List the backup as the latest. Only now do later backups and tiering refer to its objects.
  *
- * The object store has no fence, so a deposed backup leader may still delete. But it only deletes what a fenced write
- * has given up.
+ * The object store has no fence, so a deposed backup leader may still delete. But it deletes only what it recorded as
+ * unneeded on the volume while it still held the fence.
  */
 
 import { fileURLToPath } from "node:url";
@@ -318,8 +318,8 @@ export class BackupLeader {
         "garbage collection deletes nothing while this object is in use",
       );
     }
-    // The claim is written one garbage collection before the deletion, so a cloned volume has time to pin what it
-    // needs.
+    // Claim the repository (see `ownership.ts`) as soon as objects are found unused, one run before their deletion. A
+    // cluster on a cloned volume then has time to notice the claim, and to pin the objects that it needs.
     const findsUnused = plan.findings.keys.length + plan.trimmed.length > 0;
     if (findsUnused && !await this.#ownership.claim(held, url!)) return { ...emptyPlan(), url: null };
 
@@ -328,7 +328,7 @@ export class BackupLeader {
     plan.findings.keys.push(...idlePins.map(({ key }) => key));
     await file.write(held.fence, plan.findings);
     for (const pin of idlePins.filter(({ key }) => before?.keys.includes(key))) {
-      // An object store that is no longer needed may be gone.
+      // Ignore errors: the cluster no longer needs that object store, so an operator may have removed it.
       const isReleased = await stores.delete(pin.url, [pin.key]).then(() => true, ignoreDiskError);
       if (isReleased) await held.save({ pins: held.state.pins.filter((other) => other !== pin) });
     }

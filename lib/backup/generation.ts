@@ -129,7 +129,7 @@ function epochByClock(clock: Clock, generationNumber: number): number {
   return generationNumber * EPOCHS_PER_GENERATION + Math.min(Math.max(elapsed, 0), MAX_CLOCK_EPOCHS);
 }
 
-/** Returns a generation that follows `parent` and all recorded generations. Its first store is that of `repository`. */
+/** Returns a generation after `parent` and all recorded generations. Its `stores[0]` holds `repository`. */
 async function nextGeneration(
   { clock, stores }: GenerationOptions,
   parent: Generation,
@@ -159,7 +159,7 @@ async function nextGeneration(
   return { number, firstLeaderEpoch, origin, stores: urls };
 }
 
-/** Durably records a generation in the stores that allow it. Resolves to the error of its first store, or null. */
+/** Durably records a generation in each of its object stores that is writable. Resolves to the error of `stores[0]`. */
 async function record(stores: Stores, generation: Generation): Promise<string | null> {
   const name = `${generation.origin}.${generation.number}.${generation.firstLeaderEpoch}`;
   const [first] = await Promise.allSettled(generation.stores.map((url) => stores.touch(recordsUrl(url), name)));

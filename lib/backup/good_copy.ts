@@ -7,8 +7,9 @@
  * | Compaction               | The cleaner checkpoint. A cleaned segment still reaches to the next segment         |
  * | Deletion of the topic    | The topic's tombstone, which stays until a backup has seen it                       |
  *
- * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps the partition
- * as it was, and names it. The leader heals its log (`lib/storage/image/healing.ts`), and the partition continues.
+ * Any other difference between volume and backup is damage ({@link GoodCopy}). The next backup then keeps its previous
+ * copy of the partition, and reports that. The leader heals its log (`lib/storage/image/healing.ts`), and the partition
+ * continues.
  *
  * Backups expire by the time for which the cluster has run, never by the wall clock ({@link retainedBackups}). Objects
  * are deleted only by the repository's owner (`ownership.ts`), after two garbage collections have found no use for them

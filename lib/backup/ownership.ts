@@ -7,8 +7,9 @@
  *   to change the repository keeps it. The other finds a base backup, an incremental backup or a *claim* that it has
  *   not made.
  *
- * Each garbage collection makes a new claim before it deletes. A claim is written first and checked then, so of two
- * cloned volumes at least one sees the other. The object store needs no conditional writes.
+ * Each garbage collection makes a new claim before it deletes. A claim is an empty object in `claims/`. A cluster
+ * writes its claim and then looks for others, so of two cloned volumes at least one sees the other. The object store
+ * needs no conditional writes.
  *
  * A promotion passes the repository on; see `repository/promotions.ts`. The former owner then changes nothing any more.
  */
@@ -251,8 +252,8 @@ export class RepositoryOwnership {
     const owner = (await stores.history(leftUrl)).timelines.at(-1)!;
     const last = owner.heartbeat ?? { timeline: owner, isStopped: false, backupId: "", increment: 0, currentMs: 0 };
     if (ownerState(owner.heartbeat, clock.wallMs()).state === "running") {
-      // A recent heartbeat is either this cluster's own last one, or comes from the running cluster that this folder
-      // was copied from. If the heartbeat changes, that cluster is alive, and there is no move to announce.
+      // The former repository has a recent heartbeat: either this cluster's last, or that of a running cluster from
+      // which this folder was copied. So wait. If the heartbeat changes, that cluster is alive: announce no move.
       this.#leftHeartbeatMs ??= owner.heartbeat!.writtenMs;
       if (this.#leftHeartbeatMs !== owner.heartbeat!.writtenMs) await held.save({ leftUrl: undefined });
       return;

@@ -34,7 +34,7 @@ export interface Preparation {
   readonly offsets: readonly GroupOffset[];
   readonly logs: readonly PreparedLog[];
   readonly positions?: z.infer<typeof positions>;
-  /** False for a sample, and in version 0.3.0 also for a forced cut-over. */
+  /** False if the import copied only a sample of the records. Version 0.3.0 also wrote false for a forced cut-over. */
   readonly isFinal: boolean;
 }
 

@@ -45,7 +45,6 @@ const SEGMENTS_AT_ONCE = 2;
  */
 const MIN_SHARED_BYTES = 256 << 10;
 
-/** What to upload. */
 export interface UploadedSnapshot {
   readonly takenMs: number;
   readonly topics: readonly TopicDefinition[];
@@ -246,7 +245,7 @@ export class SnapshotUpload {
         return [await found.store(), ...await this.#indexes(place, segment, prefix)];
       } catch (error) {
         if (error instanceof StoreError || !(error instanceof DiskError)) throw error;
-        // The error may pass, so the records do not count as lost. If a bad sector is the cause, healing mends it.
+        // The read error may be transient, so the records do not count as lost. Healing repairs a bad sector.
         if (error.kind === "io") suspect(segment.baseOffset);
         isUnreadable = true;
         return [];

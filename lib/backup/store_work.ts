@@ -433,7 +433,7 @@ export class StoreWork {
   }
 }
 
-/** Limits the dead buffers that transfers leave in memory: runs V8's garbage collector as needed, until disposed. */
+/** Runs V8's garbage collector as needed until disposed, so that the buffers of finished transfers do not pile up. */
 export function limitStoreGarbage(clock: Clock, { sizes: { maxGarbageBytes } }: StoreAccess): Disposable {
   if (maxGarbageBytes < Infinity) collectGarbageIfGrown(maxGarbageBytes);
   const limit = limitGarbage(clock, maxGarbageBytes);

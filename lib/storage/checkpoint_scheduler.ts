@@ -10,14 +10,14 @@ import { mapLimited } from "../base/async/map_limited.ts";
 import { type Clock, finishesWithin, repeat, type Timer } from "../base/clock.ts";
 
 const MIB = 1024 * 1024;
-/** The target for the bytes past the checkpoints of a broker's logs. One log gets a third: its scan is sequential. */
+/** The target for the bytes that a crash leaves to scan. One log may use a third, because its scan is sequential. */
 export const SCAN_BUDGET_BYTES = 192 * MIB;
 /** A log with fewer bytes past its checkpoint gets no new checkpoint, because scanning them takes a single read. */
 const MIN_BYTES = 64 * 1024;
-/** Only a few checkpoints per round may cover fewer new bytes, or thousands of busy logs would keep writing them. */
+/** Checkpoints that cover fewer new bytes are limited per round, or thousands of busy logs would write constantly. */
 const WORTHWHILE_BYTES = MIB;
 const RATIONED_PER_ROUND = 2;
-/** A busy log must grow by this multiple of its checkpoint's size before the next: encoding blocks the event loop. */
+/** Encoding a checkpoint blocks the event loop. So after a checkpoint of 1 MiB, a busy log must first grow 16 MiB. */
 const MIN_GAIN = 16;
 const AT_ONCE = 8;
 const ROUND_MS = 100;
@@ -25,10 +25,10 @@ const ROUND_MS = 100;
 const SLOW_MS = 1000;
 /** A log is quiet after this time without an append. Also the delay before a failed checkpoint is retried. */
 const QUIET_MS = 30_000;
-/** Tidying waits until there has been no takeover for this long. */
+/** The cleanup after a takeover (`PartitionLog.tidy`) waits for this long a pause in takeovers, or `QUIET_MS`. */
 const CALM_MS = 1000;
 
-/** See `PartitionLog`. */
+/** The members of `PartitionLog` that the scheduler uses. They are documented there. */
 export interface ScheduledLog {
   readonly uncheckpointedBytes: number;
   readonly checkpointBytes: number;
@@ -36,7 +36,7 @@ export interface ScheduledLog {
   tidy(): Promise<void>;
 }
 
-/** Times are monotonic ms. */
+/** A log with enough new bytes for a checkpoint. Times are monotonic ms. */
 interface Candidate {
   readonly log: ScheduledLog;
   bytes: number;
@@ -48,7 +48,7 @@ export class CheckpointScheduler {
   /** The sum over all open logs. */
   uncheckpointedBytes = 0;
   readonly #candidates = new Map<ScheduledLog, Candidate>();
-  /** When each log that is still to be tidied was taken over; oldest first. */
+  /** The takeover time of each log whose cleanup (`PartitionLog.tidy`) is still to run; oldest first. */
   readonly #untidy = new Map<ScheduledLog, number>();
   #lastTakeoverMs = 0;
   #timer: Timer | null = null;

@@ -14,7 +14,7 @@
 import { type Clock, sleep } from "../base/clock.ts";
 import { FencedError } from "../volume/fence.ts";
 
-/** In monotonic ms of the broker that cuts. */
+/** The interval in which a broker acknowledges nothing because of a cut, in that broker's monotonic ms. */
 export interface CutWindow {
   readonly fromMs: number;
   readonly untilMs: number;
@@ -37,7 +37,7 @@ export class CommitBarrier {
   /** The number of the attempt to promote a standby for which this broker is frozen; 0 if it is not frozen. */
   frozenFor = 0;
 
-  /** @param confirmSession see `Session.confirm` @param verifySession see `Session.verify` */
+  /** Both callbacks return whether the broker's session is valid. `verifySession` also detects a revoked session. */
   constructor(
     private readonly clock: Clock,
     readonly confirmSession: () => boolean | Promise<boolean>,

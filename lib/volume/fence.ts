@@ -188,7 +188,7 @@ export class Fence implements AsyncDisposable {
     return this.#entries;
   }
 
-  /** Whether an earlier owner had not released its fence. */
+  /** Whether this owner found an earlier owner's folder: that owner had crashed, or was still running. */
   get hasDeposed(): boolean {
     return this.#hasDeposed;
   }

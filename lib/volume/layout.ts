@@ -76,7 +76,7 @@ const CLUSTER_ENTRIES = {
   "controllers": { backup: "none" },
   "drains": { backup: "none" },
   "folders.json": { backup: "none" },
-  // Followed by a format version.
+  // A name prefix: the file `format-3` announces format version 3.
   "format-": { backup: "none" },
   "id": { backup: "none" },
   "loads": { backup: "none" },

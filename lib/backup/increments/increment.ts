@@ -1,7 +1,8 @@
 /**
- * An *incremental backup* holds what has changed between two cuts of the cluster. The numbered incremental backups form
- * a *chain*, which continues the base backups as PostgreSQL's WAL archive continues its base backups. Incremental
- * backups name offsets, and no files, so the first incremental backup after a base backup may overlap that base backup.
+ * An *incremental backup* holds what has changed between two cuts (consistent states of all brokers; see
+ * `commit_barrier.ts`). The numbered incremental backups form a *chain*, which continues the base backups as
+ * PostgreSQL's WAL archive continues its base backups. Incremental backups name offsets, and no files, so the first
+ * incremental backup after a base backup may overlap that base backup.
  *
  *     increments/<timeline>-<number>           u32 and u32: the lengths of the next two; written last, conditionally
  *                                              the {@link Increment}, and its {@link Changes}, each as gzipped JSON

@@ -1,6 +1,6 @@
 /**
- * Stores files, segments and trees, as far as the previous backup lacks them. Of a segment that has grown, that is the
- * new bytes.
+ * Uploads the files, segments and trees that the previous backup lacks; `repository.ts` defines the terms. If a segment
+ * has grown from 100 to 120 MiB, only the last 20 MiB are uploaded.
  *
  * Nothing refers to the new objects until the caller writes the backup's file, so a crash leaves only garbage.
  */
@@ -222,7 +222,7 @@ export class Upload {
     return missing;
   }
 
-  /** Whether a node or stub exists, and lies in no lost object. */
+  /** Returns whether `node` is defined, and none of the objects with its bytes is known to be missing or damaged. */
   isIntact<T extends Pick<TreeNode, "extents">>(node: T | undefined): node is T & { readonly isIntact?: true } {
     return node !== undefined && !node.extents.some(({ key }) => this.options.lost.has(key));
   }

@@ -27,7 +27,7 @@ import { CLUSTER_FOLDER, SNAPSHOTS_FOLDER } from "../../volume/layout.ts";
 const snapshotSchema = z.object({
   id: z.string(),
   name: z.string().nullable(),
-  /** `restore`: a topic before it was restored. `clone` and `backup` exist only while that work runs. */
+  /** `restore` saves a topic before a restore replaces it. `clone` and `backup` last only as long as that operation. */
   kind: z.enum(["manual", "scheduled", "restore", "clone", "backup"]),
   /** Wall-clock ms. The snapshot has everything that was acknowledged by then. */
   takenMs: z.number(),
@@ -126,7 +126,7 @@ export class SnapshotStore {
     return entries.some(({ name }) => this.#file(id).paths.includes(`${this.folderOf(id)}/${name}`));
   }
 
-  /** Returns the partitions of all its topics, or of one, by index. @throws {DamagedFileError} */
+  /** Returns a snapshot's partitions, or only those of `topicId`, sorted by index. @throws {DamagedFileError} */
   async partitionsOf({ id, nodeIds }: Snapshot, topicId?: string): Promise<SnapshotPartition[]> {
     const partitions: SnapshotPartition[] = [];
     for (const nodeId of nodeIds) {

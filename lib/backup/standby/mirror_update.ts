@@ -72,7 +72,7 @@ export class MirrorUpdate {
     return this.#losses;
   }
 
-  /** Removes what only other backups have needed. @throws {DiskError} */
+  /** Removes the mirror's segments and files that the backup given to {@link run} does not use. @throws {DiskError} */
   async removeUnused(): Promise<void> {
     const { objects } = this.options.mirror;
     await this.#removeSegments([...this.#unusedSegments]);

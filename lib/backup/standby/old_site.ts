@@ -208,7 +208,7 @@ async function forEachDiverged(
   const firstOffsets = [...kept.aborted, ...lost].map(({ firstOffset }) => firstOffset);
   const startOffset = Math.max(log.logStartOffset, Math.min(kept.endOffset, ...firstOffsets));
   if (startOffset >= log.highWatermark) return;
-  /** Whether each marker commits, by producer and in order. */
+  /** By producer ID: the outcome of each transaction in log order, true for a commit. */
   const results = new Map<number, boolean[]>();
   await forEachBatch(log, startOffset, log.highWatermark, (batch) => {
     if (!isControl(batch)) return;

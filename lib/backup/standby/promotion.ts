@@ -138,7 +138,7 @@ export async function promote(options: PromotionOptions, first?: StandbyState): 
     if (finished) return finished;
     if (error instanceof LateAnswer) return await promote({ ...options, waitMs: STEP_MS }, first);
     if (!(error instanceof Question)) throw error;
-    // Ask only after the attempt has been cancelled, since it could expire while the prompt waits for an answer.
+    // Prompt the operator only now that the attempt is cancelled. A running attempt could expire during the prompt.
     if (!options.confirm(`${error.message} Go on?`)) {
       const alternative = error.stopsSite ? ". For a second cluster beside it, use kaas restore --drill" : "";
       throw new CommandFailure(
@@ -385,7 +385,7 @@ class Promoter {
     };
     let [found, isAlive] = await settleAll([sources.assess(), attempt.isAnswered(waitMs)]);
     if (!isAlive && await sources.hasNewIncrement(found)) {
-      // The old site has just died, or is slow to answer.
+      // The old site has not answered, but has just written a backup. It has died since or is slow, so wait again.
       found = await sources.assess();
       isAlive = await attempt.isAnswered(BUSY_SITE_MS);
       if (!isAlive && await sources.hasNewIncrement(found)) {

@@ -75,7 +75,7 @@ export interface CleaningParts {
 /** Runs cleaning tasks, inline or on a helper thread. */
 export interface CleaningExecutor {
   begin(plan: CleaningPlan, parts: CleaningParts): CleaningTask;
-  /** Signals that there is no work for now. */
+  /** Call when no log needs compaction, so that a helper thread that has long been idle can end. */
   closeIfIdle(): void;
   close(): void;
 }

@@ -294,7 +294,7 @@ class Healing {
     this.#beyondRepair = [...difference(this.#beyondRepair, [region]), ...remaining];
   }
 
-  /** Returns the backup's segments that would be live inside a region. */
+  /** Returns the backup's segments that fit into a region, by their offsets and by their leader epochs. */
   #copiesIn({ segment, firstOffset, endOffset }: Region): BoundedSegment[] {
     const next = this.#state.segments.floor(endOffset);
     return this.#copies.filter((copy) =>
@@ -316,7 +316,7 @@ class Healing {
     return Infinity;
   }
 
-  /** Joins a segment of the backup and the younger records. Only the blocks that the volume lacks are downloaded. */
+  /** Joins a backed-up segment and the records appended since. Downloads only the blocks that the volume lacks. */
   async #rebuild(region: Region, copy: BoundedSegment, endOffset: number): Promise<HealedSegment> {
     const state = this.#state;
     const backup = this.backup!;

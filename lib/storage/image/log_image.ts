@@ -89,7 +89,7 @@ export interface DetachOptions {
   readonly keepsProducers?: boolean;
   /** The share groups that keep their state. Default: all. */
   readonly groups?: readonly string[] | undefined;
-  /** The timestamp of the markers. */
+  /** The timestamp of the commit and abort markers that end the open transactions. */
   readonly nowMs: number;
   /** A batch without a producer ID to append at the image's end: the kept part of a batch that a restore splits. */
   readonly lastBatch?: Uint8Array | undefined;

@@ -33,7 +33,7 @@ interface ImagedLog {
   offsetForTimestamp(timestampMs: number): Promise<FoundRecord | null>;
 }
 
-/** An image, and how its log is to end. */
+/** A shortened image, with the transactions to commit and the partial batch to append at its end. */
 export interface DetachedImage extends Pick<DetachOptions, "committing" | "lastBatch"> {
   readonly image: LogImage;
 }

@@ -46,7 +46,7 @@ import type { JournalRecord } from "./packed_records.ts";
 /** One change: the value under a key, or null to remove it. */
 export type JournalEntry = KeyValue;
 
-/** For a journal in a folder of its own. */
+/** The options of a journal that has a folder to itself. */
 export interface JournalOptions extends OwnerOptions {
   readonly disk: Disk;
   /** A file outside the folder that tells a lost journal from a new one. If null, an empty folder is a new journal. */

@@ -93,9 +93,9 @@ export interface JournalLocation {
   readonly epoch: number;
 }
 
-/** Offsets have no checksum. An offset above this limit is damaged. */
+/** The batch CRC does not cover the base offset, so an offset above this limit is treated as damaged. */
 const MAX_OFFSET = 2 ** 52;
-/** A batch is closed once it reaches this size. The event loop runs whenever so much has been encoded or replayed. */
+/** The target size of a batch. Encoding and replay also yield to the event loop after this many bytes. */
 const MAX_BATCH_BYTES = 512 * 1024;
 const LARGE_JOURNAL_BYTES = 2 * 1024 * 1024;
 

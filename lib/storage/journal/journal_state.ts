@@ -88,12 +88,12 @@ function unpack([name, kept]: [string, JournalRecord | string]): JournalRecord {
 /** Converts a key to a string. Distinct keys give distinct strings. */
 function mapKey(key: Uint8Array): string {
   if (key.length <= MAX_PLAIN_KEY_BYTES) return latin1Of(key);
-  // No other key starts with this character.
+  // U+FFFF is outside Latin-1, so a hashed key cannot collide with a plain key.
   return `\uffff${createHash("sha256").update(key).digest("base64")}`;
 }
 
 function latin1Of(bytes: Uint8Array): string {
-  // Buffer is slow for short input, and the number of arguments is limited.
+  // `fromCharCode` is faster than `Buffer` for short input, but takes only a limited number of arguments.
   return bytes.length <= 1024 ? Reflect.apply(String.fromCharCode, null, bytes) : Buffer.from(bytes).toString("latin1");
 }
 

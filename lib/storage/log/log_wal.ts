@@ -1,6 +1,7 @@
 /**
- * The log's side of the write-ahead log (WAL): hands new batches (a *piece*) to WAL commits, and keeps the pointer
- * file.
+ * The log's side of the write-ahead log (WAL): hands new batches (a *piece*) to WAL commits, and keeps the *pointer*: a
+ * file in the partition's folder that tells the next leader which WAL to replay. A *write-back* syncs the segment,
+ * after which the log's WAL entries are obsolete.
  *
  * Invariants:
  * - The pointer file is durable before the log's first WAL entry, and stays until the segments have all entries. A log
@@ -27,8 +28,8 @@ const STUCK_MS = 2000;
 /** How long to wait for a write-back that holds up the commits of other logs. */
 const HOLDING_UP_MS = 250;
 /**
- * A quiet log keeps its pointer this long. The time grows whenever the log needs a pointer again, so that a log with
- * regular pauses does not wait for a new pointer after each.
+ * How long an idle log keeps its pointer file. The time grows whenever the log needs a pointer again (15 s, 1 min, 4
+ * min, 16 min), so that a log with regular pauses does not wait for a new pointer after each pause.
  */
 const POINTER_KEPT = { minMs: 15_000, maxMs: 16 * 60_000, factor: 4 };
 

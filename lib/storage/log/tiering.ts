@@ -63,7 +63,7 @@ export async function tier(parts: SegmentChangeParts, options: TieringOptions): 
   await retryFailedReads(state);
   const { copies } = options;
   if (copies !== null) {
-    // Find the stubs that fail or point to another repository. Untiered stubs of a restore are downloaded below anyway.
+    // Redirect stubs whose reads fail, or that point to another repository. Restored segments are downloaded below.
     const strays = state.segments.all.filter(({ stub, remoteFailure }) =>
       stub && (remoteFailure !== null || (stub.tiered && stub.url !== copies.url))
     );

@@ -22,7 +22,7 @@ interface Cached {
   readonly weight: number;
   /** Whether the block was read ahead, and no reader has asked for it yet. */
   isAhead: boolean;
-  /** Set when the request has ended. */
+  /** Drops the block from the cache. Set once the download has succeeded or failed. */
   expiry?: Timer;
 }
 

@@ -32,7 +32,7 @@ export function verifiedBaseOffset(
   const isInOrder = stored > previousEnd && Number.isSafeInteger(stored);
   if (nextBase !== null) {
     if (nextBase === previousEnd + span) {
-      // Or compaction left a gap before this batch, and the flipped bit is in the next batch's base offset.
+      // Usually this batch's offset is wrong. But it may follow a compaction gap, with the flipped bit in `nextBase`.
       const isNextFlipped = isInOrder && !differInOneBit(stored, previousEnd) &&
         differInOneBit(nextBase, stored + span);
       return isNextFlipped ? stored : previousEnd;
@@ -42,7 +42,7 @@ export function verifiedBaseOffset(
   }
   if (endOffset === Infinity && stored > previousEnd) return previousEnd;
   if (isInOrder && stored + span <= endOffset) return stored;
-  // Without a next batch, only a single flipped bit is corrected. Anything else may be a stray batch.
+  // In the remaining cases, correct only a single flipped bit. Otherwise the batch may belong somewhere else.
   const expected = endOffset === Infinity ? previousEnd : endOffset - span;
   if (expected >= previousEnd && differInOneBit(readExactInt64(bytes, start), expected)) return expected;
   // A batch past the end offset is harmless: the next segment hides it.

@@ -251,7 +251,7 @@ function segmentsOf(
   });
 }
 
-/** Marks a segment as remote until it is loaded. */
+/** A placeholder that marks a segment as remote until its `.remote` file has been read. */
 const UNREAD_STUB = { url: "", modifiedMs: 0 };
 
 function sizeLoader(fence: Fence, segment: Segment): () => Promise<void> {

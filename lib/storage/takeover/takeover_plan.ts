@@ -118,8 +118,8 @@ function unsyncedPositionOf({ segments, scan, replay }: FoundLog, logEndOffset: 
 
 function isCheckpointRight(found: FoundLog, extent: LogExtent, leaderEpoch: number): boolean {
   const { scan, state, checkpoint } = found;
-  // Under the same epoch, only the checkpoint shows that the new segment has existed. A checkpoint in a remote segment
-  // would make the next takeover depend on the object store.
+  // Write a new checkpoint in two cases. If the epoch is unchanged, no other file would reveal a loss of the new
+  // segment. If the old checkpoint lies in a remote segment, the next takeover would depend on the object store.
   if (state.epoch === leaderEpoch || state.live[firstScanned(state.live, checkpoint)]?.isRemote) return false;
   const foundEnd = foundEndOf(found);
   const snapshotOffset = found.snapshot === null ? 0 : found.snapshot.offset ?? -1;

@@ -135,7 +135,7 @@ export function patchedSize(fileBytes: number, patches: readonly Patch[]): numbe
 export function patchedSource(file: ScanSource, patches: readonly Patch[], sizeBytes: number): ScanSource {
   return {
     async read(at, into) {
-      // The file need not be asked for what the last patch replaces.
+      // Do not read the bytes of the file that the last patch overwrites anyway.
       const last = patches.at(-1);
       const isEndPatched = last !== undefined && last.position + last.bytes.length >= at + into.length;
       const unpatched = isEndPatched ? into.subarray(0, Math.max(0, last.position - at)) : into;

@@ -132,7 +132,7 @@ class ReadWal {
     const question = ++this.#questions;
     return this.#reading.run(async () => {
       const known = this.#answer(logId);
-      // Damaged files may have been put back since.
+      // Do not reuse an earlier result that found damage: an operator may have restored the files since.
       const isFinal = this.#readAtMs > assignedMs && known.damagedPaths.length === 0;
       if (isFinal || this.#answered >= question) return known;
       const asked = this.#questions;

@@ -95,7 +95,7 @@ export class WalWriter {
     this.#durableCount++;
   }
 
-  /** Ends the set with two empty commits, whose tables count all earlier commits as durable. Those must be complete. */
+  /** Ends the set with two empty commits that record all earlier commits as durable. Call with no commit in flight. */
   async commitEnd(): Promise<void> {
     await settleAll([this.#commit([], false), this.#commit([], true)]);
   }

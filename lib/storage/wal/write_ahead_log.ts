@@ -8,8 +8,8 @@
  * is harmless, whoever does so and however late. A log may thus sync its own segment at any time, also beside its
  * commits, and does so whenever the WAL fails or hangs.
  *
- * While one set of files fills, the logs in the set before it are *written back* at an even pace, and that set is then
- * removed. PostgreSQL spreads its checkpoints in the same way.
+ * While one set of files fills, the logs in the set before it are *written back* (their segments are written and
+ * synced) at an even pace, and that set is then removed. PostgreSQL spreads its checkpoints in the same way.
  *
  * Invariants:
  * - The active set fills at most {@link MAX_LEAD} ahead of the write-back: with 50% of the logs written back, commits
@@ -40,18 +40,18 @@ const MIB = 1024 * 1024;
 
 /** When the WAL is used, and how large its file sets get. */
 export const WAL_LIMITS = {
-  /** See {@link WalAdmission}. */
+  /** The WAL is used once more logs than this have small commits within a second; see {@link WalAdmission}. */
   fewLogs: 8,
   minSetBytes: 32 * MIB,
   maxSetBytes: FULL_SIZES.walSetBytes,
 };
 
 /**
- * A file set's size limit grows by this much for each log in it. Each log is written back once per set, so the rate of
+ * A file set's size limit per log: 125 MiB for 1,000 logs. Each log is written back once per set, so the rate of
  * write-backs then depends on the throughput, and not on the number of logs.
  */
 const SET_BYTES_PER_LOG = 128 * 1024;
-/** A set ends after this time, or later if that would mean more than 200 write-backs a second. */
+/** A file set's time limit: 15 s, but 50 s for 10,000 logs, to keep to 200 write-backs a second. */
 const MIN_SET_MS = 15_000;
 const SET_MS_PER_LOG = 5;
 /** A set takes at most this fraction of the volume's free space, which other brokers need for their write-backs too. */
@@ -430,7 +430,7 @@ export class WriteAheadLog {
     const creating = folder.create(set.sequence, handles).then((files) => new WalWriter(folder, set, files, clock));
     const writer = await this.#attempt(creating);
     if (writer === null) {
-      // A creation that hangs may still succeed.
+      // A creation that has timed out may still succeed later. Close its files then.
       creating.then((late) => late.close(), () => {});
       return null;
     }

@@ -16,7 +16,6 @@ export const MAX_NAME_BYTES = 255;
 
 let replacements = 0;
 
-/** A file and its new content. */
 export interface Replacement {
   readonly path: string;
   readonly bytes: Uint8Array;

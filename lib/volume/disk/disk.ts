@@ -1,7 +1,7 @@
 /**
  * The interface between kaas and a file system. `real_disk.ts` implements it for the volume.
  * `tests/support/simulation/simulated_disk.ts` simulates lost writes, torn writes and I/O errors. Nothing else in
- * `lib/` touches files.
+ * `lib/` touches the data folders.
  *
  * Callers may rely on these guarantees only:
  * - Written bytes are durable once `sync` has returned on a handle of that file.
@@ -92,7 +92,7 @@ export interface FileHandle {
   close(): Promise<void>;
 }
 
-/** A file system. Nothing here ever blocks the event loop, however long the volume takes. */
+/** A file system. All operations are asynchronous; `disk_thread.ts` keeps network volumes off the event loop. */
 export interface Disk {
   /**
    * An alphanumeric id, unique to this process, that is part of its temporary file names. It keeps a deposed writer and

@@ -26,7 +26,7 @@ const CHECK_INTERVAL_MS = 500;
 /** Reads and writes pass through shared buffers of this size. */
 const BUFFER_BYTES = 1 << 20;
 
-/** The names of segments, journals and write-ahead logs. */
+/** Matches the files whose syncs clients wait for: segments, journals and write-ahead logs. */
 const COMMITTED_TO = /\.(log|wal)$/;
 
 /**
@@ -227,7 +227,7 @@ export function threadDisk(thread: DiskThread, logThread = thread): DiskPool {
   };
 }
 
-/** Returns the file locks of `thread`, which end with that thread. */
+/** Returns file lock operations that run on `thread`. The locks are released when that thread ends. */
 export function threadLocks(thread: DiskThread): MachineLocks {
   return {
     lockForLife: (path, waitMs) => thread.insist("lockForLife", path, [path, waitMs]),

@@ -12,7 +12,7 @@ export function inputPath(path: string): string {
   return direct === "/dev/stdin" || direct === "/dev/fd/0" ? "-" : direct;
 }
 
-/** Returns whether a path names a descriptor of this process, and so means nothing to another. */
+/** Returns whether a path names a file descriptor of this process, so that no other process can use the path. */
 export function isDescriptor(path: string): boolean {
   return /^(-|\/dev\/fd\/\d+)$/.test(inputPath(path));
 }

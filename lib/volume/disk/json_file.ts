@@ -2,7 +2,7 @@
  * The one way to keep a small file on the volume: a JSON object with a checksum, replaced atomically.
  *
  * State that nothing else on the volume can restore also has a copy, `<name>.copy`. The file is replaced first, and is
- * authoritative while it is valid. Both are durable before a write resolves, so the copy never lacks an answered
+ * authoritative while it is valid. Both are durable before a write resolves, so the copy never lacks an acknowledged
  * change.
  */
 
@@ -14,7 +14,7 @@ import { type Disk, DiskError, isHung } from "./disk.ts";
 import { CHECKSUM_KEY, withChecksum, withoutChecksum } from "./json_checksum.ts";
 import { listIfExists } from "./list_if_exists.ts";
 
-/** What a read found. */
+/** The result of reading a file, which may be missing or damaged. */
 export type Content<T> =
   | { readonly kind: "present"; readonly value: T }
   | { readonly kind: "missing"; readonly value?: undefined }

@@ -18,7 +18,7 @@ const PROBE_TIMEOUT_MS = 300;
 /** A released lock is granted to the next waiter within this time. */
 const GRANT_TIMEOUT_MS = 5000;
 
-/** Two processes with equal `host` and `bootMs` within {@link sameBoot}'s slack run on one kernel. */
+/** Identifies one boot of one machine. Compare with {@link sameBoot}, because `bootMs` is not exact. */
 export interface MachineIdentity {
   readonly host: string;
   /** Wall-clock boot time in ms. Derived from the uptime, so accurate to a few seconds. */
@@ -45,7 +45,7 @@ export async function lockForLife(path: string, waitMs: number): Promise<LockOut
   const locking = file.lock(true).then(() => "locked" as const, () => "unsupported" as const);
   const outcome = await within(systemClock, waitMs, locking, "held");
   if (outcome === "locked") locked.set(path, file);
-  // Release the lock if it is granted later.
+  // A lock request cannot be cancelled. If the lock is granted after the timeout, release it by closing the file.
   else void locking.then(() => file.close());
   return outcome;
 }

@@ -7,9 +7,9 @@
  * - *Exhausted*: an operation found no space, whatever was reported, as with NFS quotas. The ballast is then released.
  *   This state ends only when the ballast has been written again, with room to spare.
  *
- * So every broker that accepts records has a ballast, and the room that the last one releases is not filled by new
- * records. The ballast grows by what a replay of the write-ahead log would need. A broker that is down cannot release
- * its ballast, so its successors do.
+ * The *ballast* is a file that only holds space (`ballast.ts`). A broker accepts records only while it has its ballast,
+ * so new records cannot fill the space that the last broker releases. The ballast grows by what a replay of the
+ * write-ahead log would need. A broker that is down cannot release its ballast, so its successors do.
  */
 
 import { Mutex } from "../../base/async/mutex.ts";
@@ -32,12 +32,12 @@ const MAX_FILL_PAUSE_MS = 16_000;
  * write to the same volume, so counting its own bytes is not enough.
  */
 const REMEASURE_FRACTION = 1 / 16;
-/** Writing resumes with this part of the reserve or the ballast to spare, so that it does not stop again at once. */
+/** The extra free space, as a fraction of the reserve or ballast, needed to admit producers again. Avoids flapping. */
 const RESUME_MARGIN = 1 / 4;
-/** The reclaimers are called when the free space above the reserve is below both this fraction and this size. */
+/** Files such as snapshots are removed if free space above the reserve is under both 1/8 of the volume and 1 GiB. */
 const SHORT_FRACTION = 1 / 8;
 const MAX_SHORT_BYTES = 1024 * MIB;
-/** The same for inodes, of which a new topic takes many at once. */
+/** Such files are also removed if the free inodes are under both 1/4 and a million: a new topic takes many at once. */
 const SHORT_INODE_FRACTION = 1 / 4;
 const MAX_SHORT_INODES = 1_000_000;
 const MIN_SPARE_BYTES = 16 * 1024;
@@ -295,7 +295,10 @@ function shortBytes(totalBytes: number): number {
   return Math.min(MAX_SHORT_BYTES, totalBytes * SHORT_FRACTION);
 }
 
-/** Returns the larger of the configured reserves, or a default that suits the volume's size. */
+/**
+ * Returns the larger of `log.dir.reserve.bytes` and `.percent`, in bytes. If neither is set: 5% of the volume, within
+ * 64 MiB to 1 GiB, and never more than a quarter of the volume.
+ */
 export function reserveOf(config: BrokerConfig, totalBytes: number): number {
   const bytes = config.get("log.dir.reserve.bytes");
   const percent = config.get("log.dir.reserve.percent");

@@ -159,7 +159,7 @@ export class IoQueue {
     if (2 * this.#slow < threads && !pools[0].disk.isBlocked) return pools[0].free > 0 ? pools[0] : undefined;
     const usable = pools.filter(({ disk, free }) => free > 0 && !disk.isBlocked);
     if (usable.length > 0) return usable.find(({ disk }) => disk === preferred) ?? usable[0];
-    // The last resort is a blocked pool: an operation must be running to be reported as hung.
+    // If no pool can be added, use a blocked pool: only a running operation can time out and be reported as hung.
     if (sparePool === undefined || pools.length > this.#maxSparePools) return pools.find(({ free }) => free > 0);
     pools.push({ disk: sparePool(), free: POOL_THREADS });
     return pools.at(-1);

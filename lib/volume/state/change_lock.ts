@@ -209,7 +209,7 @@ export class ChangeLock {
       const path = `${this.#folder}/${name}`;
       let isHeld = false;
       try {
-        // This also invalidates a cached listing.
+        // Creating the claim also invalidates an NFS client's cached listing, so the listing below is current.
         await disk.makeFolder(path);
         const claims = claimsOf(await disk.list(this.#folder));
         // Deno 2.6 reports a folder that cannot be read as empty.

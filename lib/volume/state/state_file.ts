@@ -24,7 +24,7 @@ import { FileWatch, WATCH_INTERVAL_MS } from "./file_watch.ts";
 import { Witness } from "./witness.ts";
 
 const REPAIR_INTERVAL_MS = 5000;
-/** Clients must not grow a file until reading it stalls every broker. */
+/** Limits the size of a state file. Clients could otherwise grow the file until reading it stalls every broker. */
 const MAX_BYTES = 8 << 20;
 const MAX_LARGE_BYTES = 32 << 20;
 
@@ -56,7 +56,7 @@ type StateLocation =
 
 /** Describes one file. `T` is its JSON content. */
 export type StateFormat<T> = StateLocation & {
-  /** Whether the file grows with the number of users. No ordinary user may be able to fill such a file. */
+  /** Raises the size limit from 8 to 32 MiB, as for ACLs. No unprivileged user may be able to fill such a file. */
   readonly isLarge?: boolean;
   /** The content while there is no file. */
   readonly initial: T;
