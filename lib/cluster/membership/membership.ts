@@ -47,8 +47,8 @@ export interface MembershipOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly dataFolder: string;
-  /** All data folders. Default: `dataFolder` alone. */
-  readonly dataFolders?: readonly string[];
+  /** All data folders, including `dataFolder`. */
+  readonly dataFolders: readonly string[];
   readonly machine: MachineIdentity;
   readonly locks: MachineLocks;
   /** The requested node id. If null, {@link Membership.join} chooses one. */
@@ -234,7 +234,7 @@ export class Membership implements Session {
 
   /** The write-ahead log of a removed cluster survives `rm -r data/*`, and its fence would refuse a lower epoch. */
   async #recordedEpoch(): Promise<number> {
-    const { disk, dataFolder, dataFolders = [dataFolder] } = this.options;
+    const { disk, dataFolder, dataFolders } = this.options;
     const assigned = (await lastAssignment(disk, dataFolder))?.brokers.find(({ id }) => id === this.name);
     const walEpochs = await Array.fromAsync(dataFolders, (folder) => walOwnerEpoch(disk, folder, this.nodeId));
     return Math.max(assigned?.brokerEpoch ?? 0, ...walEpochs);

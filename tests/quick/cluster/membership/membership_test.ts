@@ -55,6 +55,7 @@ class World {
       clock: this.clock,
       logger: this.#logger,
       dataFolder: "/data",
+      dataFolders: ["/data"],
       machine: { host, bootMs: 0 },
       locks,
       nodeId: null,

@@ -44,6 +44,7 @@ Deno.test("The controller treats a broker with an older data format as dead, des
     clock: world.clock,
     logger: silentLogger,
     dataFolder: "/data",
+    dataFolders: ["/data"],
     machine: { host: "old", bootMs: 0 },
     locks: { lockForLife: () => Promise.resolve("held"), isLockFree: () => Promise.resolve(false) },
     nodeId: 1,

@@ -97,6 +97,7 @@ class World {
       clock,
       logger: silentLogger,
       dataFolder,
+      dataFolders: [dataFolder],
       machine: { host: `host-${this.brokers.length}`, bootMs: 0 },
       locks,
       nodeId,
